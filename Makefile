@@ -4,9 +4,10 @@ READY := .venv/.ready
 STREAMS := .venv-streams/.ready
 WAREHOUSE := .venv-warehouse/.ready
 BROWSER := .venv/.browser
+BENCH := .venv/.bench
 
 .PHONY: help setup demo demo-cdc demo-logs demo-orders demo-activity demo-warehouse test check fmt lint types layers proto \
-	proto-check integration faults simulate chaos containers package bench compat streams upgrade browser clean
+	proto-check integration faults simulate chaos containers package bench bench-peers compat streams upgrade browser clean
 
 help:                ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 14
@@ -23,6 +24,9 @@ $(WAREHOUSE): $(READY) scripts/setup-warehouse examples/warehouse/requirements.t
 # Playwright brings a runtime of a hundred megabytes, which nothing else needs.
 $(BROWSER): $(READY)
 	@.venv/bin/python -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[browser]' && touch $@
+
+$(BENCH): $(READY)
+	@.venv/bin/python -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[bench]' && touch $@
 
 setup: $(READY)      ## make .venv with the project and its tools
 
@@ -98,6 +102,11 @@ chaos: $(READY)      ## hurt three brokers under load, in containers where an en
 
 bench: $(READY)      ## append, fetch and end-to-end figures, with the machine's limits beside them
 	@$(PY) -m benchmarks.run
+
+bench-peers: $(BENCH) ## beside Apache Kafka and NATS JetStream; ONLY=secure[,..] ROUNDS=3 SYSTEMS=ottla,kafka QUICK=1 DOCS=1
+	@$(PY) -m benchmarks.peers $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
+	  $(if $(SYSTEMS),--systems $(SYSTEMS)) $(if $(WARM),--warm $(WARM)) $(if $(SCALE),--scale $(SCALE)) \
+	  $(if $(QUICK),--quick) $(if $(DOCS),--docs)
 
 compat: $(READY)     ## other people's clients and tests; ONLY=SUITE[,..] CASE=X QUICK=1 DOCS=1 TARGET=kafka
 	@$(PY) -m compat $(if $(ONLY),--only $(ONLY)) $(if $(CASE),--case $(CASE)) $(if $(QUICK),--quick) \

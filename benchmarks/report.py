@@ -6,6 +6,7 @@ the machines that run this are shared and single rounds wander.
 
 from __future__ import annotations
 
+import math
 import statistics
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -53,6 +54,11 @@ def rounds(measure: Callable[[], float], *, count: int) -> list[float]:
     """Run ``measure`` once to warm up, then ``count`` times."""
     measure()
     return [measure() for _ in range(count)]
+
+
+def percentile(ascending: Sequence[float], percent: float) -> float:
+    """Return the lowest value that so many of all do not exceed."""
+    return ascending[math.ceil(round(len(ascending) * percent / 100, 6)) - 1]
 
 
 def _short(value: float) -> str:

@@ -2,6 +2,7 @@
 
 make bench                                  # all of them
 python -m benchmarks.run --only storage     # one of them
+python -m benchmarks.run --only large-log --log-gb 2
 """
 
 from __future__ import annotations
@@ -10,26 +11,34 @@ import argparse
 import sys
 import tempfile
 from collections.abc import Callable
+from dataclasses import asdict
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 
 from benchmarks import (
     client_library,
     compaction,
     coordinators,
+    crowded,
     failover,
     grpc_streams,
     idle,
     kafka_server,
+    large_log,
     machine,
     many_partitions,
     replicated,
     restart,
+    scaling,
     start_up,
     storage,
     transactions,
 )
+from benchmarks.load.tool import BenchmarkError
 from benchmarks.report import HEADING, Figure
+from benchmarks.sizes import Sizes
+from compat.installation import NotAvailableError
 
 RESULTS = Path(__file__).parent / "results"
 QUESTIONS: dict[str, tuple[str, Callable[[Path], list[Figure]]]] = {
@@ -47,34 +56,57 @@ QUESTIONS: dict[str, tuple[str, Callable[[Path], list[Figure]]]] = {
     "restart": ("A broker with data starts", restart.measure),
     "partitions": ("Many partitions", many_partitions.measure),
 }
+SIZED: dict[str, tuple[str, Callable[[Path, Sizes], list[Figure]]]] = {
+    "large-log": ("A large log", large_log.measure),
+    "crowded": ("Many connections and partitions on one broker", crowded.measure),
+    "scaling": ("One, two and four brokers", scaling.measure),
+}
 
 
 def main() -> int:
-    """Measure what was asked for; 1 if a goal was missed."""
+    """Measure what was asked for; 1 if a goal was missed, or something could not be measured."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--only", choices=sorted(QUESTIONS), action="append")
+    parser.add_argument("--only", choices=sorted(QUESTIONS | SIZED), action="append")
     parser.add_argument("--data", type=Path, help="a directory on the disk to measure")
     parser.add_argument("--keep", action="store_true", help="write the result under results/")
+    defaults = asdict(Sizes())
+    of_sized = parser.add_argument_group(f"sizes of {', '.join(SIZED)}")
+    for name, default in defaults.items():
+        flag = f"--{name.replace('_', '-')}"
+        of_sized.add_argument(flag, type=type(default), default=default, help=f"default {default}")
     options = parser.parse_args()
+    sizes = Sizes(**{name: getattr(options, name) for name in defaults})
+    if min(asdict(sizes).values()) <= 0:
+        parser.error("sizes are above 0")
+    questions = QUESTIONS | {
+        name: (title, partial(measure, sizes=sizes)) for name, (title, measure) in SIZED.items()
+    }
     now = datetime.now(UTC)
     lines = [f"# Benchmarks, {now:%Y-%m-%d %H:%M} UTC", "", machine.describe(), ""]
+    print("\n".join(lines))
     figures: list[Figure] = []
+    has_failed = False
     with tempfile.TemporaryDirectory(dir=options.data) as directory:
         sections: list[tuple[str, Callable[[Path], list[Figure]]]] = [
             ("Physical limits", machine.limits)
         ]
-        sections += [QUESTIONS[name] for name in options.only or QUESTIONS]
+        sections += [questions[name] for name in options.only or questions]
         for title, measure in sections:
             print(f"... {title.lower()}", file=sys.stderr)
-            found = measure(Path(directory))
+            try:
+                found = measure(Path(directory))
+            except (BenchmarkError, NotAvailableError) as error:
+                print(f"no figures: {error}", file=sys.stderr)
+                has_failed = True
+                continue
             figures += found
-            lines += [f"## {title}", "", HEADING, *(figure.row() for figure in found), ""]
-    text = "\n".join(lines)
-    print(text)
+            section = [f"## {title}", "", HEADING, *(figure.row() for figure in found), ""]
+            print("\n".join(section), flush=True)
+            lines += section
     if options.keep:
         RESULTS.mkdir(exist_ok=True)
-        (RESULTS / f"{now:%Y-%m-%d-%H%M}.md").write_text(text)
-    return int(any(figure.reached is False for figure in figures))
+        (RESULTS / f"{now:%Y-%m-%d-%H%M}.md").write_text("\n".join(lines))
+    return int(has_failed or any(figure.reached is False for figure in figures))
 
 
 if __name__ == "__main__":

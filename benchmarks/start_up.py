@@ -33,7 +33,7 @@ def measure(directory: Path) -> list[Figure]:
             name="`ottla up --ephemeral`, three brokers, to ready",
             unit="ms",
             rounds=rounds(_three_ready_ms, count=10),
-            goal=2_000,
+            goal=1_200,
             lower_is_better=True,
         ),
     ]

@@ -53,7 +53,7 @@ def _measure(directory: Path, *, batches: int) -> list[Figure]:
 
 def _one_round(directory: Path, *, batches: int) -> tuple[float, float, float]:
     """MB/s of the log's append, of plain writes, and of the log's read."""
-    log = _new_log(directory / "bench-0")
+    log = open_log(directory / "bench-0")
     append_seconds, plain_seconds = _append_and_write(log, directory / "plain", batches)
     started = time.perf_counter()
     offset = log.log_start_offset
@@ -90,16 +90,16 @@ def _append_and_write(log: PartitionLog, plain: Path, batches: int) -> tuple[flo
     return append_seconds, plain_seconds
 
 
-def _new_log(directory: Path) -> PartitionLog:
-    file_system = PosixFileSystem()
-    file_system.make_directory(directory)
+def open_log(directory: Path, *, recovery_point: int = 0) -> PartitionLog:
+    """Begin a log, or recover one that is synced up to an offset."""
+    directory.mkdir(exist_ok=True)
     return PartitionLog.open(
         directory,
-        file_system=file_system,
+        file_system=PosixFileSystem(),
         config=LogConfig(),
         topic_partition=TopicPartition("bench", 0),
-        recovery_point=Offset(0),
+        recovery_point=Offset(recovery_point),
         log_start_offset=Offset(0),
-        clean=True,
+        clean=not recovery_point,
         now_ms=int(time.time() * 1000),
     )

@@ -20,10 +20,11 @@ from typing import Final
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from benchmarks import apache_kafka
-from benchmarks.apache_kafka import NoApacheKafkaError
-from benchmarks.librdkafka import Librdkafka, NoLibrdkafkaError
+from benchmarks.load.tool import BULK, Load, build_for_kafka
 from benchmarks.report import Figure
+from benchmarks.systems.apache_kafka import ApacheKafka
+from benchmarks.systems.system import addresses_of
+from compat.installation import NotAvailableError
 from ottla.testing.cluster_processes import ClusterProcesses
 
 PARTITIONS: Final = 3
@@ -47,8 +48,8 @@ def measure(directory: Path) -> list[Figure]:
     with _systems(directory) as systems:
         found: Rounds = defaultdict(list)
         _commit_transactions(systems, found)
-        with contextlib.suppress(NoLibrdkafkaError):
-            _produce(systems, Librdkafka.build(directory), found)
+        with contextlib.suppress(NotAvailableError):
+            _produce(systems, build_for_kafka(directory), found)
     return [figure for system in systems for figure in _figures(system, found)]
 
 
@@ -59,16 +60,17 @@ def _systems(directory: Path) -> Iterator[Mapping[str, str]]:
         cluster = ClusterProcesses(data_directory=directory / "transactions")
         systems = {"Ottla": running.enter_context(cluster).kafka_bootstrap}
         try:
-            other = running.enter_context(apache_kafka.three_nodes(directory / "apache-kafka"))
-            systems[apache_kafka.NAME] = other
-        except NoApacheKafkaError as error:
+            other = running.enter_context(ApacheKafka(directory, 3))
+            systems[f"{other.name} {other.version}"] = addresses_of(other.ports)
+        except NotAvailableError as error:
             print(error, file=sys.stderr)
         yield systems
 
 
 def _create_topic(bootstrap: str, name: str) -> None:
     admin = AdminClient({"bootstrap.servers": bootstrap})
-    admin.create_topics([NewTopic(name, PARTITIONS, 3)])[name].result(60)
+    topic = NewTopic(name, PARTITIONS, 3, config={"min.insync.replicas": "2"})
+    admin.create_topics([topic])[name].result(60)
 
 
 def _commit_transactions(systems: Mapping[str, str], found: Rounds) -> None:
@@ -96,30 +98,23 @@ def _transaction_ms(producer: Producer) -> float:
     return (time.perf_counter() - began_s) * 1e3
 
 
-def _produce(systems: Mapping[str, str], client: Librdkafka, found: Rounds) -> None:
+def _produce(systems: Mapping[str, str], program: Path, found: Rounds) -> None:
     for number in range(1 + PLAIN_ROUNDS):
         for system, bootstrap in systems.items():
             for kind, is_idempotent in IDEMPOTENCE.items():
                 topic = f"{kind}-{number}"
                 _create_topic(bootstrap, topic)
                 os.sync()
-                taken_s = client.seconds(
-                    "produce",
-                    address=bootstrap,
+                produced = Load(
+                    program=program,
+                    addresses=bootstrap,
                     topic=topic,
                     partitions=PARTITIONS,
-                    records=PLAIN_RECORDS,
                     record_bytes=len(VALUE),
-                    settings=(
-                        "acks=all",
-                        f"enable.idempotence={is_idempotent}",
-                        "max.in.flight=5",
-                        "linger.ms=10",
-                        "queue.buffering.max.messages=1000000",
-                    ),
-                )
+                    settings=BULK | {"enable.idempotence": is_idempotent, "max.in.flight": "5"},
+                ).produce(records=PLAIN_RECORDS)
                 if number:
-                    found[system, kind].append(PLAIN_RECORDS / taken_s)
+                    found[system, kind].append(produced.records_per_s)
 
 
 def _figures(system: str, found: Rounds) -> Iterator[Figure]:

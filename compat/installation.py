@@ -48,6 +48,7 @@ OPENSEARCH_POM: Final = REQUIREMENTS / "opensearch.xml"
 OPENSEARCH_SOURCE: Final = ROOT / "examples" / "logs" / "OpenSearchNode.java"
 FLINK_VERSION: Final = "2.3.0"
 SPARK_VERSION: Final = "4.3.0"
+NATS_VERSION: Final = "2.14.5"
 FRANZ_GO_VERSION: Final = "1.22.3"
 FRANZ_GO: Final = ROOT / "compat" / "clients" / "franz_go"
 JAVA_SOURCES: Final = tuple(
@@ -325,6 +326,12 @@ def _install_franz_go(directory: Path) -> None:
     run("go", "build", "-o", directory / "scenario", ".", cwd=FRANZ_GO)
 
 
+def _install_nats(directory: Path) -> None:
+    need_programs({"go": "golang-go"})
+    module = f"github.com/nats-io/nats-server/v2@v{NATS_VERSION}"
+    run("go", "install", module, environment={"GOBIN": str(directory), "CGO_ENABLED": "0"})
+
+
 def _install_novel(directory: Path) -> None:
     """Keep the text of a package that has it in parts and in other formats, too."""
     need_programs({"npm": "npm"})
@@ -442,12 +449,11 @@ COMPONENTS: Final = {
             inputs=(REQUIREMENTS / "spark.xml",),
             on_request=True,
         ),
+        Component(name="nats", version=NATS_VERSION, recipe=_install_nats, on_request=True),
+        Component(name="librdkafka-header", version="1", recipe=_unpacked_debian("librdkafka-dev")),
         Component(name="novel", version=NOVEL_VERSION, recipe=_install_novel),
         Component(
-            name="librdkafka",
-            version=LIBRDKAFKA_VERSION,
-            recipe=_install_librdkafka,
-            revision=3,
+            name="librdkafka", version=LIBRDKAFKA_VERSION, recipe=_install_librdkafka, revision=3
         ),
         Component(
             name="node-clients",

@@ -1,0 +1,89 @@
+"""What do many connections and many partitions cost one broker, idle and under one client?"""
+
+from __future__ import annotations
+
+import socket
+import struct
+import time
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from benchmarks.load.tool import BULK, BenchmarkError, Load
+from benchmarks.processes import cpu_s, resident_mb
+from benchmarks.report import Figure
+from benchmarks.sizes import Sizes
+from benchmarks.systems.ottla_brokers import Ottla
+from benchmarks.systems.system import HOST, PATIENCE_S
+from ottla.runtime.posix import raise_open_files_limit
+from ottla.wire.api_keys import ApiKey
+
+FEW: Final = 50
+
+_API_VERSIONS: Final = struct.pack(">ihhih", 10, ApiKey.API_VERSIONS, 0, 1, -1)
+_cost: Final = partial(Figure, lower_is_better=True)
+
+
+def measure(directory: Path, sizes: Sizes) -> list[Figure]:
+    """Each has a new broker: memory that one has freed would hide what the other takes."""
+    with Ottla(directory, 1) as broker:
+        of_connection = _connections(broker, sizes.connections)
+    with Ottla(directory, 1) as broker:
+        return [of_connection, *_partitions(broker, sizes)]
+
+
+def _connections(broker: Ottla, count: int) -> Figure:
+    raise_open_files_limit()
+    with ExitStack() as connections:
+
+        def connect() -> None:
+            connection = socket.create_connection((HOST, broker.ports[0]), PATIENCE_S)
+            connections.enter_context(connection).sendall(_API_VERSIONS)
+            if not connection.recv(65_536):
+                raise BenchmarkError("the broker takes no more connections; raise `ulimit -n`")
+
+        connect()
+        before_mb = resident_mb(*broker.pids)
+        for _ in range(count):
+            connect()
+        each_kb = (resident_mb(*broker.pids) - before_mb) * 1e3 / count
+    name = f"memory of an idle connection of Kafka's protocol, of {count:,}"
+    return _cost(name=name, unit="KB", rounds=[each_kb], goal=30)
+
+
+def _partitions(broker: Ottla, sizes: Sizes) -> list[Figure]:
+    with ExitStack() as topics:
+        few = topics.enter_context(broker.topic(FEW))
+        few.produce(records=1)  # the tool first writes a record to every partition
+        before_mb = resident_mb(*broker.pids)
+        many = topics.enter_context(broker.topic(sizes.partitions))
+        many.produce(records=1)
+        time.sleep(sizes.seconds)
+        before_s = cpu_s(broker.pids)
+        time.sleep(2 * sizes.seconds)
+        idle = 100 * (cpu_s(broker.pids) - before_s) / (2 * sizes.seconds)
+        each_kb = (resident_mb(*broker.pids) - before_mb) * 1e3 / sizes.partitions
+        pairs = [(_rate(few, sizes), _rate(many, sizes)) for _ in range(sizes.rounds)]
+        broker.kill(0)  # quicker than deleting them
+    name = f"memory of an idle partition with a record, of {sizes.partitions:,}"
+    return [
+        _cost(name=name, unit="KB", rounds=[each_kb], goal=15),
+        _cost(name="... idle CPU of their broker", unit="% of a core", rounds=[idle], goal=1),
+        Figure(
+            name=f"one producer, {FEW} partitions in turn, 1,000 records of 100 bytes to each",
+            unit="records/s",
+            rounds=[with_few for with_few, _ in pairs],
+        ),
+        Figure(
+            name=f"... {sizes.partitions:,} partitions",
+            unit="% of that",
+            rounds=[100 * with_many / with_few for with_few, with_many in pairs],
+            goal=80,
+        ),
+    ]
+
+
+def _rate(load: Load, sizes: Sizes) -> float:
+    """As many records as it takes to come by each of the many partitions."""
+    return load.using(BULK).produce(records=1_000 * sizes.partitions).records_per_s

@@ -1,0 +1,1 @@
+"""Ottla beside Apache Kafka and NATS JetStream: ``make bench-peers``."""

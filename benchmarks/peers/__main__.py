@@ -1,0 +1,140 @@
+"""Ottla beside Apache Kafka and NATS JetStream; run it alone, on Linux.
+
+make bench-peers                        # everything
+make bench-peers ONLY=secure ROUNDS=5   # some scenarios again; the results of the others stay
+make bench-peers SYSTEMS=ottla,kafka    # some systems
+make bench-peers WARM=90 SCALE=3        # a longer warm-up at most, in seconds; longer rounds
+make bench-peers ROUNDS=0 DOCS=1        # install, measure nothing; kept results into the manual
+make bench-peers QUICK=1                # whether it works, with Ottla; the figures mean nothing
+
+The status is 1 if something could not be measured, whatever the figures are.
+"""
+
+from __future__ import annotations
+
+import argparse
+import signal
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Collection
+from pathlib import Path
+from typing import Final
+
+from benchmarks.load.tool import BenchmarkError
+from benchmarks.peers import authorization, failover, latency, page, plots, start, throughput
+from benchmarks.peers.bench import Bench, say
+from benchmarks.peers.results import Results
+from benchmarks.systems.apache_kafka import ApacheKafka
+from benchmarks.systems.jetstream import JetStream
+from benchmarks.systems.ottla_brokers import Ottla
+from compat.installation import ROOT, NotAvailableError
+
+SCENARIOS: Final = {
+    "secure": throughput.secured,
+    "authorization": authorization.measure,
+    "one": throughput.one_broker,
+    "three": throughput.three_brokers,
+    "latency": latency.measure,
+    "failover": failover.measure,
+    "start": start.measure,
+}
+KINDS: Final = {"ottla": Ottla, "kafka": ApacheKafka, "nats": JetStream}
+MANUAL: Final = ROOT / "docs" / "benchmarks.md"
+
+_BUILD: Final = ROOT / "build"
+_FULL: Final = {"rounds": 3, "scale": 1.0, "warm": 40.0, "systems": list(KINDS)}
+_QUICK: Final = {"rounds": 1, "scale": 0.08, "warm": 0.01, "systems": ["ottla"]}
+
+
+def main() -> int:
+    """Measure, then report all that is kept."""
+    options = _options()
+    results = Results(options.out)
+    failures = _measure(options, results)
+    if rounds := results.read():
+        text = page.report(rounds, plots.draw(rounds, options.out), with_goals=True)
+        (options.out / "report.md").write_text(text)
+        print(page.report(rounds, {}, with_goals=True))
+        say(f"rounds, report and plots are in {options.out}")
+    if options.docs and (failures or not rounds):
+        failures.append(f"{MANUAL.name} is unchanged; ROUNDS=0 DOCS=1 writes what was measured")
+    elif options.docs:
+        text = page.report(rounds, plots.draw(rounds, MANUAL.parent), with_goals=False)
+        MANUAL.write_text(page.with_report(MANUAL.read_text(), text))
+    for failure in failures:
+        say(f"FAILED {failure}")
+    return int(bool(failures))
+
+
+def _measure(options: argparse.Namespace, results: Results) -> list[str]:
+    with tempfile.TemporaryDirectory(dir=options.data) as directory:
+        bench = Bench(
+            directory=Path(directory).resolve(),
+            results=results,
+            kinds=[KINDS[name] for name in options.systems],
+            rounds=options.rounds,
+            scale=options.scale,
+            warm_up_max_s=options.warm,
+        )
+        for kind in bench.kinds:
+            kind.install(bench.directory)
+        began_s = time.monotonic()
+        try:
+            for bench.scenario in options.only if options.rounds else ():
+                say(f"{bench.scenario}, after {time.monotonic() - began_s:.0f} s")
+                with bench.attempt("all systems"):
+                    SCENARIOS[bench.scenario](bench)
+        finally:
+            bench.stop()
+        return bench.failures
+
+
+def _options() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        prog="python -m benchmarks.peers",
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    add = parser.add_argument
+    add("--only", type=_some_of(SCENARIOS), default=list(SCENARIOS), help=", ".join(SCENARIOS))
+    add("--systems", type=_some_of(KINDS), help=", ".join(KINDS))
+    add("--rounds", type=int, help="of each system at each work")
+    add("--scale", type=float, help="multiplies the duration of rounds")
+    add(
+        "--warm", type=float, help="seconds after which a warm-up ends, though a JVM still compiles"
+    )
+    add("--data", type=Path, help="a directory on the disk to measure")
+    add("--out", type=Path, help="where rounds, report and plots are kept")
+    either = parser.add_mutually_exclusive_group()
+    either.add_argument("--quick", action="store_true", help="only see that it works")
+    either.add_argument("--docs", action="store_true", help=f"write into {MANUAL.name}")
+    if parser.parse_args().quick:
+        parser.set_defaults(**_QUICK, out=_BUILD / "bench-peers-quick")
+    else:
+        parser.set_defaults(**_FULL, out=_BUILD / "bench-peers")
+    options = parser.parse_args()
+    if options.rounds < 0 or options.scale < 0.01:
+        parser.error("--rounds is 0 or more, --scale 0.01 or more")
+    return options
+
+
+def _some_of(names: Collection[str]) -> Callable[[str], list[str]]:
+    def parse(text: str) -> list[str]:
+        if not set(text.split(",")) <= set(names):
+            raise argparse.ArgumentTypeError(f"choose from {','.join(names)}")
+        return [name for name in names if name in text.split(",")]
+
+    return parse
+
+
+if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that brokers are ended
+    try:
+        sys.exit(main())
+    except NotAvailableError as error:
+        sys.exit(f"{error}\nSYSTEMS= leaves out a system that cannot be had here")
+    except BenchmarkError as error:
+        sys.exit(str(error))
+    except KeyboardInterrupt:
+        sys.exit("interrupted; ROUNDS=0 reports the rounds that were finished")

@@ -1,0 +1,173 @@
+"""What makes a comparison fair: warm-up, turns, a quiet machine, and doubts where it was not.
+
+Systems run side by side and take turns, and another one begins each round. Before a turn, what is
+left of the last one is written to disk and given time to end.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final, TypeVar
+
+from benchmarks import machine, processes
+from benchmarks.load.tool import BenchmarkError
+from benchmarks.peers.results import Results, Round
+from benchmarks.systems.system import System
+
+T = TypeVar("T")
+
+DISTURBED_SHARE: Final = 0.10
+"""Of all cores: if other processes take more, or a JVM's compilers do, a round is doubted."""
+WARM_SHARE: Final = 0.07
+"""Of the processor time of brokers and client: a JVM is warm when its compilers take less."""
+
+_CORES: Final = os.cpu_count() or 1
+_TICKS_S: Final = 0.05
+"""What the kernel's counts may be off by."""
+
+
+class Meter:
+    """Who used the processors since it was made."""
+
+    def __init__(self, system: System) -> None:
+        self._system = system
+        self._compiling_s = processes.compiling_s(system.pids)
+        self._others_s = processes.others_s(system.pids)
+        self._brokers_s = processes.cpu_s(system.pids)
+        self._client_s = sum(os.times()[2:4])
+        self._began_s = time.monotonic()
+
+    def seconds(self) -> float:
+        """The time that has passed."""
+        return time.monotonic() - self._began_s
+
+    def brokers_s(self) -> float:
+        """Processor time of all brokers."""
+        return processes.cpu_s(self._system.pids) - self._brokers_s
+
+    def client_s(self) -> float:
+        """Processor time of the load tool, once it has ended."""
+        return sum(os.times()[2:4]) - self._client_s
+
+    def compiling_s(self) -> float:
+        """Processor time of the compilers within the brokers."""
+        return processes.compiling_s(self._system.pids) - self._compiling_s
+
+    def doubts(self, *, must_be_warm: bool = True) -> list[str]:
+        """Return why what was measured meanwhile cannot be trusted."""
+        others_s = processes.others_s(self._system.pids) - self._others_s - _TICKS_S
+        shares = {"other processes": others_s / self.seconds() / _CORES}
+        if must_be_warm:
+            shares["the JVM's compilers"] = self.compiling_s() / self.seconds() / _CORES
+        return [
+            f"{who} took {share:.0%} of the cores"
+            for who, share in shares.items()
+            if share > DISTURBED_SHARE
+        ]
+
+
+@dataclass(slots=True, kw_only=True)
+class Bench:
+    """What scenarios run on."""
+
+    directory: Path
+    results: Results
+    kinds: Sequence[type[System]]
+    rounds: int
+    scale: float
+    """Of every duration."""
+    warm_up_max_s: float
+    scenario: str = ""
+    failures: list[str] = field(default_factory=list)
+    _running: list[System] = field(default_factory=list)
+    _running_as: object = None
+    _undo: ExitStack = field(default_factory=ExitStack)
+
+    def systems(self, size: int, *, of: type[System] = System, **options: str) -> Sequence[System]:
+        """Return running systems; those of the last scenario, which are warm, if they fit."""
+        if self._running_as != (size, of, options):
+            self.stop()
+            for kind in self.kinds:
+                if issubclass(kind, of):
+                    with self.attempt(kind.name):
+                        system = kind(self.directory, size, **options)
+                        self._running.append(self._undo.enter_context(system))
+            self._running_as = (size, of, options)
+        return self._running
+
+    def stop(self) -> None:
+        """End the systems that run."""
+        self._running, self._running_as = [], None
+        self._undo.close()
+
+    def turns(self, entrants: Sequence[T]) -> Iterator[T]:
+        """Yield each once in every round."""
+        for number in range(self.rounds):
+            for place in range(len(entrants)):
+                yield entrants[(number + place) % len(entrants)]
+
+    @contextmanager
+    def attempt(self, who: str) -> Iterator[None]:
+        """Note a failure and go on: the other figures are still worth having."""
+        try:
+            yield
+        except BenchmarkError as error:
+            self.failures.append(f"{self.scenario}, {who}: {error}")
+            say(f"  FAILED {self.failures[-1]}")
+
+    def warm_up(self, system: System, work: Callable[[System], object]) -> None:
+        """Do the work once, and again for as long as a JVM compiles for it."""
+        began_s = time.monotonic()
+        with self.attempt(system.name):
+            while time.monotonic() - began_s < self.warm_up_max_s:
+                meter = Meter(system)
+                work(system)
+                share = meter.compiling_s() / (meter.brokers_s() + meter.client_s())
+                say(f"  warm-up, {system.name}: {meter.seconds():.0f} s, compilers {share:.0%}")
+                if share < WARM_SHARE:
+                    return
+
+    def quiet_meter(self, system: System) -> Meter:
+        """Wait, for a short time at most, until no broker is busy; then begin to count."""
+        os.sync()
+        pids = [pid for each in self._running for pid in each.pids]
+        for _ in range(int(10 * self.scale)):
+            before_s = processes.cpu_s(pids)
+            time.sleep(0.15)
+            if processes.cpu_s(pids) - before_s < 0.04:
+                break
+        os.sync()
+        return Meter(system)
+
+    def record(
+        self,
+        work: str,
+        system: System,
+        figures: Mapping[str, float],
+        doubts: Sequence[str],
+        curve: Sequence[float] = (),
+    ) -> None:
+        """Keep a round, and show it."""
+        found = Round(
+            work=work,
+            system=system.name,
+            figures=figures,
+            curve=[round(each, 3) for each in curve],
+            doubts=doubts,
+            version=system.version,
+            machine=machine.describe(),
+        )
+        self.results.add(self.scenario, found)
+        shown = ", ".join(f"{name} {value:,.2f}" for name, value in figures.items())
+        say(f"  {work}, {system.name}: {shown}" + "".join(f" † {each}" for each in doubts))
+
+
+def say(text: str) -> None:
+    """Show what is going on."""
+    print(text, file=sys.stderr, flush=True)

@@ -1,0 +1,47 @@
+"""The report: how it was measured, the table and the plots; alone, or within a page."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from benchmarks.load.tool import BenchmarkError
+from benchmarks.peers.bench import DISTURBED_SHARE
+from benchmarks.peers.results import Round
+from benchmarks.peers.table import table
+
+BEGIN: Final = "<!-- begin: make bench-peers DOCS=1 -->"
+END: Final = "<!-- end: make bench-peers DOCS=1 -->"
+
+_METHOD: Final = """\
+Measured by `make bench-peers` on {machines}.
+A figure is the median of its rounds, with the lowest and the highest. The systems take turns, after
+a warm-up, and share the cores with one load tool: librdkafka with `acks=all`, or nats.c with a
+stream for each partition. Ottla syncs before it acknowledges; the others, by default, do not.
+Latency at a fixed rate counts from when a record was due. End to end, clients gather records as
+they do by default: librdkafka for 5 ms.
+"""
+_MARKS: Final = f"""\
+† Rounds are left out in which other processes, or the JVM's compilers, took more than
+{DISTURBED_SHARE * 100:.0f} % of the cores. ‡ That was so in every round: do not rely on the figure.
+"""
+
+
+def report(rounds: Sequence[Round], plots: Mapping[str, str], *, with_goals: bool) -> str:
+    """Return Markdown; ``plots`` has the title of each by its file."""
+    machines = " and on ".join(sorted({each.machine for each in rounds}))
+    parts = [_METHOD.format(machines=machines), table(rounds, with_goals=with_goals)]
+    if any(each.doubts for each in rounds):
+        parts.append(_MARKS)
+    return "\n".join([*parts, *(f"![{title}]({file})\n" for file, title in plots.items())])
+
+
+def with_report(page: str, text: str) -> str:
+    """Return a page with the text between its markers; one without them gets a new section."""
+    if BEGIN not in page and END not in page:
+        page += f"\n## Beside Apache Kafka and NATS JetStream\n\n{BEGIN}{END}\n"
+    before, _, rest = page.partition(BEGIN)
+    _, end, after = rest.partition(END)
+    if not end:
+        raise BenchmarkError(f"the page needs {BEGIN}, and after it {END}")
+    return f"{before}{BEGIN}\n\n{text}\n{END}{after}"

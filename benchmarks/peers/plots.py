@@ -1,0 +1,119 @@
+"""Four pictures of the rounds. A system has the same colour in all; what is doubted has a ‡."""
+
+from __future__ import annotations
+
+import statistics
+from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from matplotlib.axes import Axes
+from matplotlib.figure import Figure
+from matplotlib.patches import Patch
+from matplotlib.ticker import LogLocator, NullLocator
+
+from benchmarks.peers.results import KAFKA, NATS, OTTLA, SYSTEMS, Round, counted
+from benchmarks.peers.table import SIZES, short
+from benchmarks.report import percentile
+
+_COLOURS: Final = {OTTLA: "#0072b2", KAFKA: "#e69f00", NATS: "#8c8c8c"}
+_THROUGHPUT: Final = {
+    "one produce": "Produce, one broker",
+    "secure produce": "Produce with TLS, SCRAM, rules",
+    "three produce": "Produce, three replicas",
+    "one consume": "Consume, one broker",
+    "secure consume": "Consume with TLS, SCRAM, rules",
+}
+_LATENCY: Final = {
+    "paced": "Acknowledged, at 250 records/s",
+    "end-to-end": "End to end, at 10,000 records/s",
+}
+
+
+def draw(rounds: Sequence[Round], directory: Path) -> dict[str, str]:
+    """Write those that there are rounds for; return the title of each by the name of its file."""
+    rates, costs = partial(_bars, figure="MB/s"), partial(_bars, figure="ms/MB")
+    drawn = {}
+    for name, title, panels, paint in (
+        ("throughput", "Throughput by record size, MB/s (more is better)", _THROUGHPUT, rates),
+        ("latency", "Latency with three replicas, ms (less is better)", _LATENCY, _percentiles),
+        ("failover", "Time without acknowledged writes, by round", {"failover": ""}, _time_lines),
+        ("cpu", "CPU of all brokers, ms a megabyte (less is better)", _THROUGHPUT, costs),
+    ):
+        shown = [each for each in rounds if each.work.startswith(tuple(panels))]
+        works = [work for work in panels if any(each.work.startswith(work) for each in shown)]
+        if not works:
+            continue
+        rows, columns = (len(works) + 2) // 3, min(3, len(works))
+        picture = Figure(figsize=(10, 1.4 + 2.6 * rows), layout="constrained")
+        picture.suptitle(title, fontweight="bold")
+        for number, work in enumerate(works, 1):
+            axes = picture.add_subplot(rows, columns, number)
+            axes.set_title(panels[work], fontsize=11)
+            axes.spines[["top", "right"]].set_visible(False)
+            paint(axes, [each for each in shown if each.work.startswith(work)], work)
+        keys = [Patch(color=_COLOURS[system], label=system) for system in _systems(shown)]
+        picture.legend(handles=keys, loc="outside lower center", ncols=3, frameon=False)
+        picture.savefig(directory / f"benchmarks-{name}.png", dpi=110)
+        drawn[f"benchmarks-{name}.png"] = title
+    return drawn
+
+
+def _systems(rounds: Sequence[Round]) -> list[str]:
+    return [system for system in SYSTEMS if any(each.system == system for each in rounds)]
+
+
+def _mark(found: Round) -> str:
+    return " ‡" if found.doubts else ""
+
+
+def _bars(axes: Axes, rounds: Sequence[Round], work: str, *, figure: str) -> None:
+    sizes = [size for size in SIZES if any(each.work == f"{work} {size}" for each in rounds)]
+    systems = _systems(rounds)
+    for group, size in enumerate(sizes):
+        for number, system in enumerate(systems):
+            if found := counted(rounds, f"{work} {size}", system):
+                median = statistics.median(each.figures[figure] for each in found)
+                place = group + (number - (len(systems) - 1) / 2) * 0.27
+                bar = axes.barh(place, median, 0.25, color=_COLOURS[system])
+                axes.bar_label(bar, [short(median) + _mark(found[0])], padding=3, fontsize=9)
+    axes.set_yticks(range(len(sizes)), [SIZES[size] for size in sizes])
+    axes.set(xticks=[], ylim=(len(SIZES) - 0.5, -0.5), xmargin=0.25)
+    axes.spines["bottom"].set_visible(False)
+    axes.spines["left"].set_bounds(-0.45, len(sizes) - 0.55)
+
+
+def _percentiles(axes: Axes, rounds: Sequence[Round], work: str) -> None:
+    """The median of the rounds at each percentile, as in the table."""
+    one_in = [2 * 500 ** (step / 60) for step in range(61)]
+    for system in _systems(rounds):
+        found = counted(rounds, work, system)
+        line = [
+            statistics.median(percentile(each.curve, 100 - 100 / count) for each in found)
+            for count in one_in
+        ]
+        axes.loglog(one_in, line, color=_COLOURS[system], linewidth=2.5)
+        label = f" {short(line[-1])}{_mark(found[0])}"
+        axes.text(one_in[-1], line[-1], label, color=_COLOURS[system], va="center")
+    axes.set_xticks([2, 10, 100, 1_000], ["median", "p90", "p99", "p99.9"])
+    axes.set_xlim(2, 2_500)
+    axes.yaxis.set_major_locator(LogLocator(subs=(1, 2, 5)))
+    axes.yaxis.set_major_formatter("{x:g}")
+    for axis in (axes.xaxis, axes.yaxis):
+        axis.set_minor_locator(NullLocator())
+    axes.grid(alpha=0.3)
+
+
+def _time_lines(axes: Axes, rounds: Sequence[Round], _: str) -> None:
+    lines = sorted(rounds, key=lambda each: SYSTEMS.index(each.system))
+    for place, each in enumerate(lines):
+        colour, outage_s = _COLOURS[each.system], each.figures["s"]
+        axes.vlines(each.curve, place - 0.3, place + 0.3, color=colour)
+        axes.hlines(place, 0, outage_s, color=colour, linestyle=":")
+        axes.text(max(each.curve), place, f"  {outage_s:.2f} s{_mark(each)}", va="center")
+    axes.axvline(0, color="black", linewidth=1)
+    axes.set_yticks(range(len(lines)), [each.system for each in lines])
+    axes.set_xlabel("seconds after kill -9 of the leader; a stroke for each acknowledged write")
+    axes.set_xlim(right=axes.get_xlim()[1] * 1.1)
+    axes.invert_yaxis()

@@ -1,0 +1,63 @@
+"""Rounds as they are kept: a file of JSON lines for each scenario, written as they come.
+
+A scenario that is run again replaces its file with its first round and leaves the others, so a
+report can be put together from several runs, and from one that was interrupted.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from typing import Final
+
+OTTLA: Final = "Ottla"
+KAFKA: Final = "Apache Kafka"
+NATS: Final = "NATS JetStream"
+SYSTEMS: Final = (OTTLA, KAFKA, NATS)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Round:
+    """One system at one work, once."""
+
+    work: str
+    system: str
+    figures: Mapping[str, float]
+    curve: Sequence[float] = ()
+    """What a plot needs: all latencies, or the times of all acknowledgements."""
+    doubts: Sequence[str] = ()
+    """Why it cannot be trusted."""
+    version: str = ""
+    machine: str = ""
+
+
+@dataclass(slots=True)
+class Results:
+    """The rounds in a directory."""
+
+    directory: Path
+    _begun: set[str] = field(default_factory=set)
+
+    def add(self, scenario: str, found: Round) -> None:
+        """Keep a round."""
+        self.directory.mkdir(parents=True, exist_ok=True)
+        path = self.directory / f"{scenario}.jsonl"
+        with path.open("a" if scenario in self._begun else "w") as file:
+            file.write(json.dumps(asdict(found)) + "\n")
+        self._begun.add(scenario)
+
+    def read(self) -> list[Round]:
+        """Return all that were written whole."""
+        return [
+            Round(**json.loads(line))
+            for path in sorted(self.directory.glob("*.jsonl"))
+            for line in path.read_text().split("\n")[:-1]
+        ]
+
+
+def counted(rounds: Iterable[Round], work: str, system: str) -> list[Round]:
+    """Return the rounds that a figure is made of: those without doubts, if there are any."""
+    found = [each for each in rounds if (each.work, each.system) == (work, system)]
+    return [each for each in found if not each.doubts] or found

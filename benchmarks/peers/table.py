@@ -1,0 +1,128 @@
+"""The one table: a row for each work, a column for each system. Goals are not for the manual."""
+
+from __future__ import annotations
+
+import statistics
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from benchmarks.peers.results import KAFKA, OTTLA, SYSTEMS, Round, counted
+from benchmarks.systems.kafka_protocol import RULES
+
+SIZES: Final = {100: "100 B", 1_000: "1 KB", 10_000: "10 KB"}
+
+
+@dataclass(frozen=True, slots=True)
+class Row:
+    """One figure of one work."""
+
+    title: str
+    work: str
+    figure: str
+    goal: float | None = None
+    """Of Ottla's figure."""
+    ratio: float | None = None
+    """Goal of Ottla's figure divided by Apache Kafka's."""
+
+
+def _rates(title: str, work: str, ratio: float | None = None) -> Iterator[Row]:
+    for size, name in SIZES.items():
+        goal = ratio if size <= 1_000 else None
+        yield Row(f"{title} {name}", f"{work} {size}", "records/s", ratio=goal)
+
+
+def _latencies(title: str, work: str, *ratios: float | None) -> Iterator[Row]:
+    titles = {"p50": f"{title}, median", "p99": "... p99", "p99.9": "... p99.9"}
+    for (figure, name), ratio in zip(titles.items(), ratios, strict=True):
+        yield Row(name, work, figure, ratio=ratio)
+
+
+SECTIONS: Final[Mapping[str, Sequence[Row]]] = {
+    "One broker, records/s": (
+        *_rates("produce", "one produce", 1.6),
+        *_rates("consume", "one consume", 1.3),
+    ),
+    f"One broker with TLS, SCRAM and {RULES:,} rules, records/s": (
+        *_rates("produce", "secure produce"),
+        *_rates("consume", "secure consume"),
+    ),
+    "Three replicas, records/s": (
+        *_rates("produce", "three produce", 1.6),
+        *_rates("... Ottla with `write.caching`,", "three cached", 1.9),
+    ),
+    "Three replicas, latency in ms": (
+        *_latencies("acknowledged, one record at a time", "one-by-one", 0.8, 0.8, 0.8),
+        *_latencies("acknowledged at 250 records/s", "paced", None, None, None),
+        *_latencies("end to end at 10,000 records/s", "end-to-end", 0.5, 0.25, None),
+    ),
+    "CPU of all brokers, ms for a megabyte of 1 KB records": (
+        Row("one broker, produce", "one produce 1000", "ms/MB"),
+        Row("... with TLS, SCRAM and rules", "secure produce 1000", "ms/MB"),
+        Row("one broker, consume", "one consume 1000", "ms/MB"),
+        Row("... with TLS, SCRAM and rules", "secure consume 1000", "ms/MB"),
+        Row("three replicas, produce", "three produce 1000", "ms/MB", goal=7),
+    ),
+    f"Authorization with {RULES:,} rules, % of the broker's CPU for a produce": (
+        Row("batches of 16 KiB", "authorization batches", "%", goal=2),
+        Row("one record at a time", "authorization one-by-one", "%", goal=2),
+        Row("one record a request, 100 under way", "authorization pipelined", "%", goal=2),
+    ),
+    "Three brokers": (
+        Row("`kill -9` of a leader until a write is acknowledged, s", "failover", "s", goal=0.4),
+        Row("start, s", "start", "s", goal=1.2),
+        Row("memory of one, idle after the start, MB", "idle", "MB", goal=60),
+        Row("CPU of one, idle after the start, % of a core", "idle", "%", goal=1),
+    ),
+}
+
+
+def table(rounds: Sequence[Round], *, with_goals: bool) -> str:
+    """Return Markdown, with the rows and columns that there are rounds of."""
+    versions = {each.system: each.version for each in rounds}
+    systems = [system for system in SYSTEMS if system in versions]
+    head = ["", *(f"{system} {versions[system]}" for system in systems), "Ottla / Kafka"]
+    head += ["goal"] * with_goals
+    lines = [head, ["---", *["--:"] * (len(head) - 1)]]
+    for title, rows in SECTIONS.items():
+        measured = [row for row in rows if any(each.work == row.work for each in rounds)]
+        if measured:
+            lines.append([f"**{title}**", *[""] * (len(head) - 1)])
+            lines += [_cells(row, rounds, systems)[: len(head)] for row in measured]
+    return "".join(f"| {' | '.join(cells)} |\n" for cells in lines)
+
+
+def short(value: float) -> str:
+    """Return three digits."""
+    value = float(f"{value:.3g}")
+    if value >= 1e6:
+        return f"{value / 1e6:g} M"
+    return f"{value / 1e3:g} k" if value >= 1e4 else f"{value:,g}"
+
+
+def _cells(row: Row, rounds: Sequence[Round], systems: Sequence[str]) -> list[str]:
+    cells, medians, marks = [row.title], {}, {}
+    for system in systems:
+        # The others never sync, so they have one figure for both.
+        work = row.work if system == OTTLA else row.work.replace("cached", "produce")
+        found = counted(rounds, work, system)
+        if not found:
+            cells.append("")
+            continue
+        values = [each.figures[row.figure] for each in found]
+        medians[system] = statistics.median(values)
+        made = sum((each.work, each.system) == (work, system) for each in rounds)
+        marks[system] = " ‡" if found[0].doubts else " †" if len(found) < made else ""
+        spread = f" ({short(min(values))} – {short(max(values))})" if len(values) > 1 else ""
+        cells.append(f"{short(medians[system])}{spread}{marks[system]}")
+    ratio = medians[OTTLA] / medians[KAFKA] if OTTLA in medians and medians.get(KAFKA) else None
+    cells.append("" if ratio is None else f"{ratio:.2f}{max(marks[OTTLA], marks[KAFKA])}")
+    return [*cells, _verdict(row, medians.get(OTTLA), ratio)]
+
+
+def _verdict(row: Row, figure: float | None, ratio: float | None) -> str:
+    goal, value, unit = (row.goal, figure, "") if row.ratio is None else (row.ratio, ratio, " ×")
+    if goal is None or value is None:
+        return ""
+    sign, is_met = ("≥", value >= goal) if row.figure == "records/s" else ("≤", value <= goal)
+    return f"{sign} {goal:g}{unit}: {'met' if is_met else '**missed**'}"

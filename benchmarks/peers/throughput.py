@@ -1,0 +1,78 @@
+"""One client writes to four partitions as fast as it can, then another reads it all."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import Final
+
+from benchmarks.load.tool import BULK, Moved
+from benchmarks.peers.bench import Bench, Meter
+from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
+from benchmarks.systems.ottla_brokers import Ottla
+from benchmarks.systems.system import System
+
+PARTITIONS: Final = 4
+SECONDS: Final = 1.5
+
+_SMALL_BATCHES: Final = {
+    "batch.num.messages": "10",
+    "queue.buffering.max.messages": "1000",
+    "max.partition.fetch.bytes": "1000",
+}
+
+
+def one_broker(bench: Bench) -> None:
+    """Without replication."""
+    _compare(bench, bench.systems(1), (100, 1_000, 10_000))
+
+
+def three_brokers(bench: Bench) -> None:
+    """With three replicas; Ottla also without syncing, as the others are."""
+    _compare(bench, bench.systems(3), (100, 1_000))
+
+
+def secured(bench: Bench) -> None:
+    """One broker with TLS, SCRAM and rules."""
+    _compare(bench, bench.systems(1, of=KafkaProtocolSystem, security="SASL_SSL"), (100, 1_000))
+
+
+def _compare(bench: Bench, systems: Sequence[System], sizes: Sequence[int]) -> None:
+    entrants: list[tuple[System, Mapping[str, str]]] = []
+    for system in systems:
+        bench.warm_up(system, partial(_warm_up, seconds=bench.scale))
+        entrants.append((system, {}))
+        if isinstance(system, Ottla) and system.size > 1:
+            entrants.append((system, {"write.caching": "true"}))
+    for size in sizes:
+        for system, configs in bench.turns(entrants):
+            with bench.attempt(system.name):
+                _round(bench, system, size, configs)
+
+
+def _warm_up(system: System, seconds: float) -> None:
+    """A JVM compiles what it has run thousands of times, so small requests come first."""
+    for size, settings in ((100, BULK | _SMALL_BATCHES), (500, BULK)):
+        with system.topic(PARTITIONS, record_bytes=size) as plain:
+            load = plain.using(settings)
+            load.consume(records=load.produce(seconds=seconds).records, seconds=seconds)
+
+
+def _round(bench: Bench, system: System, size: int, configs: Mapping[str, str]) -> None:
+    def record(action: str, moved: Moved, meter: Meter) -> None:
+        figures = {
+            "records/s": moved.records_per_s,
+            "MB/s": moved.megabytes / moved.seconds,
+            "ms/MB": meter.brokers_s() * 1e3 / moved.megabytes,
+            "client ms/MB": meter.client_s() * 1e3 / moved.megabytes,
+        }
+        bench.record(f"{bench.scenario} {action} {size}", system, figures, meter.doubts())
+
+    with system.topic(PARTITIONS, record_bytes=size, configs=configs) as plain:
+        load = plain.using(BULK)
+        meter = bench.quiet_meter(system)
+        produced = load.produce(seconds=SECONDS * bench.scale)
+        record("cached" if configs else "produce", produced, meter)
+        if system.size == 1:  # readers do not notice replicas
+            meter = bench.quiet_meter(system)
+            record("consume", load.consume(records=produced.records), meter)

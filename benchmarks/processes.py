@@ -1,0 +1,48 @@
+"""What processes use, as Linux tells it."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import time
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Final
+
+_TICKS_PER_S: Final = os.sysconf("SC_CLK_TCK")
+
+
+def cpu_s(pids: Iterable[int]) -> float:
+    """Processor time of all their threads, to the nanosecond."""
+    return sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)  # as clock_getcpuclockid(3)
+
+
+def resident_mb(pid: int) -> float:
+    """Memory, shared pages included."""
+    pages = int(Path(f"/proc/{pid}/statm").read_text().split()[1])
+    return pages * os.sysconf("SC_PAGE_SIZE") / 1e6
+
+
+def compiling_s(pids: Iterable[int]) -> float:
+    """Processor time of the just-in-time compilers of those that are Java virtual machines."""
+    total_ns = 0
+    for pid in pids:
+        for thread in Path(f"/proc/{pid}/task").iterdir():
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                if "CompilerThre" in (thread / "comm").read_text():
+                    total_ns += int((thread / "schedstat").read_text().split()[0])
+    return total_ns / 1e9
+
+
+def others_s(pids: Iterable[int]) -> float:
+    """Processor time that went neither to these, nor to this process and its ended children.
+
+    That is time in user mode, and what a hypervisor took. The kernel's time is left out, because
+    its threads also work for those that are measured.
+    """
+    machine = [int(word) for word in Path("/proc/stat").read_text().split()[1:9]]
+    ticks = machine[0] + machine[1] + machine[7]
+    for pid in (*pids, os.getpid()):
+        fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+        ticks -= int(fields[11]) + int(fields[13])
+    return ticks / _TICKS_PER_S

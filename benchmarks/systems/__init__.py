@@ -1,0 +1,1 @@
+"""Brokers of Ottla and of its peers, behind one interface."""

@@ -1,0 +1,92 @@
+"""Apache Kafka from Maven Central, with the heap and the collector of ``kafka-server-start.sh``.
+
+Each node is broker and controller, as those of Ottla are.
+"""
+
+from __future__ import annotations
+
+import subprocess
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Final
+
+from benchmarks.load.tool import BenchmarkError
+from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
+from benchmarks.systems.system import HOST, PATIENCE_S
+from compat.installation import COMPONENTS, KAFKA_VERSION, ensure
+
+_JAVA: Final = ("java", "-cp", f"{COMPONENTS['java-clients'].directory}/jars/*")
+_SERVER: Final = (
+    "-Xms1g",
+    "-Xmx1g",
+    "-XX:+UseG1GC",
+    "-XX:MaxGCPauseMillis=20",
+    "-XX:InitiatingHeapOccupancyPercent=35",
+    "-XX:+ExplicitGCInvokesConcurrent",
+)
+_CLUSTER_ID: Final = "b3R0bGEtYmVuY2htYXJrcw"
+
+
+class ApacheKafka(KafkaProtocolSystem):
+    """One node or three."""
+
+    name = "Apache Kafka"
+    version = KAFKA_VERSION
+
+    @classmethod
+    def install(cls, directory: Path) -> Path:
+        ensure("java-clients")
+        return super().install(directory)
+
+    def _prepare(self) -> None:
+        super()._prepare()
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(self._format, range(self.size)))
+
+    def _format(self, broker: int) -> None:
+        file = self._properties(broker)
+        file.write_text(
+            "".join(f"{key}={value}\n" for key, value in self._settings(broker).items())
+        )
+        tool = (*_JAVA, "-XX:TieredStopAtLevel=1", "kafka.tools.StorageTool")
+        ran = subprocess.run(
+            [*tool, "format", "-t", _CLUSTER_ID, "-c", file],
+            capture_output=True,
+            text=True,
+            timeout=PATIENCE_S,
+            check=False,
+        )
+        if ran.returncode:
+            raise BenchmarkError(f"{self.name} could not format its log: {ran.stderr[-2_000:]}")
+
+    def _settings(self, broker: int) -> dict[str, object]:
+        settings = self._common_settings(broker)
+        settings |= {
+            "process.roles": "broker,controller",
+            "listeners": f"{settings['listeners']},CONTROLLER://{HOST}:{self.peer_ports[broker]}",
+            "controller.listener.names": "CONTROLLER",
+            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,"
+            "SASL_SSL:SASL_SSL,SASL_PLAINTEXT:SASL_PLAINTEXT",
+            "log.dirs": self.home / f"data-{broker}",
+            "log.initial.task.delay.ms": 100,  # deleted topics wait for it
+        }
+        if self.security:
+            settings |= {
+                "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+                f"listener.name.{self.security.lower()}.scram-sha-256.sasl.jaas.config": (
+                    "org.apache.kafka.common.security.scram.ScramLoginModule required;"
+                ),
+                "ssl.keystore.type": "PEM",
+                "ssl.keystore.location": self._key_and_certificate(broker),
+            }
+        return settings
+
+    def _properties(self, broker: int) -> Path:
+        return self.home / f"server-{broker}.properties"
+
+    def _command(self, broker: int) -> Sequence[str]:
+        return [*_JAVA, *_SERVER, "kafka.Kafka", str(self._properties(broker))]
+
+    def _serves(self) -> bool:
+        return self._all_said(b"Kafka Server started")

@@ -1,0 +1,38 @@
+"""Ottla as it is in this folder, through Kafka's protocol."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Sequence
+from importlib import metadata
+
+from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
+from benchmarks.systems.system import HOST
+
+
+class Ottla(KafkaProtocolSystem):
+    """Processes of ``ottla broker``."""
+
+    name = "Ottla"
+    version = metadata.version("ottla")
+
+    def _command(self, broker: int) -> Sequence[str]:
+        return [sys.executable, "-m", "ottla", *self._arguments(broker)]
+
+    def _arguments(self, broker: int) -> Sequence[str]:
+        settings = self._common_settings(broker) | {
+            "grpc.listen": f"{HOST}:{self.peer_ports[broker]}",
+            "http.listen": f"{HOST}:0",
+        }
+        if self.security:
+            settings["authorizer.enable"] = "true"
+        if self.security == "SASL_SSL":
+            settings["ssl.ca.location"] = self.home / "ca.pem"
+            settings["ssl.certificate.location"] = self._key_and_certificate(broker)
+            settings["ssl.key.location"] = self._key_and_certificate(broker)
+            settings["ssl.client.auth"] = "none"
+        flags = (f"--set={key}={value}" for key, value in settings.items())
+        return ["broker", "--json", "--data", str(self.home / "data"), *flags]
+
+    def _serves(self) -> bool:
+        return self._all_said(b'"ready"')

@@ -1,0 +1,174 @@
+"""What a benchmark may do with brokers, whoever made them: each is a process on loopback."""
+
+from __future__ import annotations
+
+import itertools
+import os
+import shutil
+import socket
+import subprocess
+import tempfile
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import ClassVar, Final, Self
+
+from benchmarks.load.tool import BenchmarkError, Load
+from ottla.testing.broker_process import free_port
+
+HOST: Final = "127.0.0.1"
+PATIENCE_S: Final = 120.0
+
+
+class System(ABC):
+    """Brokers with their maker's defaults. They run, and have their data, within ``with``."""
+
+    name: ClassVar[str]
+    version: ClassVar[str]
+
+    def __init__(self, directory: Path, size: int) -> None:
+        """Install what is missing, or raise :exc:`~compat.installation.NotAvailableError`."""
+        self.program = self.install(directory)
+        self.size = size
+        self.home = Path(tempfile.mkdtemp(dir=directory))
+        self.ports = [free_port() for _ in range(size)]
+        self.peer_ports = [free_port() for _ in range(size)]
+        self.start_s = 0.0
+        """How long it took from the first ``exec`` until all served."""
+        self._processes: dict[int, subprocess.Popen[bytes]] = {}
+        self._topics = (f"load-{number}" for number in itertools.count())
+
+    def __enter__(self) -> Self:
+        try:
+            self._prepare()
+            self.start()
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        for broker in list(self._processes):
+            self.kill(broker)
+        shutil.rmtree(self.home)
+
+    @property
+    def pids(self) -> list[int]:
+        """Of the brokers that run."""
+        return [process.pid for process in self._processes.values()]
+
+    def start(self) -> None:
+        """Start those that do not run, and wait until all serve."""
+        began_s = time.monotonic()
+        for broker in set(range(self.size)) - self._processes.keys():
+            with self._output(broker).open("wb") as output:
+                self._processes[broker] = subprocess.Popen(
+                    self._command(broker),
+                    stdin=subprocess.DEVNULL,
+                    stdout=output,
+                    stderr=output,
+                    env={**os.environ, "PYTHONDONTWRITEBYTECODE": ""},  # as when installed
+                )
+        self.wait_until(lambda: all(map(_listens, self.ports)) and self._serves(), "all serve")
+        self.start_s = time.monotonic() - began_s
+
+    def kill(self, broker: int) -> None:
+        """``kill -9``."""
+        process = self._processes.pop(broker)
+        process.kill()
+        process.wait()
+
+    @contextmanager
+    def topic(
+        self,
+        partitions: int = 1,
+        *,
+        record_bytes: int = 100,
+        replicas: int | None = None,
+        configs: Mapping[str, str] | None = None,
+    ) -> Iterator[Load]:
+        """Give the load tool for a new topic, by default with a replica on every broker."""
+        name = next(self._topics)
+        self._create(name, partitions, replicas or self.size, configs or {})
+        self.wait_in_sync(name)
+        addresses, settings = self._reach(name)
+        yield Load(
+            program=self.program,
+            addresses=addresses,
+            topic=name,
+            partitions=partitions,
+            record_bytes=record_bytes,
+            settings=settings,
+        )
+        if len(self._processes) == self.size:
+            self._delete(name, partitions)
+
+    def wait_in_sync(self, topic: str) -> None:
+        """Wait until a topic has leaders, and no replica is behind."""
+        self.wait_until(lambda: self._is_in_sync(topic), f"{topic} is in sync")
+
+    def wait_until(self, condition: Callable[[], bool], what: str) -> None:
+        """Raise :exc:`BenchmarkError` if it takes too long, or a broker ends meanwhile."""
+        began_s = time.monotonic()
+        while not condition():
+            for broker, process in self._processes.items():
+                if process.poll() is not None:
+                    said = self._output(broker).read_text(errors="replace")[-2_000:]
+                    raise BenchmarkError(f"broker {broker} of {self.name} has ended:\n{said}")
+            waited_s = time.monotonic() - began_s
+            if waited_s > PATIENCE_S:
+                raise BenchmarkError(f"{self.name}: waited {waited_s:.0f} s in vain until {what}")
+            time.sleep(0.01 + waited_s / 100)
+
+    def _output(self, broker: int) -> Path:
+        return self.home / f"output-{broker}"
+
+    def _all_said(self, words: bytes) -> bool:
+        return all(words in self._output(broker).read_bytes() for broker in range(self.size))
+
+    @classmethod
+    @abstractmethod
+    def install(cls, directory: Path) -> Path:
+        """Get the broker; return the load tool for its protocol, which is built in a directory."""
+
+    @abstractmethod
+    def leader(self, topic: str) -> int:
+        """Return the broker that leads the first partition."""
+
+    @abstractmethod
+    def _prepare(self) -> None:
+        """Write what brokers need before their first start."""
+
+    @abstractmethod
+    def _command(self, broker: int) -> Sequence[str]: ...
+
+    @abstractmethod
+    def _serves(self) -> bool: ...
+
+    @abstractmethod
+    def _create(
+        self, topic: str, partitions: int, replicas: int, configs: Mapping[str, str]
+    ) -> None: ...
+
+    @abstractmethod
+    def _delete(self, topic: str, partitions: int) -> None: ...
+
+    @abstractmethod
+    def _is_in_sync(self, topic: str) -> bool: ...
+
+    @abstractmethod
+    def _reach(self, topic: str) -> tuple[str, Mapping[str, str]]:
+        """Return addresses and settings for the load tool."""
+
+
+def addresses_of(ports: Sequence[int]) -> str:
+    """Return them as clients take them."""
+    return ",".join(f"{HOST}:{port}" for port in ports)
+
+
+def _listens(port: int) -> bool:
+    with socket.socket() as probe:
+        probe.settimeout(1.0)
+        return probe.connect_ex((HOST, port)) == 0

@@ -1,0 +1,91 @@
+"""The report of `make bench-peers` says what the rounds showed, and which cannot be trusted."""
+
+import pytest
+
+from benchmarks.load.tool import BenchmarkError
+from benchmarks.peers.page import BEGIN, END, with_report
+from benchmarks.peers.results import KAFKA, OTTLA, Results, Round
+from benchmarks.peers.table import table
+from benchmarks.report import percentile
+
+
+def produced(rate, system=OTTLA, work="three produce 100", doubts=()):
+    return Round(work=work, system=system, figures={"records/s": rate}, doubts=doubts)
+
+
+def last_row(*rounds, with_goals=True):
+    line = table(rounds, with_goals=with_goals).splitlines()[-1]
+    return [cell.strip() for cell in line.split("|")[2:-1]]
+
+
+def rates_in(directory):
+    return [each.figures["records/s"] for each in Results(directory).read()]
+
+
+def test_row_has_median_range_ratio_and_goal():
+    row = last_row(produced(1e6), produced(9e6), produced(2e6), produced(5e5, KAFKA))
+
+    assert row == ["2 M (1 M – 9 M)", "500 k", "4.00", "≥ 1.6 ×: met"]  # noqa: RUF001
+
+
+def test_longer_latency_misses_its_goal():
+    rounds = [
+        Round(work="one-by-one", system=system, figures=dict.fromkeys(("p50", "p99", "p99.9"), ms))
+        for system, ms in ((OTTLA, 2), (KAFKA, 1))
+    ]
+
+    assert "missed" in last_row(*rounds)[-1]
+
+
+def test_manual_has_no_goals():
+    assert last_row(produced(2), produced(1, KAFKA), with_goals=False) == ["2", "1", "2.00"]
+
+
+def test_doubted_round_is_left_out_and_marked():
+    assert last_row(produced(100), produced(1, doubts=["busy"]))[0] == "100 †"
+
+
+def test_figure_of_doubted_rounds_alone_is_marked_and_so_is_its_ratio():
+    assert last_row(produced(4), produced(2, KAFKA, doubts=["cold"]))[:3] == ["4", "2 ‡", "2.00 ‡"]
+
+
+def test_write_caching_is_compared_with_the_default_of_the_others():
+    assert last_row(produced(6, work="three cached 100"), produced(2, KAFKA))[2] == "3.00"
+
+
+def test_scenario_that_is_run_again_replaces_only_its_own_rounds(tmp_path):
+    first, second = Results(tmp_path), Results(tmp_path)
+    first.add("one", produced(1))
+    first.add("three", produced(2))
+    second.add("three", produced(3))
+    second.add("three", produced(4))
+
+    assert rates_in(tmp_path) == [1, 3, 4]
+
+
+def test_round_that_was_written_in_part_is_not_read(tmp_path):
+    Results(tmp_path).add("one", produced(1))
+    with (tmp_path / "one.jsonl").open("a") as file:
+        file.write('{"work": "on')
+
+    assert rates_in(tmp_path) == [1]
+
+
+def test_only_what_is_between_the_markers_is_replaced():
+    page = with_report(f"above\n{BEGIN}\nold\n{END}\nbelow\n", "new\n")
+
+    assert page == f"above\n{BEGIN}\n\nnew\n\n{END}\nbelow\n"
+
+
+def test_page_without_markers_gets_the_report_once():
+    assert with_report(with_report("above\n", "new\n"), "new\n").count("new") == 1
+
+
+@pytest.mark.parametrize("page", [BEGIN, END, END + BEGIN])
+def test_page_with_broken_markers_is_refused(page):
+    with pytest.raises(BenchmarkError, match="the page needs"):
+        with_report(page, "new\n")
+
+
+def test_percentile_is_the_nearest_rank():
+    assert [percentile(range(1, 1001), each) for each in (50, 99.9, 100)] == [500, 999, 1000]
