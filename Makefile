@@ -6,6 +6,9 @@ WAREHOUSE := .venv-warehouse/.ready
 BROWSER := .venv/.browser
 BENCH := .venv/.bench
 
+# Tests start hundreds of processes. Where images set this, each would compile the package anew.
+unexport PYTHONDONTWRITEBYTECODE
+
 .PHONY: help setup demo demo-cdc demo-logs demo-orders demo-activity demo-warehouse test check fmt lint types layers proto \
 	proto-check integration faults simulate chaos containers package bench bench-peers compat streams upgrade browser clean
 
