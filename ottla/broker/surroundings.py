@@ -13,6 +13,7 @@ import grpc
 
 from ottla.cluster.compaction.process import CompactionProcess, DoesCompactions
 from ottla.cluster.controller.log_reporter import DueReports
+from ottla.cluster.partitions.flusher import SYNC_THREADS
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.controller.raft.engine import RaftEngine
@@ -51,6 +52,8 @@ class Surroundings:
     """Starts a thread that works in rounds."""
     threads: Callable[[str, int], Executor] = _threads
     """Starts so many threads for single pieces of work."""
+    sync_threads: int = SYNC_THREADS
+    """Logs that are synced at the same time; more than one takes threads of the machine."""
     compactions: Callable[[], DoesCompactions] = CompactionProcess
     """Makes what compacts logs."""
     engine: Callable[..., RaftEngine] = RaftEngine

@@ -80,6 +80,7 @@ class SimulatedBroker(Broker):
             channels=lambda _: SimulatedChannels(machine.network, process),
             worker=self._worker,
             threads=lambda name, _: SimulatedExecutor(process, machine.delay_of(name)),
+            sync_threads=1,
             engine=self._engine,
             partition=watched(machine),
             due_reports=machine.machinery.due_reports,

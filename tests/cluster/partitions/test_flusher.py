@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from ottla.cluster.partitions.flusher import Flusher
+from ottla.cluster.partitions.flusher import SYNC_THREADS, Flusher
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset
 from tests.cluster.world import Counted, until
@@ -153,3 +153,48 @@ async def test_bug_in_an_observer_comes_out_of_run(counted: Counted) -> None:
 
     with pytest.raises(ZeroDivisionError):
         await running
+
+
+class LogThatWaitsForOthers(Log):
+    def __init__(self, together: threading.Barrier) -> None:
+        super().__init__()
+        self.together = together
+
+    def flush(self) -> Offset:
+        self.together.wait(10)
+        return super().flush()
+
+
+def one_round_of(logs: list[Log], counted: Counted) -> Flusher:
+    flusher = Flusher(instruments=counted)
+    for log in logs:
+        log.append(flusher)
+    flusher.stop()
+    return flusher
+
+
+async def test_logs_of_one_round_are_synced_at_the_same_time(counted: Counted) -> None:
+    together = threading.Barrier(SYNC_THREADS)
+    logs = [LogThatWaitsForOthers(together) for _ in range(SYNC_THREADS)]
+
+    await one_round_of(logs, counted).run()
+
+    assert [log.told for log in logs] == [[1]] * SYNC_THREADS
+
+
+async def test_each_log_of_a_round_with_more_logs_than_threads_is_synced_once(counted) -> None:
+    logs = [Log() for _ in range(100)]
+
+    await one_round_of(logs, counted).run()
+
+    assert [(log.syncs, log.told) for log in logs] == [(1, [1])] * 100
+
+
+@pytest.mark.parametrize("buggy", [0, 1])
+async def test_bug_on_any_thread_of_a_round_comes_out_of_run(counted: Counted, buggy: int) -> None:
+    together = threading.Barrier(2)
+    logs = [LogThatWaitsForOthers(together) for _ in range(2)]
+    logs[buggy].failing = ZeroDivisionError("a bug")
+
+    with pytest.raises(ZeroDivisionError):
+        await one_round_of(logs, counted).run()
