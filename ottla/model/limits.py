@@ -34,6 +34,9 @@ FETCH_RESPONSE_BYTES_DEFAULT: Final = 4 * MIB
 FETCH_PARTITION_BYTES_DEFAULT: Final = 1 * MIB
 """Kafka's ``max.partition.fetch.bytes``."""
 
+BATCHES_CHECKED_AT_ONCE_MAX: Final = 10_000
+"""Checksums of one read on the event loop: a few milliseconds. A thread reads what has more."""
+
 FETCH_TURN_BYTES: Final = 4 * MIB
 """Read from the page cache for one response before others get their turn of the event loop: a
 millisecond or two."""

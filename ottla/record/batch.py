@@ -57,6 +57,8 @@ HEADER: Final = Struct(">qiibIhiqqqhii")
 STAMPED: Final = Struct(">qii")
 CHECKED: Final = Struct(">hiqqqhii")
 """The header from the attributes on."""
+_OUTLINE: Final = Struct(">qi4xbI2xi")
+"""Base offset, length, magic, checksum and last offset delta."""
 _BASE_OFFSET: Final = Struct(">q")
 _LEADER_EPOCH: Final = Struct(">i")
 _LEADER_EPOCH_POSITION: Final = 12
@@ -246,6 +248,34 @@ def computed_crc(batch: RecordBatch) -> int:
 def crc_matches(batch: RecordBatch) -> bool:
     """Whether the checksum in the header is that of the bytes."""
     return computed_crc(batch) == batch.header.crc
+
+
+def sound_prefix(
+    buffer: Buffer, *, base_offset: int, end_offset: int, batches_max: int
+) -> tuple[int, int] | None:
+    """Return size and next offset of the sound batches that ``buffer`` begins with.
+
+    Those are whole, have the right checksum, follow each other from ``base_offset`` on, and end at
+    or before ``end_offset``. ``None``: there are more than ``batches_max`` of them.
+    """
+    view = memoryview(buffer)
+    size = len(view)
+    position, next_offset = 0, base_offset
+    for _ in range(batches_max + 1):
+        if position + HEADER_BYTES > size:
+            return position, next_offset
+        base, length, magic, crc, last_delta = _OUTLINE.unpack_from(view, position)
+        end = position + BASE_BYTES + length
+        if (
+            base != next_offset
+            or magic != MAGIC
+            or not position + HEADER_BYTES <= end <= size
+            or base + last_delta >= end_offset
+            or crc32c(view[position + CHECKED_FROM : end]) != crc
+        ):
+            return position, next_offset
+        position, next_offset = end, base + last_delta + 1
+    return None
 
 
 # --- Writing into the header --------------------------------------------------------

@@ -1,19 +1,20 @@
 """The files of one partition: their names and the layouts of what is in them.
 
 A partition is a directory, ``orders-0``. Its log is cut into *segments*; each is named by the
-offset of its first record, in twenty digits, and has up to six files:
+offset of its first record, in twenty digits, and has up to seven files:
 
 ==============  ================================================================================
 ``.log``        record batches, one after another, as the wire has them
 ``.index``      every few kilobytes of log: (offset - base, position), two int32
 ``.timeindex``  likewise: (largest timestamp so far, offset of its batch - base), int64 and int32
 ``.txnindex``   one entry for each aborted transaction that ends in the segment; mostly absent
+``.txncrc``     the CRC-32C of each of these entries, a uint32
 ``.snapshot``   what was known of the producers at this offset, where a segment begins or the log
                 ended when it was closed
 ``.producers``  what Kafka's snapshot leaves out; see :mod:`ottla.storage.log.earlier_batches`
 ==============  ================================================================================
 
-All integers are big-endian and signed. The layouts of the other five are Kafka's, so that its tools
+All integers are big-endian. All but ``.txncrc`` and ``.producers`` are Kafka's, so that its tools
 can read our files. Two habits differ, both of them invisible to a reader: Kafka makes the indexes
 of the last segment as large as they may become and cuts them when the segment is closed, while ours
 only ever hold what was written; and the indexes of the last segment may lag behind its log, because
@@ -31,13 +32,15 @@ LOG_SUFFIX: Final = ".log"
 OFFSET_INDEX_SUFFIX: Final = ".index"
 TIME_INDEX_SUFFIX: Final = ".timeindex"
 TRANSACTION_INDEX_SUFFIX: Final = ".txnindex"
+TRANSACTION_CHECKSUMS_SUFFIX: Final = ".txncrc"
+TRANSACTION_SUFFIXES: Final = (TRANSACTION_INDEX_SUFFIX, TRANSACTION_CHECKSUMS_SUFFIX)
 SNAPSHOT_SUFFIX: Final = ".snapshot"
 PRODUCERS_SUFFIX: Final = ".producers"
 SEGMENT_SUFFIXES: Final = (
     LOG_SUFFIX,
     OFFSET_INDEX_SUFFIX,
     TIME_INDEX_SUFFIX,
-    TRANSACTION_INDEX_SUFFIX,
+    *TRANSACTION_SUFFIXES,
     SNAPSHOT_SUFFIX,
     PRODUCERS_SUFFIX,
 )
@@ -54,6 +57,7 @@ SWAP_SUFFIX: Final = ".swap"
 OFFSET_ENTRY: Final = Struct(">ii")
 TIME_ENTRY: Final = Struct(">qi")
 TRANSACTION_ENTRY: Final = Struct(">hqqqq")
+TRANSACTION_CHECKSUM: Final = Struct(">I")
 TRANSACTION_ENTRY_VERSION: Final = 0
 
 RELATIVE_OFFSET_MAX: Final = 2**31 - 1

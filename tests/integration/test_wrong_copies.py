@@ -12,6 +12,7 @@ import pytest
 
 from ottla.client.admin.values import NewTopic
 from ottla.client.blocking import Admin, Consumer, Producer
+from ottla.model.ids import TopicPartition
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.integration.cluster_requests import DEADLINE_S, QUICK
 
@@ -203,3 +204,40 @@ def test_everything_is_there_and_the_wrong_copy_is_made_whole(
 
     assert copies.missing() == set()
     copies.wait_whole()
+
+
+def test_bits_that_flip_under_a_running_leader_are_repaired_for_the_reader(copies: Copies) -> None:
+    assert copies.missing() == set()  # it has been read once, and was sound
+    with Admin(copies.cluster.bootstrap) as admin:
+        (topic,) = admin.describe_topics([TOPIC])
+    log = min(
+        (copies.cluster.directory_of(topic.partitions[0].leader) / f"{TOPIC}-0").glob("*.log")
+    )
+    with log.open("r+b") as file:
+        file.seek(2_000)
+        file.write(b"/")
+
+    assert copies.missing() == set()
+    copies.wait_whole()
+
+
+def test_group_whose_coordinator_has_a_damaged_log_gets_its_offsets_from_another(tmp_path) -> None:
+    settings = {**QUICK, "offsets.topic.num.partitions": "1"}
+    partition = TopicPartition(TOPIC, 0)
+    with ClusterProcesses(data_directory=tmp_path, settings=settings) as cluster:
+        with Admin(cluster.bootstrap) as admin:
+            admin.create_topics([NewTopic(TOPIC, partitions=1, replication_factor=3)])
+            admin.alter_group_offsets("billing", {partition: 7})
+            (offsets,) = admin.describe_topics(["__consumer_offsets"])
+        leader = offsets.partitions[0].leader
+        successor = next(each for each in offsets.partitions[0].replicas if each != leader)
+        (log,) = (cluster.directory_of(successor) / "__consumer_offsets-0").glob("*.log")
+        with log.open("r+b") as file:
+            file.seek(log.read_bytes().index(b"billing"))
+            file.write(b"c")
+
+        cluster.brokers[leader].stop()
+
+        with Admin(cluster.bootstrap) as admin:
+            assert admin.group_offsets("billing")[partition].offset == 7
+        assert "is damaged" in cluster.brokers[successor].stderr()

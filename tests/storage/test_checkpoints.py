@@ -42,10 +42,16 @@ def disk() -> SimulatedDisk:
 # --- Offsets ----------------------------------------------------------------------------
 
 
-def test_offset_checkpoint_is_kafkas_byte_for_byte(disk: SimulatedDisk) -> None:
+def test_offset_checkpoint_is_kafkas_with_an_entry_for_its_checksum(disk: SimulatedDisk) -> None:
     OffsetCheckpoint(disk, FILE).write(OFFSETS)
 
-    assert disk.read(FILE) == b"0\n2\norders 0 17\nweb 1 23\n"
+    assert disk.read(FILE) == b"0\n3\n:crc32c 0 4009805449\norders 0 17\nweb 1 23\n"
+
+
+def test_offset_checkpoint_without_a_checksum_is_read(disk: SimulatedDisk) -> None:
+    disk.replace(FILE, b"0\n2\norders 0 17\nweb 1 23\n")
+
+    assert OffsetCheckpoint(disk, FILE).read() == OFFSETS
 
 
 def test_offsets_are_read_as_they_were_written(disk: SimulatedDisk) -> None:

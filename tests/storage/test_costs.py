@@ -55,7 +55,7 @@ def test_clean_start_reads_nothing_of_closed_segments(batches: int) -> None:
         active,
         f"{world.log.log_end_offset:020d}",  # its producers' snapshot
     }
-    assert len(disk.reads) < 25
+    assert len(disk.reads) < 40
 
 
 def test_clean_start_reads_little_of_the_active_segment() -> None:
@@ -70,19 +70,20 @@ def test_clean_start_reads_little_of_the_active_segment() -> None:
     assert sum(size for _, size in disk.reads) < 40_000  # of 900,000
 
 
-def test_recovery_reads_only_segments_past_the_recovery_point() -> None:
+def test_recovery_reads_nothing_before_the_last_segment_below_the_recovery_point() -> None:
     world, disk = filled(5_000, segment_bytes=20_000)
     world.log.flush()
     world.append(batch())
     world.checkpoint()
     world.log.abandon()
-    active = world.segment_bases()[-1]
+    *_, before, active = world.segment_bases()
     disk.reads.clear()
 
     world.log = world.open(clean=False)
 
     read = {name[:20] for name, _ in disk.reads if name.endswith((".log", "index"))}
-    assert read == {f"{active:020d}"}
+    assert read == {f"{before:020d}", f"{active:020d}"}  # of the one before, its last leader epoch
+    assert world.log.recovery.segments_scanned == 1
 
 
 @pytest.mark.parametrize("batches", [1_000, 20_000])

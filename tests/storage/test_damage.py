@@ -6,8 +6,9 @@ import pytest
 
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset
+from ottla.model.limits import BATCHES_CHECKED_AT_ONCE_MAX
 from ottla.storage.segment.damage import DamagedLogError
-from tests.storage.world import World, batches_in, values_in
+from tests.storage.world import NOW_MS, World, batch, batches_in, marker, values_in
 
 SMALL = {"segment_bytes": 800, "index_interval_bytes": 100}
 
@@ -259,3 +260,62 @@ def test_altered_base_offset_is_damage_and_nothing_beyond_it_is_read(byte: int, 
     assert len(offsets) <= offset
     assert error.damage.path == world.file(second, ".log")
     assert error.damage.position == position
+
+
+@pytest.mark.parametrize("closed", [True, False])
+def test_bit_that_flips_while_the_log_is_open_reaches_no_reader(*, closed: bool) -> None:
+    world = World()
+    world.append_each(3)
+    if closed:
+        world.log.roll(now_ms=NOW_MS)
+    size = len(world.content(0, ".log")) // 3
+    assert len(values_in(world.log)) == 3
+
+    for byte in (*range(12), *range(16, size)):  # nothing covers the leader epoch between them
+        world.disk.flip_bit(world.file(0, ".log"), size + byte, byte % 8)
+        assert world.log.read(Offset(0), max_bytes=10_000, end_offset=Offset(3)).next_offset == 1
+        with pytest.raises(DamagedLogError):
+            world.log.read(Offset(1), max_bytes=10_000, end_offset=Offset(3))
+        world.disk.flip_bit(world.file(0, ".log"), size + byte, byte % 8)
+
+
+def test_aborted_transaction_that_changes_while_the_log_is_open_is_damage() -> None:
+    world = World()
+    world.append(batch(producer=7, transactional=True))
+    world.append(marker(producer=7, aborted=True))
+    world.log.roll(now_ms=NOW_MS)
+    world.disk.flip_bit(world.file(0, ".txnindex"), 9)  # the producer
+
+    with pytest.raises(DamagedLogError, match="txnindex"):
+        world.log.aborted_transactions(start_offset=Offset(0), end_offset=Offset(2))
+    assert any("txnindex is damaged" in finding for finding in world.findings())
+
+
+def test_damaged_timestamp_of_a_batch_does_not_age_its_segment() -> None:
+    world = World()
+    world.append(batch(at_ms=1 << 40))
+    world.log.roll(now_ms=NOW_MS)
+    world.log.close()
+    world.checkpoint()
+    world.disk.flip_bit(world.file(0, ".log"), 37)
+
+    (segment,) = world.open(clean=True).closed_segments()
+
+    assert segment.largest_timestamp_ms == 1 << 40
+
+
+def test_search_by_time_that_meets_a_damaged_batch_says_so() -> None:
+    world = World()
+    world.append(batch(b"value"))
+    world.disk.flip_bit(world.file(0, ".log"), 68)
+
+    with pytest.raises(DamagedLogError):
+        world.log.offset_for_timestamp(0, end_offset=Offset(1))
+
+
+def test_very_many_batches_are_not_checked_while_others_wait() -> None:
+    world = World()
+    end = world.append(*[batch()] * (BATCHES_CHECKED_AT_ONCE_MAX + 1)).end_offset
+
+    assert world.log.read(Offset(0), max_bytes=1 << 20, end_offset=end, cached_only=True) is None
+    assert world.log.read(Offset(0), max_bytes=1 << 20, end_offset=end).next_offset == end

@@ -130,14 +130,12 @@ def test_offset_entry_is_relative_to_the_segment(disk: SimulatedDisk) -> None:
     assert disk.read(DIRECTORY / "00000000000000000100.index") == pack(">iiii", 41, 4200, 83, 8470)
 
 
-def test_lookup_by_offset_and_by_position(disk: SimulatedDisk) -> None:
+def test_lookup_by_offset(disk: SimulatedDisk) -> None:
     index = offset_index(disk, (141, 4200), (183, 8470))
 
     assert index.at_or_before(140) is None
     assert index.at_or_before(141) == OffsetPosition(141, 4200)
     assert index.at_or_before(9_999) == OffsetPosition(183, 8470)
-    assert index.at_or_before_position(4199) is None
-    assert index.at_or_before_position(8469) == OffsetPosition(141, 4200)
 
 
 @given(st.lists(st.integers(1, 1000), max_size=30), st.integers(0, 30_000))

@@ -25,7 +25,6 @@ from ottla.cluster.services.transaction_markers import append_marker
 from ottla.coordinator.effects import GroupRecord
 from ottla.model.errors import (
     CoordinatorNotAvailableError,
-    CorruptMessageError,
     NotCoordinatorError,
     NotEnoughReplicasError,
     OttlaError,
@@ -34,7 +33,7 @@ from ottla.model.errors import (
 from ottla.model.ids import LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicPartition
 from ottla.model.limits import GROUP_BATCH_BYTES_MAX, GROUP_LOG_READ_BYTES
 from ottla.model.transactions import ProducerIdentity
-from ottla.record.batch import BatchHeader, RecordBatch, crc_matches, split_batches
+from ottla.record.batch import BatchHeader, RecordBatch, split_batches
 from ottla.record.builder import BatchBuilder
 from ottla.record.keys import read_pairs
 from ottla.record.records import iterate_records, record_bytes
@@ -42,6 +41,7 @@ from ottla.record.transaction_markers import read_marker
 from ottla.replication.leader import ACKS_ALL
 from ottla.runtime.clock import Clock
 from ottla.runtime.purgatory import Outcome, Purgatory
+from ottla.storage.segment.damage import DamagedLogError
 
 LatestValues: TypeAlias = dict[bytes | None, bytes | None]
 """What the last record of each key says; ``None``: the key is gone. No coordinator writes a record
@@ -231,7 +231,7 @@ class GroupLog:
 
         Raises:
             NotCoordinatorError: the epoch is over.
-            CorruptMessageError, InvalidRecordError: the log is damaged.
+            DamagedLogError, InvalidRecordError: the log is damaged.
             OffsetOutOfRangeError: ``offset`` was deleted.
             StorageError: the disk failed.
         """
@@ -239,9 +239,13 @@ class GroupLog:
         end_offset = self.end_offset
         if offset >= end_offset:
             return offset
-        return await asyncio.get_running_loop().run_in_executor(
-            self._context.readers, partial(self._read, offset, end_offset, contents)
-        )
+        try:
+            return await asyncio.get_running_loop().run_in_executor(
+                self._context.readers, partial(self._read, offset, end_offset, contents)
+            )
+        except DamagedLogError as error:
+            self.partition.damage_found(error)  # so that a broker with a sound copy coordinates
+            raise
 
     def _read(self, offset: Offset, end_offset: Offset, contents: LogContents) -> Offset:
         read = self.partition.log.read(
@@ -250,7 +254,7 @@ class GroupLog:
         assert read is not None, "a read that may wait does not give up"
         latest, transactions = contents.latest, contents.transactions
         for batch in split_batches(read.records):
-            header = _checked(batch).header
+            header = batch.header
             if header.is_control:
                 ended = transactions.pop(header.producer_id, None)
                 if ended is not None and not read_marker(batch).aborted:
@@ -279,14 +283,6 @@ def _transaction_of(header: BatchHeader, transactions: OpenTransactions) -> Late
     latest = {} if known is None else known.latest
     transactions[producer.producer_id] = OpenTransaction(producer, latest)
     return latest
-
-
-def _checked(batch: RecordBatch) -> RecordBatch:
-    if not crc_matches(batch):
-        raise CorruptMessageError(
-            f"the batch at offset {batch.header.base_offset} does not have its checksum"
-        )
-    return batch
 
 
 def _batches(records: Sequence[GroupRecord], *, timestamp_ms: int) -> list[RecordBatch]:

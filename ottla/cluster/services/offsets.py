@@ -43,6 +43,7 @@ from ottla.runtime.clock import Clock
 from ottla.runtime.purgatory import Outcome, Purgatory
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.log.removal import RemovedSegments
+from ottla.storage.segment.damage import DamagedLogError
 from ottla.storage.segment.time_lookup import FoundRecord
 
 HIGH_WATERMARK: Final = Offset(-1)
@@ -141,9 +142,13 @@ class BrokerOffsetsService:
                     "special position, and milliseconds since 1970 for a time"
                 )
             look_up = partial(log.offset_for_timestamp, position, end_offset=end_offset)
-        found: FoundRecord | None = await asyncio.get_running_loop().run_in_executor(
-            self._readers, look_up
-        )
+        try:
+            found: FoundRecord | None = await asyncio.get_running_loop().run_in_executor(
+                self._readers, look_up
+            )
+        except DamagedLogError as error:
+            partition.damage_found(error)
+            raise
         if found is None:
             return OffsetFound(NO_OFFSET, NO_TIMESTAMP_MS, current_epoch)
         return OffsetFound(

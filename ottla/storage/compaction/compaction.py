@@ -24,7 +24,7 @@ from ottla.storage.compaction.key_hashes import KeyHashes
 from ottla.storage.compaction.latest_offsets import LatestOffsets
 from ottla.storage.compaction.rules import CompactedTo, CompactionRules, SegmentToCompact
 from ottla.storage.compaction.segment_writer import SegmentWriter, TooLargeError
-from ottla.storage.format import LOG_SUFFIX, TRANSACTION_INDEX_SUFFIX, segment_file
+from ottla.storage.format import LOG_SUFFIX, segment_file
 from ottla.storage.segment.batch_scan import BatchScan
 from ottla.storage.segment.damage import Damage, DamagedLogError
 from ottla.storage.segment.transaction_index import AbortedTransaction, TransactionIndex
@@ -155,13 +155,14 @@ class Compaction:
         They count for readers that still have the old segments, and go with the markers. ``None``
         if the segment has no index of them.
         """
-        path = segment_file(self._directory, segment.base_offset, TRANSACTION_INDEX_SUFFIX)
-        if not self._file_system.exists(path):
-            return None
         index = TransactionIndex(
             self._directory, segment.base_offset, file_system=self._file_system, exists=True
         )
+        if not any(map(self._file_system.exists, index.paths)):
+            return None
         try:
+            if (damage := index.unsound()) is not None:
+                raise DamagedLogError(damage)
             return {entry.last_offset: entry for entry in index.ended_from(0)}
         finally:
             index.close()

@@ -135,7 +135,7 @@ class SegmentWriter:
         self._remove_files()
 
     def _remove_files(self) -> None:
-        for path in (self._path, *self._indexes.paths, self._transactions.path):
+        for path in (self._path, *self._indexes.paths, *self._transactions.paths):
             if self._file_system.exists(path):
                 self._file_system.remove(path)
 

@@ -8,8 +8,9 @@
 ``meta.properties``                   whose directory this is
 ====================================  =====================================================
 
-All are Kafka's, byte for byte but for the date in ``meta.properties`` and a few lines more in it,
-and all are replaced atomically.
+All have Kafka's formats, and all are replaced atomically. ``meta.properties`` has a few lines more.
+A file of offsets has the CRC-32C of its other entries as the offset of a topic that cannot exist,
+because one wrong digit would delete records. 0.1.0 and Kafka pass over that entry, and write none.
 """
 
 from __future__ import annotations
@@ -36,6 +37,7 @@ HIGH_WATERMARK_FILE: Final = "replication-offset-checkpoint"
 CLEAN_SHUTDOWN_FILE: Final = ".kafka_cleanshutdown"
 META_PROPERTIES_FILE: Final = "meta.properties"
 
+_CHECKSUM: Final = TopicPartition(":crc32c", 0)
 _CLEAN_SHUTDOWN_VERSION: Final = 0
 _META_PROPERTIES_VERSION: Final = "1"
 
@@ -90,7 +92,7 @@ class OffsetCheckpoint:
             reason = "it is not what the last clean stop wrote"
             raise DamagedCheckpointError(self._path, reason, remedy)
         try:
-            self._offsets = dict(decode_lines(content, _as_offset))
+            self._offsets = decode_offsets(content)
         except ValueError as error:
             raise DamagedCheckpointError(self._path, str(error), remedy) from None
         return dict(self._offsets)
@@ -100,10 +102,7 @@ class OffsetCheckpoint:
 
         Waits for the disk. Raises :exc:`OSError`; the old file is there then.
         """
-        content = encode_lines(
-            f"{topic} {partition} {offset}"
-            for (topic, partition), offset in sorted(offsets.items())
-        )
+        content = _encode_offsets({**offsets, _CHECKSUM: Offset(crc32c(_encode_offsets(offsets)))})
         if content != self._written:
             self._file_system.replace(self._path, content)
             self._written = content
@@ -118,6 +117,21 @@ class OffsetCheckpoint:
             rest = dict(self._offsets)
             del rest[topic_partition]
             self.write(rest)
+
+
+def decode_offsets(content: bytes) -> dict[TopicPartition, Offset]:
+    """Read a file of offsets; :exc:`ValueError` with the reason, if it is damaged."""
+    offsets = dict(decode_lines(content, _as_offset))
+    checksum = offsets.pop(_CHECKSUM, None)
+    if checksum is not None and checksum != crc32c(_encode_offsets(offsets)):
+        raise ValueError("its entries do not have the checksum that it names")
+    return offsets
+
+
+def _encode_offsets(offsets: Mapping[TopicPartition, Offset]) -> bytes:
+    return encode_lines(
+        f"{topic} {partition} {offset}" for (topic, partition), offset in sorted(offsets.items())
+    )
 
 
 def _as_offset(words: Sequence[str]) -> tuple[TopicPartition, Offset]:
@@ -172,8 +186,8 @@ class CleanShutdownMarker:
     ) -> None:
         """Say, durably, that everything is on disk and closed. Raises :exc:`OSError`.
 
-        ``checksums`` are of the checkpoints. They hold no checksum themselves, and a digit more or
-        less in them would hide records.
+        ``checksums`` are of the checkpoints. They show that a sound one is of this stop, and not
+        an older one.
         """
         document: dict[str, object] = {
             "version": _CLEAN_SHUTDOWN_VERSION,

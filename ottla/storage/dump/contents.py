@@ -32,6 +32,7 @@ from ottla.storage.directory.checkpoints import (
     RECOVERY_POINT_FILE,
     MetaProperties,
     decode_clean_shutdown,
+    decode_offsets,
 )
 from ottla.storage.directory.partition_metadata import FILE_NAME as PARTITION_METADATA_FILE
 from ottla.storage.directory.partition_metadata import decode_partition_metadata
@@ -45,7 +46,6 @@ from ottla.storage.log.loss_mark import FILE_NAME as LOSS_MARK_FILE
 from ottla.storage.log.loss_mark import decode_loss_mark
 from ottla.storage.log.truncation_note import FILE_NAME as CUT_MARK_FILE
 from ottla.storage.log.truncation_note import decode_truncation_mark
-from ottla.storage.text_checkpoint import decode_lines
 
 _TEXT_BYTES_MAX: Final = 1024 * 1024
 """A file of text that is larger is none of ours."""
@@ -137,22 +137,14 @@ def _dump_file(path: Path, *, file_system: FileSystem, records: bool) -> Iterato
         yield Finding(path, None, reason)
 
 
-def _check_offsets(content: bytes) -> None:
-    def as_offset(words: Sequence[str]) -> int:
-        _, _, offset = words
-        return int(offset)
-
-    decode_lines(content, as_offset)
-
-
 _CHECKS: Final[dict[str, Callable[[bytes], object]]] = {
     EPOCHS_FILE: LeaderEpochs.decode,
     PARTITION_METADATA_FILE: decode_partition_metadata,
     META_PROPERTIES_FILE: MetaProperties.decode,
     CLEAN_SHUTDOWN_FILE: decode_clean_shutdown,
-    RECOVERY_POINT_FILE: _check_offsets,
-    LOG_START_OFFSET_FILE: _check_offsets,
-    HIGH_WATERMARK_FILE: _check_offsets,
+    RECOVERY_POINT_FILE: decode_offsets,
+    LOG_START_OFFSET_FILE: decode_offsets,
+    HIGH_WATERMARK_FILE: decode_offsets,
     CUT_MARK_FILE: decode_truncation_mark,
     LOSS_MARK_FILE: decode_loss_mark,
 }

@@ -25,6 +25,7 @@ from ottla.storage.format import (
     SNAPSHOT_SUFFIX,
     TIME_ENTRY,
     TIME_INDEX_SUFFIX,
+    TRANSACTION_CHECKSUMS_SUFFIX,
     TRANSACTION_ENTRY,
     TRANSACTION_INDEX_SUFFIX,
     segment_file,
@@ -34,7 +35,7 @@ from ottla.storage.log.producer_state import decode_entries
 from ottla.storage.segment.batch_scan import BatchScan, walk_headers
 from ottla.storage.segment.offset_index import OffsetPosition
 from ottla.storage.segment.time_index import TimestampOffset
-from ottla.storage.segment.transaction_index import AbortedTransaction
+from ottla.storage.segment.transaction_index import AbortedTransaction, TransactionIndex
 
 _END: Final[tuple[int, BatchHeader | None]] = (0, None)
 
@@ -65,6 +66,7 @@ class SegmentDump:
             OFFSET_INDEX_SUFFIX: self._offset_index,
             TIME_INDEX_SUFFIX: self._time_index,
             TRANSACTION_INDEX_SUFFIX: self._transaction_index,
+            TRANSACTION_CHECKSUMS_SUFFIX: self._transaction_checksums,
             SNAPSHOT_SUFFIX: self._snapshot,
             PRODUCERS_SUFFIX: self._earlier_batches,
         }
@@ -156,6 +158,17 @@ class SegmentDump:
             if not last_offset < transaction.last_offset > transaction.first_offset:
                 yield Finding(path, position, f"{transaction} ends out of order")
             last_offset = transaction.last_offset
+
+    def _transaction_checksums(self, path: Path) -> Iterator[Item]:
+        index = TransactionIndex(
+            self._directory, self._base_offset, file_system=self._file_system, exists=True
+        )
+        try:
+            damage = index.unsound()
+        finally:
+            index.close()
+        if damage is not None:
+            yield Finding(path, None, f"{damage}; the next start writes it anew")
 
     def _entries(self, path: Path, entry: Struct) -> Iterator[tuple[int, tuple[int, ...]]]:
         """Yield (position, entry) of a file of entries of one size."""

@@ -7,6 +7,9 @@
 Records before it are read only to drop those whose keys have come again since. So the note must not
 promise too much: before a log is cut below it, it is removed. One that is lost means more to read.
 The file is in the format of Kafka's checkpoints; Kafka ignores it.
+
+The line ends with the CRC-32C of these numbers. With an offset that is too large, compaction would
+remove the deletion of a key and leave its old value.
 """
 
 from __future__ import annotations
@@ -14,6 +17,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
+
+from crc32c import crc32c
 
 from ottla.runtime.files import FileSystem
 from ottla.storage.compaction.rules import CompactedTo
@@ -29,7 +34,7 @@ def write_compacted_to(directory: Path, done: CompactedTo, *, file_system: FileS
         _NONE if time_ms is None else time_ms for time_ms in (done.horizon_ms, done.finished_at_ms)
     )
     line = f"{done.offset} {horizon_ms} {finished_at_ms}"
-    file_system.replace(directory / FILE_NAME, encode_lines([line]))
+    file_system.replace(directory / FILE_NAME, encode_lines([f"{line} {crc32c(line.encode())}"]))
 
 
 def read_compacted_to(directory: Path, *, file_system: FileSystem) -> CompactedTo:
@@ -61,5 +66,7 @@ def remove_compacted_to(directory: Path, *, file_system: FileSystem) -> None:
 
 
 def _as_numbers(words: Sequence[str]) -> tuple[int, int, int]:
-    offset, horizon_ms, finished_at_ms = map(int, words)
+    offset, horizon_ms, finished_at_ms, checksum = map(int, words)
+    if checksum != crc32c(" ".join(words[:-1]).encode()):
+        raise ValueError("it does not have its checksum")
     return offset, horizon_ms, finished_at_ms

@@ -26,7 +26,7 @@ from ottla.storage.format import (
     LOG_SUFFIX,
     PRODUCERS_SUFFIX,
     SNAPSHOT_SUFFIX,
-    TRANSACTION_INDEX_SUFFIX,
+    TRANSACTION_SUFFIXES,
     parse_name,
 )
 from ottla.storage.log.swapping import finish_interrupted
@@ -40,7 +40,7 @@ class Listing:
     """Of the segments, in order."""
     snapshot_offsets: tuple[int, ...]
     transaction_index_offsets: frozenset[int]
-    """Base offsets of the segments that have a transaction index."""
+    """Base offsets of the segments that have a transaction index, or its checksums."""
     removed: tuple[str, ...] = ()
     """Leftovers that were there and are not any more."""
     deleted: tuple[str, ...] = ()
@@ -59,7 +59,9 @@ class Listing:
         return cls(
             base_offsets=tuple(sorted(found.get(LOG_SUFFIX, ()))),
             snapshot_offsets=tuple(sorted(found.get(SNAPSHOT_SUFFIX, ()))),
-            transaction_index_offsets=frozenset(found.get(TRANSACTION_INDEX_SUFFIX, ())),
+            transaction_index_offsets=frozenset(
+                offset for suffix in TRANSACTION_SUFFIXES for offset in found.get(suffix, ())
+            ),
             removed=tuple(removed),
             deleted=tuple(deleted),
         )

@@ -12,6 +12,7 @@ from collections.abc import Iterable
 from ottla.record.batch import RecordBatch
 from ottla.record.transaction_markers import read_marker
 from ottla.storage.log.producer_state import ProducerStates
+from ottla.storage.segment.batch_scan import BatchScan
 from ottla.storage.segment.reader import SegmentReader, trusting_index_first
 from ottla.storage.segment.segment import Segment
 from ottla.storage.segment.transaction_index import AbortedTransaction
@@ -65,6 +66,22 @@ def replay(
         end = min(end_offset, segment.extent.next_offset)
         if start < end:
             _replay_segment(producers, segment, start_offset=start, end_offset=end)
+
+
+def rebuild_transaction_index(producers: ProducerStates, segment: Segment) -> None:
+    """Write the transaction index of a segment anew; ``producers`` are those at its base offset.
+
+    Reads and checks every batch. Waits for the disk.
+
+    Raises:
+        DamagedLogError: there are no sound batches where they should be.
+    """
+    end_offset, size = segment.extent
+    scan = BatchScan(segment.log, next_offset=segment.base_offset, end=size)
+    aborted = [found for _, batch in scan if (found := remember(producers, batch)) is not None]
+    if scan.next_offset != end_offset and (damaged := segment.damaged()) is not None:
+        raise damaged
+    segment.transactions.replace(aborted)
 
 
 def _replay_segment(

@@ -2,8 +2,8 @@
 
 After a clean stop everything is as it was left. The names of the files give the segments; of the
 last one the end is read; the producers come from the snapshot taken at the stop. Of closed segments
-only names and sizes are looked at, so opening costs the same however much is in them; whether each
-goes as far as the next one is seen when it is read.
+only names, sizes, aborted transactions and a few leader epochs are looked at, so opening costs the
+same however much is in them; whether each goes as far as the next one is seen when it is read.
 
 That it *is* as it was left is seen by its end: the checkpoint of a clean stop says where that was.
 A log that ends before has lost records, however sound the rest is. One that goes on beyond is not
@@ -49,15 +49,14 @@ from ottla.storage.log.loss_mark import (
     remove_loss_mark,
     write_loss_mark,
 )
-from ottla.storage.log.producer_replay import replay
+from ottla.storage.log.producer_replay import rebuild_transaction_index, replay
 from ottla.storage.log.producer_snapshots import ProducerSnapshots
 from ottla.storage.log.producer_state import ProducerStates
 from ottla.storage.log.removal import unlink
 from ottla.storage.log.salvage import Loss
 from ottla.storage.log.segment_recovery import (
-    NO_EPOCH,
     enter_epoch,
-    last_epoch,
+    epochs_match,
     scan_segment,
     sound_end_after,
 )
@@ -313,15 +312,22 @@ class _Recovery:
         """Find leader epochs and producers as of ``end_offset``, which ends ``trusted``."""
         if self._is_new:
             return
-        if not self._load_epochs():
+        if not self._load_epochs(trusted):
             for segment in trusted:
                 for _, header in segment.headers():
                     enter_epoch(self._epochs, header)
         self._epochs.truncate_to_end(Offset(end_offset))
+        for segment in trusted:
+            if segment.transactions.unsound() is not None:
+                self._find_producers(trusted, end_offset=segment.base_offset)
+                rebuild_transaction_index(self._producers, segment)
+        self._find_producers(trusted, end_offset=end_offset)
+
+    def _find_producers(self, trusted: Sequence[Segment], *, end_offset: int) -> None:
         known = self._snapshots.load(self._producers, offset_max=end_offset)
         replay(self._producers, trusted, start_offset=known or 0, end_offset=end_offset)
 
-    def _load_epochs(self) -> bool:
+    def _load_epochs(self, trusted: Sequence[Segment]) -> bool:
         """Return whether there was a sound file of them that lists any."""
         path = self._directory / EPOCHS_FILE
         if not self._file_system.exists(path):
@@ -330,25 +336,25 @@ class _Recovery:
             self._epochs = LeaderEpochs.decode(self._file_system.read(path))
         except ValueError:
             return False
-        if self._clean and not self._epochs_agree():
+        if not self._epochs_agree(trusted):
             self._epochs = LeaderEpochs()
             return False
         self._epochs_written = self._epochs.entries
         return bool(self._epochs_written)
 
-    def _epochs_agree(self) -> bool:
-        """After a clean stop: whether the epochs begin and end as the log does.
+    def _epochs_agree(self, trusted: Sequence[Segment]) -> bool:
+        """Whether the epochs begin as the log does, and are those of the ``trusted`` segments.
 
         Their file has no checksum, and one digit more or less would hide records.
         """
         entries = self._epochs.entries
         if not entries:
             return True
-        start_offset = max(self._log_start_offset, self._segments[0].base_offset)
-        if entries[0].start_offset > start_offset:
+        start_offset = max(self._opening.log_start_offset, self._segments[0].base_offset)
+        start_is_known = self._clean or self._opening.start_is_durable
+        if start_is_known and entries[0].start_offset > start_offset:
             return False
-        active = self._segments[-1]
-        return active.extent.size_bytes == 0 or last_epoch(active) in {entries[-1].epoch, NO_EPOCH}
+        return not trusted or epochs_match(self._epochs, Segments(trusted))
 
     def _accept(self, index: int, scan: BatchScan) -> bool:
         """Decide what the end of a scan means; return whether the next segment follows on."""
@@ -447,9 +453,11 @@ class _Recovery:
     def _state(self) -> LogState:
         end_offset = self._segments[-1].extent.next_offset
         start_offset = max(self._log_start_offset, self._segments[0].base_offset)
-        if self._epochs.entries and self._epochs.entries[0].start_offset <= end_offset:
-            # Epochs begin where the log does. They may have been written after the checkpoint.
-            start_offset = max(start_offset, self._epochs.entries[0].start_offset)
+        if self._epochs_written and self._epochs.entries:
+            # Epochs begin where the log does, which counts where no checkpoint says that. Never
+            # later than in their file: a wrong epoch in a batch displaces all entries before it.
+            first = min(self._epochs_written[0].start_offset, self._epochs.entries[0].start_offset)
+            start_offset = max(start_offset, first)
         if start_offset > end_offset:
             # What was left of the log had been deleted by request.
             self._begin_anew(start_offset)

@@ -8,21 +8,27 @@ epochs, the producers. What is wrong with it is found out here; what that means 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Final
 
-from ottla.model.errors import InvalidRecordError, StorageError
+from ottla.model.errors import CorruptMessageError, InvalidRecordError, StorageError
 from ottla.model.ids import LeaderEpoch, Offset
 from ottla.record.batch import BatchHeader
 from ottla.storage.log.leader_epochs import LeaderEpochs
 from ottla.storage.log.producer_replay import remember
 from ottla.storage.log.producer_state import ProducerStates
 from ottla.storage.segment.batch_scan import BatchScan
+from ottla.storage.segment.damage import DamagedLogError
 from ottla.storage.segment.indexes import Span
-from ottla.storage.segment.segment import Extent, Segment
+from ottla.storage.segment.reader import SegmentReader
+from ottla.storage.segment.segment import Extent, Segment, Segments
 from ottla.storage.segment.sound_batches import sound_end_beyond
 
 NO_EPOCH: Final = -1
 """Of batches from before there were leader epochs."""
+
+_LEADER_CHANGES_COMPARED: Final = 4
+"""Each costs a start two searches in an index, for every partition."""
 
 
 def scan_segment(
@@ -63,17 +69,29 @@ def enter_epoch(leader_epochs: LeaderEpochs, header: BatchHeader) -> None:
         leader_epochs.assign(LeaderEpoch(epoch), Offset(header.base_offset))
 
 
-def last_epoch(segment: Segment) -> int:
-    """Return the leader epoch of the last batch of a segment whose end was just looked at.
+def epochs_match(leader_epochs: LeaderEpochs, segments: Segments) -> bool:
+    """Whether the last batch, and those around the newest changes of leader, have their epochs.
 
-    Raises:
-        DamagedLogError: there are no sound batches where they should be.
+    Followers are compared by these. Reads a few headers; where they are damaged, readers find out.
     """
-    entry = segment.indexes.offset.last()
-    epoch = NO_EPOCH
-    for _, header in segment.headers(0 if entry is None else entry.position):
-        epoch = header.partition_leader_epoch
-    return epoch
+    entries = leader_epochs.entries
+    first_offset = max(entries[0].start_offset, segments.all[0].base_offset)
+    end_offset = segments.active.extent.next_offset
+    changes = [entry.start_offset for entry in entries[1:][-_LEADER_CHANGES_COMPARED:]]
+    for offset in (*changes, *(offset - 1 for offset in changes), end_offset - 1):
+        if first_offset <= offset < end_offset:
+            epoch = _epoch_at(segments.from_offset(offset)[0], offset)
+            if epoch not in {leader_epochs.epoch_at(Offset(offset)), NO_EPOCH}:
+                return False
+    return True
+
+
+def _epoch_at(segment: Segment, offset: int) -> int:
+    with suppress(CorruptMessageError, DamagedLogError):
+        for _, header in SegmentReader(segment).headers_from(offset):
+            if header.next_offset > offset:
+                return header.partition_leader_epoch
+    return NO_EPOCH
 
 
 def sound_end_after(scan: BatchScan, segment: Segment, later: Sequence[Segment]) -> int | None:

@@ -8,12 +8,14 @@ after that entry.
 
 from __future__ import annotations
 
+from contextlib import suppress
+from itertools import islice
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from ottla.model.errors import CorruptMessageError
 from ottla.model.ids import NO_TIMESTAMP_MS
-from ottla.record.batch import HEADER_BYTES, BatchHeader, read_header
+from ottla.record.batch import HEADER_BYTES, BatchHeader, RecordBatch, crc_matches, read_header
 from ottla.runtime.files import File, FileSystem
 from ottla.storage.format import OFFSET_ENTRY, TIME_ENTRY
 from ottla.storage.segment.batch_scan import read_bytes, walk_headers
@@ -22,6 +24,9 @@ from ottla.storage.segment.offset_index import OffsetIndex, OffsetPosition
 from ottla.storage.segment.time_index import TimeIndex, TimestampOffset
 
 NO_LARGEST: Final = TimestampOffset(NO_TIMESTAMP_MS, -1)
+
+_BATCHES_COMPARED: Final = 64
+"""With the end of a time index, at each of two places: all between two entries, by default."""
 
 
 class Span(NamedTuple):
@@ -214,6 +219,8 @@ class SegmentIndexes:
         elif self._entry_is_due(log, size_bytes):
             return "the offset index has no entries"
         if largest is not None:
+            if self._has_later_batch(log, size_bytes, largest):
+                return "the time index has lost its end"
             return self._largest_is_wrong(log, size_bytes, largest)
         if size_bytes and read_header(read_bytes(log, 0, HEADER_BYTES)).newest_record_ms >= 0:
             return "the time index has no entries"
@@ -225,11 +232,31 @@ class SegmentIndexes:
                 return True
         return False
 
+    def _has_later_batch(self, log: File, size_bytes: int, largest: TimestampOffset) -> bool:
+        """Look at the batches behind ``largest``, and at the last ones.
+
+        Retention deletes a segment by ``largest``, and on all replicas.
+        """
+        for entry in dict.fromkeys((self.offset.at_or_before(largest.offset), self.offset.last())):
+            start = 0 if entry is None else entry.position
+            # If it is the log that is wrong, what lies before can still be read.
+            with suppress(CorruptMessageError):
+                headers = walk_headers(log, position=start, end=size_bytes)
+                behind = (header for _, header in headers if header.base_offset > largest.offset)
+                for header in islice(behind, _BATCHES_COMPARED):
+                    if header.newest_record_ms > largest.timestamp_ms:
+                        return True
+        return False
+
     def _largest_is_wrong(self, log: File, size_bytes: int, largest: TimestampOffset) -> str | None:
         entry = self.offset.at_or_before(largest.offset)
         position = 0 if entry is None else entry.position
-        for _, header in walk_headers(log, position=position, end=size_bytes):
-            if header.last_offset == largest.offset and header.newest_record_ms == largest[0]:
+        for at, header in walk_headers(log, position=position, end=size_bytes):
+            if header.last_offset == largest.offset and (
+                header.newest_record_ms == largest.timestamp_ms
+                # A damaged batch does not overrule the index.
+                or not crc_matches(RecordBatch.at(read_bytes(log, at, header.size_bytes)))
+            ):
                 return None
             if header.last_offset >= largest.offset:
                 break

@@ -23,7 +23,6 @@ from ottla.storage.format import OFFSET_ENTRY, OFFSET_INDEX_SUFFIX, segment_file
 from ottla.storage.segment.entry_file import EntryFile
 
 _relative_offset = itemgetter(0)
-_position = itemgetter(1)
 
 
 class OffsetPosition(NamedTuple):
@@ -59,14 +58,6 @@ class OffsetIndex:
             self.entries.last_at_most(
                 _relative_offset, offset - self._base_offset, cached_only=cached_only
             )
-        )
-
-    def at_or_before_position(
-        self, position: int, *, cached_only: bool = False
-    ) -> OffsetPosition | None:
-        """Return the last entry whose batch begins at ``position`` or before it."""
-        return self._absolute(
-            self.entries.last_at_most(_position, position, cached_only=cached_only)
         )
 
     def last(self) -> OffsetPosition | None:

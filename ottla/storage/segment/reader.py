@@ -3,20 +3,16 @@
     max_bytes from here
     |<----------------------------------->|
     [ offset ][        ][        ][       |]     cut back to a batch boundary
-                                  ^ the offset index knows a boundary close by
 
-Both ends are batch boundaries, and the headers of what lies between are not looked at: the offset
-index gives a boundary at most ``index.interval.bytes`` (or one batch) away, and from there headers
-are walked. At the lower end that costs a small read of its own, unless the position is known from a
-read that stopped there; at the upper end the bytes are at hand already. The records
-themselves come with one read.
+The offset index gives a boundary at most ``index.interval.bytes`` (or one batch) before the offset,
+and from there headers are walked. That costs a small read of its own, unless the position is known
+from a read that stopped there. The records themselves come with one read.
 
-The checksum of a batch does not cover its offsets. So each header that is looked at must follow on
-from the one before, and what a read returns ends where the last of its headers says. A closed
-segment that ends before the next one begins is an error for a reader there, never a gap.
-
-What was in the file when it was opened is checked by its checksums when it is read first
-(:class:`~ottla.storage.segment.segment.CheckedRange`): a reader gets what was written, or an error.
+Every batch is checked by its checksum each time it is read: what was written or checked a while ago
+may come from the disk by now, and many clients do not check. The checksum does not cover offsets,
+so each batch must also follow on from the one before. A read ends before a batch that is not sound,
+and a reader there gets an error, as at the end of a closed segment that ends before the next one
+begins.
 
 Whatever the index says is checked against the header that it points at. Where they disagree, the
 index is rebuilt (of a closed segment) or done without (of the one being written).
@@ -26,25 +22,22 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import TypeVar
+from typing import Final, TypeVar
 
 from ottla.model.errors import CorruptMessageError, StorageError
-from ottla.record.batch import (
-    HEADER_BYTES,
-    BatchHeader,
-    crc_matches,
-    read_header,
-    split_batches,
-)
+from ottla.model.limits import BATCHES_CHECKED_AT_ONCE_MAX, KIB
+from ottla.record.batch import HEADER_BYTES, BatchHeader, read_header, sound_prefix
 from ottla.record.rewriting import gap, is_gap
 from ottla.storage.segment.batch_scan import read_bytes, walk_headers
 from ottla.storage.segment.entry_file import WouldWaitError
 from ottla.storage.segment.indexes import check_entry
-from ottla.storage.segment.offset_index import OffsetPosition
 from ottla.storage.segment.segment import KnownPositions, Segment
 from ottla.storage.segment.time_index import TimeIndex
 
 Result = TypeVar("Result")
+
+_HEADER_FIRST_BYTES_MIN: Final = 64 * KIB
+"""Reading this much in vain, because the first batch is larger, costs more than a system call."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -88,23 +81,29 @@ class SegmentReader:
             if closed:
                 raise self._ends_early(offset)
             return nothing
-        content = self._read(start, min(available, max(max_bytes, HEADER_BYTES)))
+        wanted = min(available, max(max_bytes, HEADER_BYTES))
+        header_first = _HEADER_FIRST_BYTES_MIN <= wanted < available
+        content = self._read(start, HEADER_BYTES if header_first else wanted)
         first = read_header(content)
         self._check_first(first, base_offset, offset)
-        if first.next_offset > end_offset:
+        if first.size_bytes > self._extent.size_bytes - start:
+            raise self._unsound(start)
+        if first.next_offset > end_offset or (first.size_bytes > max_bytes and not minimum_one):
             return nothing
-        if first.size_bytes > len(content) or first.size_bytes > max_bytes:
-            if not minimum_one:
-                return nothing
-            size, next_offset = first.size_bytes, first.next_offset
-            if size > len(content):
-                content = self._read(start, size)
-        elif stop is not None and start + len(content) == stop and not closed:
-            size, next_offset = len(content), end_offset
-        else:
-            size, next_offset = self._last_boundary(content, start, end_offset)
-        if not self._segment.checked.covers(start, start + size):
-            size, next_offset = self._sound_part(content, start, size, next_offset)
+        wanted = max(wanted, first.size_bytes)
+        if len(content) < wanted:
+            content = self._read(start, wanted)
+        sound = sound_prefix(
+            content,
+            base_offset=base_offset,
+            end_offset=end_offset,
+            batches_max=BATCHES_CHECKED_AT_ONCE_MAX if self._cached_only else len(content),
+        )
+        if sound is None:
+            raise WouldWaitError
+        size, next_offset = sound
+        if not size:
+            raise self._unsound(start)
         self._positions.note(next_offset, start + size)
         return LogRead(
             records=content if size == len(content) else memoryview(content)[:size],
@@ -151,65 +150,6 @@ class SegmentReader:
             return None
         return self._segment.checked_indexes(cached_only=self._cached_only).time
 
-    def _last_boundary(self, content: bytes, start: int, end_offset: int) -> tuple[int, int]:
-        """Return the largest (size, next offset) of whole batches of ``content`` before the end."""
-        size = 0
-        entry = self._entry_near_end(start, len(content), end_offset)
-        if entry is not None:
-            size = entry.position - start
-            check_entry(entry, read_header(content, size), self._segment.log)
-        header = read_header(content, size)
-        next_offset = header.base_offset
-        while size + header.size_bytes <= len(content) and header.next_offset <= end_offset:
-            size += header.size_bytes
-            next_offset = header.next_offset
-            if size + HEADER_BYTES > len(content):
-                break
-            header = read_header(content, size)
-            if header.base_offset != next_offset:
-                raise self._unexpected(header, next_offset)
-        return size, next_offset
-
-    def _sound_part(
-        self, content: bytes, start: int, size: int, next_offset: int
-    ) -> tuple[int, int]:
-        """Check batches that were not checked yet; return (size, next offset) of the sound ones.
-
-        Not while others wait: checksums of a megabyte take as long as reading it from memory.
-        """
-        if self._cached_only:
-            raise WouldWaitError
-        sound = 0
-        expected: int | None = None
-        for batch in split_batches(memoryview(content)[:size]):
-            follows = expected is None or batch.header.base_offset == expected
-            if not follows or not crc_matches(batch):
-                if expected is None:
-                    raise CorruptMessageError(
-                        f"{self._segment.log.path} has a batch at position {start} whose checksum "
-                        "is wrong"
-                    )
-                # A reader there gets the error.
-                size, next_offset = sound, expected
-                break
-            sound += len(batch.view)
-            expected = batch.header.next_offset
-        self._segment.checked.add(start, start + size)
-        return size, next_offset
-
-    def _entry_near_end(self, start: int, size: int, end_offset: int) -> OffsetPosition | None:
-        """Return the last entry of a batch in the bytes read, if it ends before ``end_offset``."""
-        if not self._use_index:
-            return None
-        index = self._segment.checked_indexes(cached_only=self._cached_only).offset
-        last_header = start + size - HEADER_BYTES
-        entry = index.at_or_before_position(last_header, cached_only=self._cached_only)
-        if entry is not None and entry.offset >= end_offset:
-            entry = index.at_or_before(end_offset - 1, cached_only=self._cached_only)
-        if entry is None or not start <= entry.position <= last_header:
-            return None
-        return entry
-
     def _known_position(self, offset: int) -> int | None:
         if offset == self._extent.next_offset:
             return self._extent.size_bytes
@@ -227,6 +167,12 @@ class SegmentReader:
         return CorruptMessageError(
             f"{self._segment.log.path} has {header.base_offset} to {header.last_offset} where "
             f"offset {offset} should be"
+        )
+
+    def _unsound(self, position: int) -> CorruptMessageError:
+        return CorruptMessageError(
+            f"{self._segment.log.path} has a batch at position {position} whose length or checksum "
+            "is wrong"
         )
 
     def _ends_early(self, offset: int) -> CorruptMessageError:
@@ -252,7 +198,8 @@ def read_segment(
     """Read whole batches from the one that holds ``offset``, which must be in the segment.
 
     Raises:
-        WouldWaitError: ``cached_only``, and something has to come from the disk.
+        WouldWaitError: ``cached_only``, and something has to come from the disk, or there are too
+            many batches to check while others wait.
         DamagedLogError: there are no sound batches where they should be.
     """
 

@@ -69,53 +69,6 @@ class KnownPositions:
         return self._older.get(offset) if position is None else position
 
 
-class CheckedRange:
-    """What of one segment need not be checked again.
-
-    A batch carries a checksum, and computing it for each read would cost every consumer a part of
-    its speed. So what a disk may have changed is checked when it is read first, and then
-    remembered::
-
-        [ not looked at yet ][ checked since the start ][ ... ][ written since the start ........ ]
-                              ^ one range, that grows           ^ was in memory, and is trusted
-
-    Positions are those of the file. Readers on several threads may note what they have checked; the
-    range is replaced as a whole, and one that gets lost is checked again.
-    """
-
-    __slots__ = ("_checked", "_written_from")
-
-    def __init__(self) -> None:
-        """Trust everything: the segment is new, or every batch has just been looked at."""
-        self._checked = (0, 0)
-        self._written_from = 0
-
-    def doubt(self, size_bytes: int) -> None:
-        """Trust nothing of what is in the file now."""
-        self._checked = (0, 0)
-        self._written_from = size_bytes
-
-    def cut(self, size_bytes: int) -> None:
-        """Take note that the file was cut to ``size_bytes``; what follows is new."""
-        start, end = self._checked
-        self._checked = (min(start, size_bytes), min(end, size_bytes))
-        self._written_from = min(self._written_from, size_bytes)
-
-    def covers(self, start: int, end: int) -> bool:
-        """Whether nothing from ``start`` to ``end`` has to be checked."""
-        checked_start, checked_end = self._checked
-        if checked_end >= self._written_from:
-            return start >= checked_start
-        return start >= self._written_from or (checked_start <= start and end <= checked_end)
-
-    def add(self, start: int, end: int) -> None:
-        """Note that everything from ``start`` to ``end`` was found sound."""
-        checked_start, checked_end = self._checked
-        if start <= checked_end and checked_start <= end:
-            start, end = min(start, checked_start), max(end, checked_end)
-        self._checked = (start, end)
-
-
 class Segment:
     """The records from ``base_offset`` to the base offset of the next segment."""
 
@@ -124,7 +77,6 @@ class Segment:
         "_first_timestamp_ms",
         "_indexes_checked",
         "base_offset",
-        "checked",
         "created_ms",
         "directory",
         "extent",
@@ -169,7 +121,6 @@ class Segment:
         )
         self.extent = Extent(base_offset, 0)
         self.positions = KnownPositions()
-        self.checked = CheckedRange()
         self.synced = False
         """Whether all of it, indexes included, was synced after it was closed."""
         self.created_ms = created_ms
@@ -192,7 +143,6 @@ class Segment:
     def adopt(self, next_offset: int) -> None:
         """Take the log as it is, up to ``next_offset``: the segment is closed."""
         self.extent = Extent(next_offset, self.log.size)
-        self.checked.doubt(self.log.size)
 
     def adopt_tail(self) -> None:
         """Take the log as it is and find its end: the segment was written to until a clean stop.
@@ -205,7 +155,6 @@ class Segment:
         self.extent = Extent(self.base_offset, self.log.size)
         next_offset = self._catch_up()
         self.extent = Extent(next_offset, self.log.size)
-        self.checked.doubt(self.log.size)
         self.positions.note(next_offset, self.log.size)
 
     def checked_indexes(self, *, cached_only: bool = False) -> SegmentIndexes:
@@ -342,7 +291,6 @@ class Segment:
         self.positions = KnownPositions()
         self.positions.note(next_offset, position)
         self.extent = Extent(next_offset, position)
-        self.checked.cut(position)
         self._first_timestamp_ms = None
         self.log.truncate(position)
         self.log.sync()

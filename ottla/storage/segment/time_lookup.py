@@ -13,7 +13,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from ottla.model.errors import CorruptMessageError
-from ottla.record.batch import BatchHeader, RecordBatch, TimestampType
+from ottla.record.batch import BatchHeader, RecordBatch, TimestampType, crc_matches
 from ottla.record.records import iterate_records
 from ottla.storage.segment.batch_scan import read_bytes
 from ottla.storage.segment.indexes import NO_LARGEST
@@ -245,4 +245,7 @@ def _check_entry(segment: Segment, reader: SegmentReader, entry: TimestampOffset
 
 def _read(segment: Segment, batch: _FoundBatch) -> RecordBatch:
     content = read_bytes(segment.log, batch.position, batch.header.size_bytes)
-    return RecordBatch(batch.header, memoryview(content))
+    found = RecordBatch(batch.header, memoryview(content))
+    if not crc_matches(found) and (damaged := segment.damaged()) is not None:
+        raise damaged
+    return found

@@ -5,25 +5,33 @@ marker that aborts a transaction is appended, the segment that holds the *marker
 Entries are therefore in the order of their markers.
 
 Most segments have no such entry, and then no such file.
+
+A wrong or missing entry would show aborted records, or hide committed ones and have compaction
+remove them. Kafka's format has no checksum, so ``.txncrc`` has one for each entry. Both files are
+compared when the log is opened, which rebuilds them if they differ, and an entry whenever it is
+used.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from operator import itemgetter
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+from crc32c import crc32c
+
 from ottla.runtime.files import FileSystem
 from ottla.storage.format import (
+    TRANSACTION_CHECKSUM,
+    TRANSACTION_CHECKSUMS_SUFFIX,
     TRANSACTION_ENTRY,
     TRANSACTION_ENTRY_VERSION,
     TRANSACTION_INDEX_SUFFIX,
     segment_file,
 )
+from ottla.storage.segment.damage import Damage, DamagedLogError
 from ottla.storage.segment.entry_file import EntryFile
-
-_last_offset = itemgetter(3)
 
 
 class AbortedTransaction(NamedTuple):
@@ -40,7 +48,7 @@ class AbortedTransaction(NamedTuple):
 class TransactionIndex:
     """The aborted transactions whose markers are in one segment."""
 
-    __slots__ = ("_entries", "_exists")
+    __slots__ = ("_base_offset", "_checksums", "_entries", "_exists", "_file_system")
 
     def __init__(
         self,
@@ -61,60 +69,126 @@ class TransactionIndex:
             name_suffix: added to the file's name while it is not part of a log.
         """
         self._exists = exists
+        self._base_offset = base_offset
+        self._file_system = file_system
         self._entries = EntryFile(
             segment_file(directory, base_offset, TRANSACTION_INDEX_SUFFIX + name_suffix),
             TRANSACTION_ENTRY,
             file_system=file_system,
         )
+        self._checksums = EntryFile(
+            segment_file(directory, base_offset, TRANSACTION_CHECKSUMS_SUFFIX + name_suffix),
+            TRANSACTION_CHECKSUM,
+            file_system=file_system,
+        )
 
     @property
-    def path(self) -> Path:
-        """Where the file is, or would be."""
-        return self._entries.path
+    def paths(self) -> tuple[Path, Path]:
+        """Where the two files are, or would be."""
+        return self._entries.path, self._checksums.path
+
+    def unsound(self) -> Damage | None:
+        """Read both files whole, and say what is wrong with them. Waits for the disk."""
+        if not self._exists:
+            return None
+        if not all(map(self._file_system.exists, self.paths)):
+            return self._damage(0, "it or the file with its checksums is missing")
+        entries, checksums = map(self._file_system.read, self.paths)
+        if len(entries) % TRANSACTION_ENTRY.size or _checksums_of(entries) != checksums:
+            return self._damage(0, "its entries do not have their checksums")
+        return None
+
+    def replace(self, transactions: Sequence[AbortedTransaction]) -> None:
+        """Replace both files, durably, before they are used; a crash between them shows."""
+        entries = b"".join(
+            TRANSACTION_ENTRY.pack(TRANSACTION_ENTRY_VERSION, *each) for each in transactions
+        )
+        self._file_system.replace(self._entries.path, entries)
+        self._file_system.replace(self._checksums.path, _checksums_of(entries))
 
     def begin(self) -> None:
-        """Have a file, with or without entries. Nothing is written yet."""
+        """Have files, with or without entries. Nothing is written yet."""
         if not self._exists:
             self._exists = True
-            self._entries.discard()
+            self.reset()
 
     def append(self, transaction: AbortedTransaction) -> None:
         """Add a transaction, in memory; never waits."""
+        entry = (TRANSACTION_ENTRY_VERSION, *transaction)
+        # First, because a reader on another thread goes by the number of entries.
+        self._checksums.append(crc32c(TRANSACTION_ENTRY.pack(*entry)))
+        self._entries.append(*entry)
         self._exists = True
-        self._entries.append(TRANSACTION_ENTRY_VERSION, *transaction)
 
     def finish(self) -> None:
         """Write everything: the segment is not appended to from here on. Does not sync."""
-        if self._exists:
-            self._entries.spill()
+        for file in self._files():
+            file.spill()
 
     def ended_from(self, offset: int, *, cached_only: bool = False) -> Iterator[AbortedTransaction]:
         """Yield the transactions whose markers are at ``offset`` or later; may wait.
 
-        Raises :exc:`WouldWaitError`: ``cached_only``, and it has to come from the disk.
+        Raises:
+            WouldWaitError: ``cached_only``, and it has to come from the disk.
+            DamagedLogError: an entry is not what was written.
         """
-        if not self._exists:
-            return
-        entries = self._entries
-        first = entries.count_at_most(_last_offset, offset - 1, cached_only=cached_only)
-        for index in range(first, len(entries)):
-            yield AbortedTransaction._make(entries.at(index, cached_only=cached_only)[1:])
+        if self._exists:
+            first = self._count_before(offset, cached_only=cached_only)
+            for index in range(first, len(self._entries)):
+                yield self._at(index, cached_only=cached_only)
 
     def truncate_to(self, end_offset: int) -> None:
         """Forget the transactions whose markers are at or beyond ``end_offset``."""
         if self._exists:
-            self._entries.keep(self._entries.count_at_most(_last_offset, end_offset - 1))
+            count = self._count_before(end_offset, cached_only=False)
+            for file in self._files():
+                file.keep(count)
 
     def reset(self) -> None:
         """Forget everything; recovery is about to add it again."""
-        if self._exists:
-            self._entries.discard()
+        for file in self._files():
+            file.discard()
 
     def sync(self) -> None:
         """Return once the entries survive a crash."""
-        if self._exists:
-            self._entries.sync()
+        for file in self._files():
+            file.sync()
 
     def close(self) -> None:
-        """Give the descriptor back."""
-        self._entries.close()
+        """Give the descriptors back."""
+        for file in self._files():
+            file.close()
+
+    def _files(self) -> Sequence[EntryFile]:
+        return (self._entries, self._checksums) if self._exists else ()
+
+    def _count_before(self, offset: int, *, cached_only: bool) -> int:
+        return bisect_left(
+            range(len(self._entries)),
+            offset,
+            key=lambda index: self._at(index, cached_only=cached_only).last_offset,
+        )
+
+    def _at(self, index: int, *, cached_only: bool) -> AbortedTransaction:
+        entry = self._entries.at(index, cached_only=cached_only)
+        if index < len(self._checksums):
+            (checksum,) = self._checksums.at(index, cached_only=cached_only)
+            if checksum == crc32c(TRANSACTION_ENTRY.pack(*entry)):
+                return AbortedTransaction._make(entry[1:])
+        raise DamagedLogError(self._damage(index, "the entry does not have its checksum"))
+
+    def _damage(self, index: int, reason: str) -> Damage:
+        return Damage(
+            path=self._entries.path,
+            position=index * TRANSACTION_ENTRY.size,
+            offset=self._base_offset,
+            reason=reason,
+        )
+
+
+def _checksums_of(entries: bytes) -> bytes:
+    size = TRANSACTION_ENTRY.size
+    return b"".join(
+        TRANSACTION_CHECKSUM.pack(crc32c(entries[at : at + size]))
+        for at in range(0, len(entries), size)
+    )
