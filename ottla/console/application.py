@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import base64
 import binascii
+import time
 from collections.abc import Awaitable, Callable, Collection, Sequence
+from functools import cache
 from pathlib import Path
 from typing import Final
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from starlette.applications import Starlette
 from starlette.requests import Request
-from starlette.responses import FileResponse, PlainTextResponse, Response
+from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
 from ottla import __version__
@@ -23,6 +25,7 @@ from ottla.console.group_resets import ask_to_reset, reset_group
 from ottla.console.groups import group_page, groups_page
 from ottla.console.guard import HEADERS, why_refused
 from ottla.console.overview import overview_page
+from ottla.console.pace import PAUSE_HEADER, page_pause_ms
 from ottla.console.page import Page, address, sentence_of
 from ottla.console.record import ask_to_send_again, record_page, record_value, send_again
 from ottla.console.records import records_page, send_record
@@ -47,7 +50,11 @@ from ottla.model.errors import (
 )
 
 HERE: Final = Path(__file__).parent
-STATIC: Final = frozenset({"console.css", "console.js", "records.css", "records.js"})
+STATIC: Final = {
+    "console.css": "text/css",
+    "console.js": "text/javascript",
+    "records.js": "text/javascript",
+}
 
 Handler = Callable[[Page], Awaitable[Response]]
 
@@ -111,6 +118,7 @@ def console(
     templates = Environment(
         loader=FileSystemLoader(HERE / "templates"),
         autoescape=True,
+        auto_reload=False,
         undefined=StrictUndefined,
         trim_blocks=True,
         lstrip_blocks=True,
@@ -129,11 +137,13 @@ def console(
             refused = closed or why_refused(request.method, request.headers, names)
             if refused is not None:
                 return PlainTextResponse(f"{refused}\n", 403, headers=dict(HEADERS))
+            began_s = time.process_time()
             user = _user_of(request.headers.get("authorization", ""))
             page = Page(request, clients=clients, user=user, templates=templates)
             needs_login = needs_user and not user.username
             response = await _answered(page, login_page if needs_login else handler)
             response.headers.update(HEADERS)
+            response.headers[PAUSE_HEADER] = str(page_pause_ms(time.process_time() - began_s))
             return response
 
         return Route(path, answer, methods=["POST"] if changes else ["GET"])
@@ -183,4 +193,11 @@ async def _static(request: Request) -> Response:
     name = request.path_params["name"]
     if name not in STATIC:
         return PlainTextResponse("There is no such file.\n", 404)
-    return FileResponse(HERE / "static" / name, headers={"Cache-Control": "max-age=3600"})
+    return Response(
+        _content(name), media_type=STATIC[name], headers={"Cache-Control": "max-age=3600"}
+    )
+
+
+@cache
+def _content(name: str) -> bytes:
+    return (HERE / "static" / name).read_bytes()

@@ -50,6 +50,11 @@ async def ask_to_reset(page: Page) -> Response:
     ]
     if not partitions:
         raise InvalidRequestError(f"{group} has committed nothing that could be changed")
+    if page.asked("partition"):
+        number = number_in("partition", page.asked("partition"))
+        partitions = [each for each in partitions if each.partition == number]
+        if not partitions:
+            raise InvalidRequestError(f"{group} reads no partition {number} of {', '.join(names)}")
     changes = await _changes(admin, partitions, committed, way, value)
     return page.render(
         "reset.html",

@@ -6,7 +6,7 @@ from typing import Final
 
 from starlette.responses import Response
 
-from ottla.console.groups_view import group_of, group_rows
+from ottla.console.groups_view import group_of, group_rows, total_lag
 from ottla.console.lines import line_through
 from ottla.console.page import Page, now_ms
 from ottla.console.text import number
@@ -34,18 +34,25 @@ async def group_page(page: Page) -> Response:
     """Show one group."""
     group, lags = await group_of(await page.admin(), page.path("group"))
     trends, now = page.clients.trends(page.user), now_ms()
-    trends.add(group.group_id, now, {each.topic_partition: each.lag or 0 for each in lags})
+    total = total_lag(lags)
+    if total is not None:
+        trends.add(group.group_id, now, {each.topic_partition: each.lag or 0 for each in lags})
     growth = trends.growth(group.group_id)
-    oldest = min((each.written_at_ms for each in lags if each.written_at_ms), default=None)
+    oldest = min(
+        (each for each in lags if each.lag),
+        key=lambda each: each.written_at_ms or now,
+        default=None,
+    )
     return page.render(
         "group.html",
         group=group,
         lags=[(each, _trend(growth.get(each.topic_partition))) for each in lags[:PARTITIONS_SHOWN]],
         count=len(lags),
-        total=sum(each.lag or 0 for each in lags),
+        total=total,
         oldest=oldest,
         trend=_trend(sum(growth.values()) if growth else None),
         line=line_through(trends.totals(group.group_id)),
+        highest=max(trends.totals(group.group_id), default=0),
         topics=sorted({each.topic_partition.topic for each in lags}),
         done=page.asked("done"),
     )

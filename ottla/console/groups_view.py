@@ -26,7 +26,7 @@ class GroupRow(NamedTuple):
 
     listing: GroupListing
     lag: int | None
-    """``None``: its coordinator does not answer."""
+    """``None``: its coordinator or a leader does not answer."""
 
 
 class PartitionLag(NamedTuple):
@@ -47,6 +47,12 @@ class PartitionLag(NamedTuple):
         return None if self.end is None else max(0, self.end - self.committed)
 
 
+def total_lag(lags: Sequence[PartitionLag]) -> int | None:
+    """Return how many records are left in all; ``None``: that is not known of every partition."""
+    known = [each.lag for each in lags if each.lag is not None]
+    return sum(known) if len(known) == len(lags) else None
+
+
 async def group_rows(admin: Admin, listings: Sequence[GroupListing]) -> list[GroupRow]:
     """Return some groups with the sum of their lags."""
     places = asyncio.Semaphore(AT_ONCE)
@@ -57,7 +63,7 @@ async def group_rows(admin: Admin, listings: Sequence[GroupListing]) -> list[Gro
                 lags = await lags_of(admin, listing.group_id, ())
             except OttlaError:
                 return GroupRow(listing, None)
-        return GroupRow(listing, sum(each.lag or 0 for each in lags))
+        return GroupRow(listing, total_lag(lags))
 
     return list(await asyncio.gather(*map(row, listings)))
 

@@ -22,7 +22,6 @@ from ottla.model.errors import OffsetOutOfRangeError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
 from ottla.record.batch import RecordBatch, split_batches
-from ottla.record.records import iterate_records
 from ottla.v1 import log_pb2
 
 PIECE_BYTES_MAX: Final = 2 << 20
@@ -48,31 +47,6 @@ class LogReader(Admin):
         """Where clients reach the brokers, by id."""
         brokers = self._usable().metadata.snapshot.brokers
         return [brokers[broker_id] for broker_id in sorted(brokers)]
-
-    async def times_written(
-        self, offsets: Mapping[TopicPartition, int]
-    ) -> dict[TopicPartition, int | None]:
-        """Return when the first record at or after each offset was written; ``None``: none is."""
-        found: dict[TopicPartition, int | None] = {}
-        left = dict(offsets)
-        while left:
-            pieces = await self.read(left)
-            for each, piece in pieces.items():
-                times = (
-                    record.timestamp_ms
-                    for batch in piece.batches
-                    if not batch.header.is_control
-                    for record in iterate_records(batch)
-                    if record.offset >= offsets[each]
-                )
-                found[each] = next(times, None)
-            moved = {each: piece.next_offset for each, piece in pieces.items()}
-            left = {
-                each: moved[each]
-                for each, at in left.items()
-                if found[each] is None and moved[each] > at
-            }
-        return found
 
     async def read(
         self,

@@ -6,7 +6,6 @@ asked for while something is wrong, and now and then for the busiest.
 
 from __future__ import annotations
 
-import time
 from collections.abc import Sequence
 from typing import Final
 
@@ -14,15 +13,13 @@ from starlette.responses import Response
 
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.values import ClusterDescription
-from ottla.console.cluster_view import BrokerRow, brokers_of, topic_row, topics_of
+from ottla.console.cluster_view import BrokerRow, brokers_of
 from ottla.console.happenings import Happening, happenings
+from ottla.console.lines import line_through
 from ottla.console.page import Page, now_ms
-from ottla.console.rates import Amount, Rates
 from ottla.console.troubles import Trouble, troubles_of
 from ottla.model.errors import OttlaError
 
-LINE_WIDTH: Final = 600
-LINE_HEIGHT: Final = 80
 HAPPENINGS_SHOWN: Final = 14
 BUSIEST_SHOWN: Final = 8
 
@@ -41,17 +38,19 @@ async def overview_page(page: Page) -> Response:
     )
     history = rates.traffic.history
     highest = max((max(each) for each in history), default=0)
-    return page.render(
+    response = page.render(
         "overview.html",
         cluster=cluster,
         brokers=brokers,
         troubles=await _troubles(admin, cluster, brokers),
         traffic=history[-1] if history else None,
         highest=highest,
-        lines=[_line([each[way] for each in history], highest) for way in (0, 1)],
-        busiest=await _busiest(admin, rates),
+        lines=[line_through([each[way] for each in history], highest) for way in (0, 1)],
+        busiest=rates.highest(BUSIEST_SHOWN),
         happenings=(await _happenings(admin, brokers))[:HAPPENINGS_SHOWN],
     )
+    page.clients.topics(page.user).keep_current(admin)
+    return response
 
 
 async def _troubles(
@@ -61,16 +60,6 @@ async def _troubles(
     suffers = cluster.under_replicated_partitions or cluster.offline_partitions
     topics = await admin.describe_topics(include_internal=True) if suffers else ()
     return troubles_of(cluster, described, topics)
-
-
-async def _busiest(admin: Admin, rates: Rates) -> list[tuple[str, Amount]]:
-    """Return the topics that are written to most."""
-    if rates.is_due(now_ms()):
-        began_s = time.monotonic()
-        rows = map(topic_row, await topics_of(admin, include_internal=True))
-        rates.add(now_ms(), {row.name: row.amount for row in rows})
-        rates.took(now_ms(), int(1000 * (time.monotonic() - began_s)))
-    return rates.highest(BUSIEST_SHOWN)
 
 
 async def _happenings(admin: Admin, brokers: Sequence[BrokerRow]) -> list[Happening]:
@@ -86,12 +75,3 @@ async def _happenings(admin: Admin, brokers: Sequence[BrokerRow]) -> list[Happen
         return happenings(await admin.list_recent_changes(oldest.address.broker_id))
     except OttlaError:  # of an earlier version, or just gone
         return []
-
-
-def _line(values: Sequence[int], highest: int) -> str:
-    """Return the points of a line through ``values``, for an SVG; empty if there is none yet."""
-    step = LINE_WIDTH / max(1, len(values) - 1)
-    return " ".join(
-        f"{index * step:.1f},{LINE_HEIGHT - 2 - value * (LINE_HEIGHT - 4) / max(highest, 1):.1f}"
-        for index, value in enumerate(values)
-    )

@@ -6,16 +6,14 @@ from collections import deque
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-HISTORY_MAX: Final = 90
-"""Samples of the line on the overview: three minutes."""
+from ottla.console.pace import TOPICS_PAUSE_MAX_MS
 
-SAMPLE_AGE_MAX_MS: Final = 120_000
+HISTORY_MAX: Final = 90
+"""Samples of the line on the overview: three minutes or more."""
+
+SAMPLE_AGE_MAX_MS: Final = 2 * TOPICS_PAUSE_MAX_MS
 TRAFFIC_AGE_MAX_MS: Final = 30_000
 """After a longer pause a rate would be a mean over a time that nobody watched."""
-
-LOOK_EVERY_MS: Final = 10_000
-IDLE_SHARE: Final = 200
-"""So many times as long as it takes to ask for all topics, they are not asked for again."""
 
 SAMPLE_AGE_MIN_MS: Final = 1_000
 
@@ -34,7 +32,6 @@ class Rates:
         self._at_ms = 0
         self._amounts: Mapping[str, Amount] = {}
         self._rates: Mapping[str, Amount] = {}
-        self._next_ms = 0
         self.traffic = Traffic()
 
     def add(self, now_ms: int, amounts: Mapping[str, Amount]) -> None:
@@ -60,14 +57,6 @@ class Rates:
         """Return the topics to which most bytes are written, as far as any are."""
         busy = [(topic, rate) for topic, rate in self._rates.items() if rate.records]
         return sorted(busy, key=lambda each: each[1].bytes, reverse=True)[:count]
-
-    def is_due(self, now_ms: int) -> bool:
-        """Return whether to look again, though only this is wanted of the topics."""
-        return now_ms >= self._next_ms
-
-    def took(self, now_ms: int, duration_ms: int) -> None:
-        """Have the next look wait in proportion: with many topics, one costs much."""
-        self._next_ms = now_ms + max(LOOK_EVERY_MS, IDLE_SHARE * duration_ms)
 
 
 class Traffic:

@@ -127,6 +127,11 @@ async def ask_to_empty(page: Page) -> Response:
                 f"{'are' if count > 1 else 'is'} deleted, and there is no way back."
             ),
             "What is written meanwhile stays, and so do the topic and its settings.",
+            (
+                "Disk space comes back in whole segments, after file.delete.delay.ms (a minute by "
+                "default). The newest segment of each partition stays: to free that too, lower "
+                "retention.ms, or delete the topic."
+            ),
         ],
         action=f"/topics/{name}/empty",
         fields={"ends": places_text({each.partition: end for each, end in ends_at.items()})},
@@ -158,6 +163,7 @@ async def ask_to_delete(page: Page) -> Response:
                 f"({size(row.amount.bytes)}) are deleted on all brokers, and there is no way back."
             ),
             "Applications that read or write it get an error from then on.",
+            "Disk space comes back after file.delete.delay.ms (a minute by default).",
         ],
         action=f"/topics/{name}/delete",
         fields={},

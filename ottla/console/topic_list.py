@@ -1,8 +1,8 @@
-"""All topics with their sizes, as a user saw them a moment ago.
+"""All topics with their sizes, as a user saw them last.
 
-Every broker is asked for all that it leads, which takes a second for ten thousand topics. A page
-that shows them is loaded again every few seconds, sorted and turned. So the list is kept while it
-is looked at, and read again after many times as long as that takes.
+Every broker is asked for all that it leads, which takes a second for ten thousand topics. So only
+a short list is read for each page. A long one is kept while it is looked at, and read again in the
+background (:mod:`ottla.console.pace`): the second time soon, because rates need two readings.
 """
 
 from __future__ import annotations
@@ -14,51 +14,59 @@ from typing import Final
 
 from ottla.client.admin.admin import Admin
 from ottla.console.cluster_view import TopicRow, topic_row, topics_of
+from ottla.console.pace import topics_pause_ms
 from ottla.console.rates import Rates
+from ottla.model.errors import OttlaError
 
-COST_SHARE: Final = 30
-"""So many times as long as a reading took, it is good enough."""
-
-AGE_MAX_S: Final = 60.0
-"""What is older is not shown."""
-
-QUICK_S: Final = 0.2
-"""A page waits for so long for what is new."""
+FEW_PARTITIONS: Final = 500
+"""So many are read in about the time that it takes to show them."""
 
 
 class TopicList:
     """Those of one user."""
 
     def __init__(self, rates: Rates) -> None:
+        self.read_at_ms = 0
+        """When the list was read, since 1970."""
         self._rates = rates
-        self._rows: Sequence[TopicRow] = ()
-        self._read_s = -AGE_MAX_S
-        self._cost_s = 0.0
-        self._reading: asyncio.Task[None] | None = None
+        self._kept: Sequence[TopicRow] | None = None
+        self._due_s = 0.0
+        self._reading: asyncio.Task[Sequence[TopicRow] | OttlaError] | None = None
 
     def changed(self) -> None:
         """Show nothing that was read before now."""
-        self._read_s = -AGE_MAX_S
-        self._reading = None
+        self._kept = self._reading = None
+
+    def keep_current(self, admin: Admin) -> None:
+        """Begin to read them if that is due."""
+        if self._reading is None and time.monotonic() >= self._due_s:
+            self._reading = asyncio.create_task(self._read(admin))
 
     async def rows(self, admin: Admin) -> Sequence[TopicRow]:
         """Return them; raises as :meth:`Admin.describe_topics`."""
-        age_s = time.monotonic() - self._read_s
-        if self._reading is None and age_s > self._cost_s * COST_SHARE:
+        if self._kept is not None:
+            self.keep_current(admin)
+            return self._kept
+        if self._reading is None:
             self._reading = asyncio.create_task(self._read(admin))
-        if self._reading is not None and (age_s > AGE_MAX_S or self._cost_s < QUICK_S):
-            await asyncio.shield(self._reading)
-        return self._rows
+        found = await asyncio.shield(self._reading)
+        if isinstance(found, OttlaError):
+            raise found
+        return found
 
-    async def _read(self, admin: Admin) -> None:
-        began_s = time.monotonic()
-        this = asyncio.current_task()
+    async def _read(self, admin: Admin) -> Sequence[TopicRow] | OttlaError:
+        began_s = time.process_time()
         try:
             rows = [topic_row(each) for each in await topics_of(admin, include_internal=True)]
-            if self._reading is this:
-                self._rows, self._read_s = rows, time.monotonic()
-                self._cost_s = self._read_s - began_s
-                self._rates.add(time.time_ns() // 1_000_000, {row.name: row.amount for row in rows})
+        except OttlaError as error:
+            return error  # not raised, for nobody may be waiting
         finally:
-            if self._reading is this:
+            if is_wanted := self._reading is asyncio.current_task():
                 self._reading = None
+        if is_wanted:
+            cost_s = time.process_time() - began_s if self.read_at_ms else 0
+            self._due_s = time.monotonic() + topics_pause_ms(cost_s) / 1000
+            self._kept = rows if sum(row.partitions for row in rows) > FEW_PARTITIONS else None
+            self.read_at_ms = time.time_ns() // 1_000_000
+            self._rates.add(self.read_at_ms, {row.name: row.amount for row in rows})
+        return rows

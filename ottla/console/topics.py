@@ -11,6 +11,7 @@ from starlette.responses import Response
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.sizes import with_sizes
 from ottla.client.admin.values import PartitionDescription
+from ottla.client.errors import PartialFailureError
 from ottla.console.cluster_view import TopicRow, topic_row
 from ottla.console.page import Page, address
 from ottla.console.rates import Amount
@@ -22,6 +23,7 @@ from ottla.model.administration import (
     ConfigResource,
     ConfigSource,
 )
+from ottla.model.errors import TopicAuthorizationError, UnknownTopicOrPartitionError
 from ottla.model.ids import NO_BROKER
 
 ROWS: Final = 100
@@ -62,6 +64,9 @@ COLUMNS: Final[Mapping[str, Callable[[Listed], Any]]] = {
 async def topics_page(page: Page) -> Response:
     """List topics, those that match by name."""
     asked = {name: page.asked(name) for name in ("find", "internal", "sort")}
+    if page.asked("now"):
+        page.clients.topics(page.user).changed()
+        return page.go_to("topics", **asked)
     sort = asked["sort"].removeprefix("-")
     column = COLUMNS.get(sort, COLUMNS["name"])
     admin, rates = await page.admin(), page.clients.rates(page.user)
@@ -80,6 +85,7 @@ async def topics_page(page: Page) -> Response:
         rows=rows,
         retention=await _retention(admin, [row.topic.name for row in rows]),
         count=len(found),
+        read_at_ms=page.clients.topics(page.user).read_at_ms,
         skip=skip,
         pages=_pages(asked, skip, len(found)),
         asked=asked,
@@ -98,13 +104,23 @@ def _pages(asked: Mapping[str, str], skip: int, count: int) -> Sequence[tuple[st
     ]
 
 
+async def _settings(
+    admin: Admin, names: Sequence[str], *, keys: Sequence[str] = ()
+) -> Mapping[ConfigResource, Sequence[ConfigEntry]]:
+    """Return those that the user may see, of the topics that are still there."""
+    try:
+        return await admin.describe_configs(map(ConfigResource.topic, names), keys=keys)
+    except PartialFailureError as error:
+        return dict(error.results)
+    except (TopicAuthorizationError, UnknownTopicOrPartitionError):
+        return {}
+
+
 async def _retention(admin: Admin, names: Sequence[str]) -> Mapping[str, str]:
     """Return in some words what becomes of the records of each topic."""
     if not names:
         return {}
-    found = await admin.describe_configs(
-        map(ConfigResource.topic, names), keys=("cleanup.policy", "retention.ms")
-    )
+    found = await _settings(admin, names, keys=("cleanup.policy", "retention.ms"))
     texts = {}
     for resource, entries in found.items():
         values = {entry.key: entry.value for entry in entries}
@@ -120,12 +136,10 @@ async def _retention(admin: Admin, names: Sequence[str]) -> Mapping[str, str]:
 async def topic_page(page: Page) -> Response:
     """Show one topic."""
     name, admin = page.path("topic"), await page.admin()
-    topics, configs = await asyncio.gather(
-        admin.describe_topics([name]), admin.describe_configs([ConfigResource.topic(name)])
-    )
+    topics, configs = await asyncio.gather(admin.describe_topics([name]), _settings(admin, [name]))
     (topic,) = await with_sizes(admin, topics)
     entries = sorted(
-        configs[ConfigResource.topic(name)],
+        configs.get(ConfigResource.topic(name), ()),
         key=lambda entry: (entry.source is not ConfigSource.DYNAMIC_TOPIC_CONFIG, entry.key),
     )
     least = next((int(each.value) for each in entries if each.key == "min.insync.replicas"), 1)

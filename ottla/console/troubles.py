@@ -37,7 +37,7 @@ def troubles_of(
     if cluster.controller_id == NO_BROKER:
         found.append(
             Trouble(
-                "There is no controller: fewer than half of the voters reach each other.",
+                "There is no controller: no majority of the voters is connected.",
                 "Start those that are stopped.",
             )
         )

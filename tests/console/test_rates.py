@@ -46,10 +46,3 @@ def test_traffic_is_that_of_all_brokers_also_when_one_counts_anew() -> None:
     traffic.add(102_000, {0: (3_000, 0), 1: (400, 30)})
 
     assert list(traffic.history) == [(1_200, 10)]
-
-
-def test_topics_are_asked_for_less_often_the_longer_that_takes() -> None:
-    found = Rates()
-    found.took(100_000, 500)
-
-    assert (found.is_due(199_999), found.is_due(200_000)) == (False, True)

@@ -1,16 +1,12 @@
 "use strict";
 // A search goes on by itself, the newest records can be followed, and commands can be copied. What is
-// shown comes from the same addresses that the links have, which work without this.
+// shown comes from the same addresses that the links have, which work without this. `load` and
+// `pause` are those of console.js.
 const ROWS_MAX = 1000; // a page that is open all day must not grow all day
+const ROWS_AT_ONCE = 50;
+const FOLLOW_PAUSE_MS = 1000;
 const rows = document.getElementById("rows");
 const bar = document.getElementById("status");
-
-const load = async (address) => {
-  const response = await fetch(address);
-  const page = new DOMParser().parseFromString(await response.text(), "text/html");
-  if (!page.getElementById("rows")) throw new Error(page.querySelector("[role=alert]")?.textContent ?? response.statusText);
-  return page;
-};
 
 const show = (page, where) => {
   const found = [...page.getElementById("rows").children];
@@ -37,45 +33,46 @@ const note = (text) => {
   line.textContent = text;
 };
 
-const search = async () => {
-  const enough = rows.children.length + 50;
+// One button stops a search and lets it go on. It is never taken out meanwhile: a click would be lost.
+const search = (link) => {
+  let address = link.href;
+  let searches = false;
   let stopped = false;
-  const stop = button("Stop", () => { stopped = true; stop.textContent = "Stopping…"; });
-  bar.append(stop);
-  try {
-    for (let next = bar.querySelector("[data-search]"); next && !stopped && rows.children.length < enough;) {
-      next.hidden = true;
-      const page = await load(next.href);
-      show(page, "append");
-      const fresh = page.getElementById("status");
-      const focused = document.activeElement === stop;
-      bar.replaceChildren(...fresh.children, stop);
-      if (focused) stop.focus();
-      next = bar.querySelector("[data-search]");
-      if (!next && !rows.children.length) document.getElementById("empty").textContent = page.getElementById("empty").textContent;
+  const run = async () => {
+    const enough = rows.children.length + ROWS_AT_ONCE;
+    [searches, stopped, toggle.textContent] = [true, false, "Stop"];
+    note("");
+    try {
+      while (address && !stopped && rows.children.length < enough) {
+        const page = await load(address, "rows");
+        show(page, "append");
+        bar.querySelector("progress").replaceWith(page.querySelector("progress"));
+        document.getElementById("searched").textContent = page.getElementById("searched").textContent;
+        document.getElementById("empty")?.replaceWith(page.getElementById("empty"));
+        address = page.querySelector("[data-search]")?.href;
+      }
+    } catch (error) {
+      note(`The search does not go on. ${error.message}`);
     }
-  } catch (error) {
-    note(`The search does not go on: ${error.message}`);
-  }
-  stop.remove();
-  const next = bar.querySelector("[data-search]");
-  if (next) {
-    next.hidden = true;
-    const on = button("Search on", () => { on.remove(); search(); });
-    next.after(on);
-  }
+    [searches, toggle.textContent] = [false, "Search on"];
+    if (!address) toggle.remove();
+  };
+  const toggle = button("Search on", () => {
+    if (searches) [stopped, toggle.textContent] = [true, "Stopping…"]; else run();
+  });
+  link.replaceWith(toggle);
+  if (rows.children.length < ROWS_AT_ONCE) run();
 };
 
-const follow = () => {
-  const link = bar?.querySelector("[data-follow]");
-  if (!link) return;
+const follow = (link) => {
   let address = link.href;
-  let follows = false;
-  const again = async () => {
-    if (!follows) return;
-    if (!document.hidden) {
+  let presses = 0; // each press ends what the one before began, even in the middle of a request
+  const run = async (press) => {
+    for (; press === presses; await pause(FOLLOW_PAUSE_MS)) {
+      if (document.hidden) continue;
       try {
-        const page = await load(address);
+        const page = await load(address, "rows");
+        if (press !== presses) return;
         for (const old of rows.querySelectorAll(".new")) old.classList.remove("new");
         for (const row of show(page, "prepend")) row.classList.add("new");
         while (rows.children.length > ROWS_MAX) rows.lastElementChild.remove();
@@ -83,15 +80,14 @@ const follow = () => {
         address = fresh.href;
         note(fresh.dataset.missed ? `Following. ${Number(fresh.dataset.missed).toLocaleString("en")} came too fast to be shown.` : "Following.");
       } catch (error) {
-        note(`No answer; trying again. ${error.message}`);
+        if (press === presses) note(`Trying again. ${error.message}`);
       }
     }
-    setTimeout(again, 1000);
   };
   const toggle = button("Follow", () => {
-    follows = !follows;
+    const follows = ++presses % 2 === 1;
     toggle.textContent = follows ? "Pause" : "Follow";
-    if (follows) again(); else note("Paused.");
+    if (follows) run(presses); else note("Paused.");
   });
   link.replaceWith(toggle);
 };
@@ -111,7 +107,5 @@ for (const copy of document.querySelectorAll("[data-copy]")) {
   });
 }
 
-if (bar) {
-  follow();
-  if (bar.querySelector("[data-search]") && rows.children.length < 50) search();
-}
+document.querySelectorAll("[data-follow]").forEach(follow);
+document.querySelectorAll("[data-search]").forEach(search);
