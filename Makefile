@@ -3,7 +3,6 @@ PY := .venv/bin/python
 READY := .venv/.ready
 STREAMS := .venv-streams/.ready
 WAREHOUSE := .venv-warehouse/.ready
-BROWSER := .venv/.browser
 BENCH := .venv/.bench
 
 # Tests start hundreds of processes. Where images set this, each would compile the package anew.
@@ -23,10 +22,6 @@ $(STREAMS): $(READY) scripts/setup-streams
 
 $(WAREHOUSE): $(READY) scripts/setup-warehouse examples/warehouse/requirements.txt
 	@scripts/setup-warehouse
-
-# Playwright brings a runtime of a hundred megabytes, which nothing else needs.
-$(BROWSER): $(READY)
-	@.venv/bin/python -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[browser]' && touch $@
 
 $(BENCH): $(READY)
 	@.venv/bin/python -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[bench]' && touch $@
@@ -94,7 +89,8 @@ streams: $(STREAMS)  ## ottla.streams, in an environment of its own
 upgrade: $(READY)    ## the released version beside this one: its data, its programs, rolling upgrades; QUICK=1
 	@$(PY) -m pytest -q -rs -m upgrade $(if $(QUICK),--quick -k "not three and not every_command") tests/upgrade
 
-browser: $(BROWSER)  ## work with the console in Chromium; skipped where there is none
+browser: $(READY)    ## work with the console in Chromium, which it installs on Debian; CHROMIUM=PATH
+	@scripts/setup-browser
 	@$(PY) -m pytest -q -rs -m browser tests/browser
 
 simulate: $(READY)   ## whole clusters in simulated time; SEEDS=1-200

@@ -12,18 +12,16 @@ from ottla.testing.sandbox import OttlaCluster
 if TYPE_CHECKING:
     from playwright.sync_api import Page
 
-pytestmark = pytest.mark.browser
+pytestmark = [pytest.mark.browser, pytest.mark.timeout(180)]
 
 
-def test_group_is_moved_once_its_members_have_left(
-    page: Page, ottla_shared_cluster: OttlaCluster
-) -> None:
-    topic, group = ottla_shared_cluster.topic(), "billing/eu"
-    with Producer(ottla_shared_cluster.grpc) as producer:
+def test_group_is_moved_once_its_members_have_left(page: Page, cluster: OttlaCluster) -> None:
+    topic, group = cluster.topic(), "billing/eu"
+    with Producer(cluster.grpc) as producer:
         for _ in range(10):
             producer.send(topic, b"x")
     options = {"group_id": group, "auto_offset_reset": "earliest", "enable_auto_commit": False}
-    with Consumer(topic, bootstrap_servers=ottla_shared_cluster.grpc, **options) as consumer:
+    with Consumer(topic, bootstrap_servers=cluster.grpc, **options) as consumer:
         next(consumer)
         consumer.commit({(topic, 0): 6})
         page.goto("/groups")
@@ -33,15 +31,17 @@ def test_group_is_moved_once_its_members_have_left(
         page.get_by_role("button", name="Show what that does").click()
         page.get_by_text("cannot be moved while it has members").wait_for()
 
+    cluster.brokers[2].kill()
     page.go_back()
     page.locator("select[name=to]").select_option("shift")
     page.get_by_label("Value").fill("-4")
     page.keyboard.press("Enter")
     page.get_by_text("They read 4 records again.").wait_for()
+    page.wait_for_load_state()
     assert page.locator("td").all_inner_texts() == [f"{topic}-0", "6", "2", "-4"]
     page.get_by_role("button", name="Move the group").press("Enter")
     page.get_by_text("The group goes on at these offsets.").wait_for()
 
-    with Admin(ottla_shared_cluster.grpc) as admin:
+    with Admin(cluster.grpc) as admin:
         committed = admin.group_offsets(group)
     assert [each.offset for each in committed.values() if each is not None] == [2]

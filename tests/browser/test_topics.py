@@ -12,10 +12,10 @@ from ottla.testing.sandbox import OttlaCluster
 if TYPE_CHECKING:
     from playwright.sync_api import Page
 
-pytestmark = pytest.mark.browser
+pytestmark = [pytest.mark.browser, pytest.mark.timeout(180)]
 
 
-def test_topic_lives_and_dies_by_keyboard(page: Page, ottla_shared_cluster: OttlaCluster) -> None:
+def test_topic_lives_and_dies_by_keyboard(page: Page, cluster: OttlaCluster) -> None:
     page.goto("/topics")
     if not page.get_by_label("Name").is_visible():
         page.get_by_text("Create a topic").click()
@@ -23,37 +23,38 @@ def test_topic_lives_and_dies_by_keyboard(page: Page, ottla_shared_cluster: Ottl
     page.get_by_label("Partitions").fill("2")
     page.keyboard.press("Enter")
     page.get_by_text("gets 2 partitions, each on 3 brokers.").wait_for()
-    page.keyboard.press("Enter")
+    page.locator("button:focus").press("Enter")
     page.get_by_text("Created.").wait_for()
 
-    page.get_by_label("retention.ms", exact=True).fill("5000")
+    page.get_by_label("retention.ms", exact=True).fill("3600000")
     page.keyboard.press("Enter")
     page.get_by_text("retention.ms is changed.").wait_for()
 
     page.get_by_label("Partitions in all").fill("3")
     page.keyboard.press("Enter")
     page.get_by_text("gets 1 partition more: 3 instead of 2.").wait_for()
-    page.keyboard.press("Enter")
+    page.locator("button:focus").press("Enter")
     page.get_by_text("There are 3 partitions now.").wait_for()
 
-    with Producer(ottla_shared_cluster.grpc) as producer:
+    cluster.brokers[2].kill()
+    with Producer(cluster.grpc) as producer:
         producer.send("made-in-a-browser", b"x").result()
     page.get_by_role("button", name="Empty…").press("Enter")
     page.get_by_text("1 record of made-in-a-browser is deleted").wait_for()
-    page.keyboard.type("made-in-a-browser")
+    page.locator("[name=confirm]:focus").press_sequentially("made-in-a-browser")
     page.keyboard.press("Enter")
     page.get_by_text("The records are deleted.").wait_for()
 
     page.get_by_role("button", name="Delete the topic…").press("Enter")
-    page.keyboard.type("made-in-a-browser")
+    page.locator("[name=confirm]:focus").press_sequentially("made-in-a-browser")
     page.keyboard.press("Enter")
     page.wait_for_url("**/topics")
     assert page.get_by_role("link", name="made-in-a-browser").count() == 0
 
 
-def test_topics_are_found_and_sorted(page: Page, ottla_shared_cluster: OttlaCluster) -> None:
-    small = ottla_shared_cluster.topic("sorted-a", partitions=1)
-    large = ottla_shared_cluster.topic("sorted-b", partitions=4)
+def test_topics_are_found_and_sorted(page: Page, cluster: OttlaCluster) -> None:
+    small = cluster.topic("sorted-a", partitions=1)
+    large = cluster.topic("sorted-b", partitions=4)
     page.goto("/topics?find=sorted-")
     page.get_by_role("link", name="partitions").click()
     page.wait_for_url("**sort=-partitions")
