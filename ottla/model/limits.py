@@ -766,6 +766,12 @@ CONNECT_RESTART_DELAY_MAX_MS: Final = 300_000
 CONNECT_STEADY_MS: Final = 600_000
 """A task that ran for so long since its last failure starts from the shortest delay again."""
 
+# --- Tracing ----------------------------------------------------------------------
+
+TRACE_SEARCH_BYTES_MAX: Final = 4 * MIB
+"""Of the records of one request, decompressed, in which a broker that traces looks for a trace:
+four times what clients send by default, and some milliseconds of the event loop."""
+
 # --- Sinks of streams -------------------------------------------------------------
 
 SINK_FLUSH_TIMEOUT_MS: Final = 5_000

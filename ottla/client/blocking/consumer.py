@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
 from types import TracebackType
 from typing import Protocol, Unpack
 
@@ -121,6 +122,10 @@ class Consumer(BlockingClient):
                 yield from taken.values()
             else:
                 self._call(self._fetch, timeout_ms=_FOR_EVER_MS, max_records=None)
+
+    def process_span(self, record: ConsumerRecord) -> AbstractContextManager[None]:
+        """Return a ``with`` block whose work belongs to the record's trace; see docs/tracing.md."""
+        return self._consumer.process_span(record)
 
     async def _fetch(self, *, timeout_ms: float, max_records: int | None) -> None:
         """Deliver records; if the caller was interrupted, they wait for the next call."""

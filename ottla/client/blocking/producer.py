@@ -28,6 +28,7 @@ from ottla.client.settings import (
     ProducerSettings,
     read_settings,
 )
+from ottla.client.tracing import client_spans
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.record.builder import Headers
@@ -104,6 +105,7 @@ class Producer(BlockingClient):
         self._settings = read_settings(ProducerSettings, bootstrap_servers, options)
         self._key_serializer = self._settings.key_serializer
         self._value_serializer = self._settings.value_serializer
+        self._spans = client_spans(self._settings.client_id)
         self._session: ProducerSession[DeliveryHandle] | None = None
         self._session_of_parent: ProducerSession[DeliveryHandle] | None = None
         self._before_pause: ProducerStatistics | None = None
@@ -144,6 +146,9 @@ class Producer(BlockingClient):
             timestamp_ms = time.time_ns() // 1_000_000
         else:
             check_timestamp(timestamp_ms)
+        end_span = None
+        if self._spans is not None:
+            headers, end_span = self._spans.send(topic, headers)
         try:
             with accumulator.lock:
                 handle = accumulator.append(
@@ -166,6 +171,8 @@ class Producer(BlockingClient):
                 partition=partition,
                 timestamp_ms=timestamp_ms,
             )
+        if end_span is not None:
+            handle.add_done_callback(end_span)
         return handle
 
     def send_and_wait(

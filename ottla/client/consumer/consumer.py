@@ -18,6 +18,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncIterator, Iterable, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from types import TracebackType
 from typing import Self, Unpack
 
@@ -44,6 +45,7 @@ from ottla.client.settings import (
     ConsumerSettings,
     read_settings,
 )
+from ottla.client.tracing import client_spans
 from ottla.model.errors import (
     InvalidRequestError,
     RequestTimedOutError,
@@ -84,6 +86,7 @@ class Consumer:
         self._listener: RebalanceListener | None = None
         self.delivered_records = DeliveredRecords()
         """What the application has. The blocking consumer puts its own here."""
+        self._spans = client_spans(self._settings.client_id, self._settings.group_id)
         self._session: ConsumerSession | None = None
         self._is_stopped = False
 
@@ -114,7 +117,8 @@ class Consumer:
             return
         if self._is_stopped:
             raise ClientClosedError("the consumer was stopped; make a new one")
-        session = ConsumerSession(self._settings, self.delivered_records)
+        received = None if self._spans is None else self._spans.received
+        session = ConsumerSession(self._settings, self.delivered_records, received)
         try:
             if self._settings.group_id is None:
                 await session.start(self._topics)
@@ -262,6 +266,13 @@ class Consumer:
                 raise
             for records in taken.values():
                 yield records
+
+    def process_span(self, record: ConsumerRecord) -> AbstractContextManager[None]:
+        """Return a ``with`` block whose work belongs to the record's trace; see docs/tracing.md.
+
+        Does nothing while tracing is off.
+        """
+        return nullcontext() if self._spans is None else self._spans.processing(record)
 
     # --- In a group ---------------------------------------------------------------------------
 

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from ottla.client.connections import Connections
 from ottla.client.consumer.delivered import DeliveredRecords
 from ottla.client.consumer.fetcher import Fetcher
 from ottla.client.consumer.group import GroupSession
 from ottla.client.consumer.group_member import Subscription
 from ottla.client.consumer.rebalance_listener import RebalanceListener
+from ottla.client.consumer.record import ConsumerRecord
+from ottla.client.consumer.traced_fetcher import TracedFetcher
 from ottla.client.coordinators import GroupCoordinator
 from ottla.client.errors import ClientClosedError
 from ottla.client.metadata import MetadataCache
@@ -20,7 +24,12 @@ from ottla.model.ids import TopicPartition
 class ConsumerSession:
     """Connections, fetching, and membership if there is a group."""
 
-    def __init__(self, settings: ConsumerSettings, handed: DeliveredRecords) -> None:
+    def __init__(
+        self,
+        settings: ConsumerSettings,
+        handed: DeliveredRecords,
+        received: Callable[[ConsumerRecord], None] | None = None,
+    ) -> None:
         self._settings = settings
         self._handed = handed
         self._topics: tuple[str, ...] = ()
@@ -38,7 +47,8 @@ class ConsumerSession:
             settings,
             read_committed=settings.reads_committed,
         )
-        self.fetcher = Fetcher(self._connections, self.metadata, settings, self.lookup)
+        parts = (self._connections, self.metadata, settings, self.lookup)
+        self.fetcher = Fetcher(*parts) if received is None else TracedFetcher(*parts, received)
         self.group: GroupSession | None = None
         self._coordinator = (
             None

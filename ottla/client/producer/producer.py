@@ -45,6 +45,7 @@ from ottla.client.settings import (
     ProducerSettings,
     read_settings,
 )
+from ottla.client.tracing import client_spans
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.record.builder import Headers
@@ -73,6 +74,7 @@ class Producer:
         self._settings = read_settings(ProducerSettings, bootstrap_servers, options)
         self._key_serializer = self._settings.key_serializer
         self._value_serializer = self._settings.value_serializer
+        self._spans = client_spans(self._settings.client_id)
         self._session: ProducerSession[RecordHandle] | None = None
         self._is_stopped = False
 
@@ -159,6 +161,9 @@ class Producer:
             timestamp_ms = time.time_ns() // 1_000_000
         else:
             check_timestamp(timestamp_ms)
+        end_span = None
+        if self._spans is not None:
+            headers, end_span = self._spans.send(topic, headers)
         try:
             handle = accumulator.append(
                 queues,
@@ -169,7 +174,7 @@ class Producer:
                 timestamp_ms=timestamp_ms,
             )
         except BufferFullError:
-            return await session.append_when_there_is_space(
+            handle = await session.append_when_there_is_space(
                 queues,
                 key,
                 value,
@@ -177,6 +182,8 @@ class Producer:
                 partition=partition,
                 timestamp_ms=timestamp_ms,
             )
+        if end_span is not None:
+            handle.add_done_callback(end_span)
         if accumulator.touched:
             # A batch is ready: let the sender run, or a loop over this would starve it.
             await asyncio.sleep(0)
@@ -223,7 +230,10 @@ class Producer:
             timestamp_ms = time.time_ns() // 1_000_000
         else:
             check_timestamp(timestamp_ms)
-        return accumulator.append(
+        end_span = None
+        if self._spans is not None:
+            headers, end_span = self._spans.send(topic, headers)
+        handle = accumulator.append(
             queues,
             key,
             value,
@@ -231,6 +241,9 @@ class Producer:
             partition=partition,
             timestamp_ms=timestamp_ms,
         )
+        if end_span is not None:
+            handle.add_done_callback(end_span)
+        return handle
 
     async def send_and_wait(
         self,
