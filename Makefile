@@ -9,7 +9,7 @@ BENCH := .venv/.bench
 unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: help setup demo demo-cdc demo-logs demo-orders demo-activity demo-warehouse test check fmt lint types layers proto \
-	proto-check integration faults simulate chaos containers package bench bench-peers compat streams upgrade browser clean
+	proto-check integration faults simulate chaos containers package bench bench-peers compat streams upgrade browser monitoring clean
 
 help:                ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 14
@@ -47,7 +47,7 @@ demo-warehouse: $(WAREHOUSE) ## page views in an Iceberg table every hour; the w
 	@.venv-warehouse/bin/python examples/warehouse/demo.py $(if $(QUICK),--quick)
 
 test: $(READY)       ## the test suite, real processes included; about five minutes on two cores
-	@$(PY) -m pytest -q -n 3 --dist loadscope -m "not faults and not containers and not upgrade and not streams and not browser" tests
+	@$(PY) -m pytest -q -n 3 --dist loadscope -m "not faults and not containers and not upgrade and not streams and not browser and not monitoring" tests
 
 faults: $(READY)     ## brokers that are killed, hung, cut off, filled up, flooded; what takes long
 	@$(PY) -m pytest -q -m faults tests
@@ -92,6 +92,9 @@ upgrade: $(READY)    ## the released version beside this one: its data, its prog
 browser: $(READY)    ## work with the console in Chromium, which it installs on Debian; CHROMIUM=PATH
 	@scripts/setup-browser
 	@$(PY) -m pytest -q -rs -m browser tests/browser
+
+monitoring: $(READY) ## alerts and dashboard, with a real Prometheus; skipped where none can be had
+	@$(PY) -m pytest -q -rs -m monitoring tests/monitoring
 
 simulate: $(READY)   ## whole clusters in simulated time; SEEDS=1-200
 	@.venv/bin/ottla simulate --seeds $(or $(SEEDS),1-200)

@@ -7,14 +7,20 @@ from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 
 DOCS = Path(__file__).resolve().parent.parent / "docs"
 
 
-def run(page: Path, generate: Callable[[], Iterable[str]], description: str | None) -> int:
-    """Write the page, or with ``--check`` compare it; 1 if it is stale."""
+def run(
+    page: Path,
+    generate: Callable[[], Iterable[str]],
+    description: str | None,
+    *,
+    beside: Mapping[Path, str] | None = None,
+) -> int:
+    """Write the page and the files ``beside`` it, or with ``--check`` compare; 1 if stale."""
     parser = argparse.ArgumentParser(description=description)
     parser.add_argument("--check", action="store_true", help="compare and change nothing")
     check: bool = parser.parse_args().check
@@ -24,11 +30,12 @@ def run(page: Path, generate: Callable[[], Iterable[str]], description: str | No
     by_hand, found, _ = text.partition(marker)
     assert found, f"{page} has lost its marker"
     fresh = by_hand + marker + "".join(f"{line}\n" for line in generate())
-    if check and text != fresh:
-        print(f"{page} is stale; run {script}", file=sys.stderr)
-        return 1
-    if not check:
-        page.write_text(fresh)
+    for path, content in {page: fresh, **(beside or {})}.items():
+        if not check:
+            path.write_text(content)
+        elif path.read_text() != content:
+            print(f"{path} is stale; run {script}", file=sys.stderr)
+            return 1
     return 0
 
 

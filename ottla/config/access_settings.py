@@ -88,6 +88,13 @@ ACCESS_ROWS: Final = (
         "Whether gRPC clients must show a user with its password, or a certificate. false: those "
         "that show nothing are `User:ANONYMOUS`.",
     ),
+    GroupRow(
+        "authorizer.metrics.names.enable",
+        Flag(),
+        "false",
+        "Whether `/metrics`, for which nobody logs in, names topics and groups although "
+        "`authorizer.enable` is true. false: it has [totals](monitoring.md#access-control).",
+    ),
 )
 
 
@@ -117,6 +124,8 @@ class AccessConfig:
     session_max_ms: int | None
     """After so long a client proves anew who it is; ``None``: when its token ends."""
     grpc_requires_user: bool
+    metrics_have_names: bool
+    """Those of topics and groups."""
     tokens: TokenConfig | None
     """``None``: no tokens are taken."""
 
@@ -132,6 +141,7 @@ def access_config(
         mechanisms=tuple(text("sasl.enabled.mechanisms").split(",")),
         session_max_ms=number("connections.max.reauth.ms") or None,
         grpc_requires_user=flag("grpc.authentication.required"),
+        metrics_have_names=flag("authorizer.metrics.names.enable") or not flag("authorizer.enable"),
         tokens=TokenConfig(
             keys_url=keys_url,
             issuer=text("sasl.oauthbearer.expected.issuer"),

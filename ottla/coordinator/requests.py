@@ -22,7 +22,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import Final, Generic, TypeVar
+from typing import Final, Generic, NamedTuple, TypeVar
 
 from ottla.model.errors import OttlaError
 from ottla.model.ids import NO_OFFSET, LeaderEpoch, Offset, TopicId, TopicPartition
@@ -400,3 +400,13 @@ class ListGroups:
 
     states: Collection[str] = field(default_factory=tuple)
     types: Collection[str] = field(default_factory=tuple)
+
+
+class GroupSummary(NamedTuple):
+    """What metrics show of a group."""
+
+    group_id: str
+    state: str
+    members: int
+    topics: Collection[str]
+    """To which its members subscribe."""

@@ -54,6 +54,7 @@ from ottla.coordinator.requests import (
     FetchOffsets,
     GroupListing,
     GroupRequest,
+    GroupSummary,
     GroupType,
     Heartbeat,
     JoinGroup,
@@ -296,6 +297,14 @@ def listing(group: Group) -> GroupListing:
         protocol_type=CONSUMER_PROTOCOL_TYPE,
         state=group.state,
     )
+
+
+def summary(group: Group) -> GroupSummary:
+    """Return a group as metrics have it."""
+    if isinstance(group, ConsumerGroup):
+        return group.summary()
+    topics = () if group.is_empty else group.topics or ()
+    return GroupSummary(group.group_id, group.state.value, len(group.members), topics)
 
 
 def _unknown(request: GroupRequest[Any], member_id: str) -> UnknownMemberIdError:

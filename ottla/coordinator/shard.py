@@ -38,8 +38,8 @@ from ottla.coordinator.loading import ShardLoading
 from ottla.coordinator.new_partitions import NewPartitions, TopicGrowth
 from ottla.coordinator.offsets import CommittedOffsets
 from ottla.coordinator.request_rules import check_group_id
-from ottla.coordinator.requests import GroupListing, GroupRequest, ListGroups
-from ottla.coordinator.serving import GroupServing, listing
+from ottla.coordinator.requests import GroupListing, GroupRequest, GroupSummary, ListGroups
+from ottla.coordinator.serving import GroupServing, listing, summary
 from ottla.coordinator.settings import GroupSettings
 from ottla.model.errors import OttlaError
 from ottla.model.ids import ProducerId, TopicId, TopicPartition
@@ -227,9 +227,13 @@ class GroupShard:
         """How many offsets are committed."""
         return len(self._offsets)
 
-    def committed_offsets(self) -> Iterator[tuple[str, TopicPartition, int]]:
-        """Yield group, partition and offset of all that is committed; ask nothing in between."""
-        return self._offsets.offsets()
+    def summaries(self) -> list[GroupSummary]:
+        """Return what metrics show of each group."""
+        return list(map(summary, self._groups))
+
+    def committed_offsets(self, group_id: str) -> Iterator[tuple[TopicPartition, int]]:
+        """Yield all that a group has committed; ask nothing in between."""
+        return self._offsets.offsets(group_id)
 
     # --- Inside ---
 

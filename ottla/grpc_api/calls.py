@@ -212,6 +212,10 @@ class StreamCall(Call):
             return self._calls.gate
         return SessionGate(self._calls.gate, self._session_ends_s)
 
+    def answered(self, seconds: float) -> None:
+        """Count one request on the stream."""
+        self._instruments.request_finished(f"{self._method}.Request", seconds=seconds)
+
     def _opened(self) -> None:
         self._instruments.stream_opened(self._method)
 

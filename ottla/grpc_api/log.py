@@ -54,7 +54,7 @@ class LogServicer(log_pb2_grpc.LogServicer):
         del request_iterator  # the context reads, so that reading can stop while we are behind
         async with self._calls.stream("ProduceStream", context) as call:
             stream = ProduceStream(
-                self._services.produce, context, self._clock, call.end, self._calls.memory
+                self._services.produce, context, self._clock, call, self._calls.memory
             )
             await stream.run()
 

@@ -14,13 +14,13 @@ the call ends with that error. If the broker stops, the requests taken are answe
 from __future__ import annotations
 
 import asyncio
+import time
 from collections import deque
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 import grpc
 
-from ottla.cluster.api.gate import StreamEnd
 from ottla.cluster.api.services import (
     PartitionToAppend,
     PendingProduce,
@@ -28,6 +28,7 @@ from ottla.cluster.api.services import (
     WritingTransaction,
 )
 from ottla.grpc_api import convert
+from ottla.grpc_api.calls import StreamCall
 from ottla.grpc_api.request_room import RequestRoom
 from ottla.grpc_api.structured import in_background
 from ottla.grpc_common.streams import next_request
@@ -54,6 +55,7 @@ class BegunProduce(NamedTuple):
     request: log_pb2.ProduceRequest
     pending: PendingProduce
     size_bytes: int
+    arrived_s: float
 
     async def response(self) -> log_pb2.ProduceResponse:
         """Wait for the acknowledgement and make the answer."""
@@ -73,6 +75,7 @@ async def begin_produce(
 
     Waits only for what takes long to prepare, and then nothing is appended yet.
     """
+    arrived_s = time.perf_counter()
     structured_bytes = sum(
         requested.ByteSize() for requested in request.partitions if requested.records
     )
@@ -83,7 +86,7 @@ async def begin_produce(
         parts, acks=request.acks, timeout_ms=request.timeout_ms
     )
     size_bytes += structured_bytes
-    return BegunProduce(_without_records(request, size_bytes), pending, size_bytes)
+    return BegunProduce(_without_records(request, size_bytes), pending, size_bytes, arrived_s)
 
 
 def _to_append(
@@ -126,12 +129,13 @@ class ProduceStream:
         service: ProduceService,
         context: ProduceContext,
         clock: Clock,
-        end: StreamEnd,
+        call: StreamCall,
         memory: RequestMemory,
     ) -> None:
         self._room = RequestRoom(memory)
         self._service = service
-        self._end = end
+        self._end = call.end
+        self._answered = call.answered
         self._context = context
         self._clock = clock
         self._unanswered: deque[BegunProduce] = deque()
@@ -195,6 +199,7 @@ class ProduceStream:
                 continue
             begun = self._unanswered[0]
             await self._context.write(await begun.response())
+            self._answered(time.perf_counter() - begun.arrived_s)
             self._unanswered.popleft()
             self._unanswered_bytes -= begun.size_bytes
             self._changed.set()

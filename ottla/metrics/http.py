@@ -121,7 +121,8 @@ class HttpServer:
         if probe is not None:
             reason = probe()
             return _sentence(200, "ok") if reason is None else _sentence(503, reason)
-        self._metrics.sample()
+        self._metrics.is_ready.set(self._probes[b"/readyz"]() is None)
+        await self._metrics.sample()
         return Response(200, await asyncio.to_thread(self._metrics.render), CONTENT_TYPE)
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

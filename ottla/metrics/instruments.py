@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from typing import Protocol
 
+from prometheus_client import Counter, Histogram
+
 from ottla.metrics.registry import OK, BrokerMetrics
 
 
@@ -96,6 +98,7 @@ class MetricsInstruments:
     def __init__(self, metrics: BrokerMetrics) -> None:
         self._metrics = metrics
         self._transferred = _Transferred()
+        self._of_requests: dict[tuple[str, str], tuple[Counter, Histogram]] = {}
 
     def transferred(self) -> tuple[int, int]:
         """See :class:`Instruments`."""
@@ -111,8 +114,15 @@ class MetricsInstruments:
 
     def request_finished(self, method: str, *, seconds: float, error: str = OK) -> None:
         """See :class:`Instruments`."""
-        self._metrics.requests.labels(method, error).inc()
-        self._metrics.request_seconds.labels(method).observe(seconds)
+        kept = self._of_requests.get((method, error))
+        if kept is None:
+            kept = self._of_requests[method, error] = (
+                self._metrics.requests.labels(method, error),
+                self._metrics.request_seconds.labels(method),
+            )
+        count, times = kept
+        count.inc()
+        times.observe(seconds)
 
     def stream_opened(self, method: str) -> None:
         """See :class:`Instruments`."""

@@ -632,9 +632,24 @@ GROUP_BATCH_BYTES_MAX: Final = 8 * MIB - 64 * KIB
 it is written and read in some milliseconds."""
 
 GROUP_LAG_SERIES_MAX: Final = 10_000
-"""Lags of groups that one broker shows in ``/metrics``, one for each group and partition: the work
-of some milliseconds of the event loop, and a megabyte for the metrics server. A hundred groups that
-read a hundred partitions each."""
+"""Lags of groups that one broker shows in ``/metrics``, one for each group and partition: two
+megabytes for the metrics server. A hundred groups that read a hundred partitions each."""
+
+GROUP_SERIES_MAX: Final = 2_000
+"""Groups that one broker names in ``/metrics``. Clients that make up an id at each start leave
+thousands of empty ones."""
+
+GROUP_SERIES_ID_MAX: Final = 255
+"""Characters of the id of such a group: every series repeats it, and a client may send 32,767."""
+
+LAG_READING_MAX_MS: Final = 250
+"""For which one scrape reads timestamps from logs: under 2 % of a core, scraped every 15 s."""
+
+LAG_READING_TIMEOUT_MS: Final = 1_000
+"""For which it waits for that, behind other scrapes or a slow disk."""
+
+LAG_ANSWER_TIMEOUT_MS: Final = 2_000
+"""For which it waits for lags from other brokers; Prometheus gives a scrape ten seconds."""
 
 GROUP_RECORD_BYTES_MAX: Final = 4 * MIB
 """One record of ``__consumer_offsets``: a classic group with all subscriptions and assignments.

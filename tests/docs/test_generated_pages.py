@@ -11,9 +11,11 @@ import pytest
 SCRIPTS = Path(__file__).resolve().parents[2] / "scripts"
 
 
-@pytest.mark.parametrize("page", ["client", "configuration", "connect", "kafka"])
+@pytest.mark.parametrize(
+    "page", ["client_page", "configuration_page", "connect_page", "kafka_page", "monitoring"]
+)
 def test_page_is_fresh(page: str) -> None:
-    script = SCRIPTS / f"generate_{page}_page.py"
+    script = SCRIPTS / f"generate_{page}.py"
 
     done = subprocess.run(
         [sys.executable, script, "--check"], check=False, capture_output=True, text=True

@@ -41,7 +41,7 @@ def test_every_metric_that_a_page_names_exists() -> None:
     # Those of partitions and directories are put together from their beginning and their end.
     named = set(
         re.findall(
-            r"`ottla_(?:partitions_|directory_)?(\w+)`", (DOCS / "operations.md").read_text()
+            r"`ottla_(?:partitions_|directory_)?(\w+)`", (DOCS / "monitoring.md").read_text()
         )
     )
     code = "".join(path.read_text() for path in SOURCE.rglob("*.py"))

@@ -25,6 +25,8 @@ from ottla.security.tls import channel_credentials
 from ottla.v1 import (
     controller_pb2,
     controller_pb2_grpc,
+    lags_pb2,
+    lags_pb2_grpc,
     quorum_pb2,
     quorum_pb2_grpc,
     replication_pb2,
@@ -217,6 +219,15 @@ async def test_client_gets_nowhere_on_services_between_brokers(
         }
         for call, first in calls.items():
             assert "ottla certs create" in await refusal(call, first)
+
+
+async def test_client_is_not_told_lags_as_if_it_were_a_coordinator(
+    ready: dict[str, Any], certificates: Path
+) -> None:
+    target = ready["brokers"][0]["grpc"]
+    async with grpc.aio.secure_channel(target, client_credentials(certificates)) as channel:
+        with pytest.raises(grpc.aio.AioRpcError, match="ottla certs create"):
+            await lags_pb2_grpc.LagsStub(channel).MeasureLags(lags_pb2.MeasureLagsRequest())
 
 
 async def refusal(call: Any, first: object) -> str:

@@ -51,3 +51,18 @@ def test_streams_of_clients_that_left_are_not_open(shared_broker: BrokerProcess)
         wait_for(shared_broker, r'ottla_open_streams\{method="ProduceStream"\} [1-9].*')
 
     wait_for(shared_broker, r'ottla_open_streams\{method="ProduceStream"\} 0\.0')
+
+
+def test_broker_with_access_control_names_topics_if_it_is_told_to() -> None:
+    settings = (
+        "authorizer.enable=true",
+        "super.users=User:ANONYMOUS",
+        "authorizer.metrics.names.enable=true",
+    )
+    with (
+        BrokerProcess(arguments=[f"--set={each}" for each in settings]) as broker,
+        Producer(broker.grpc_address) as producer,
+    ):
+        producer.send_and_wait("named", b"x")
+
+        wait_for(broker, r'ottla_produced_records_total\{topic="named"\} 1\.0')

@@ -21,6 +21,7 @@ from ottla.coordinator.requests import (
     FetchOffsets,
     GroupListing,
     GroupRequest,
+    GroupSummary,
     Heartbeat,
     ListGroups,
 )
@@ -40,9 +41,13 @@ class HostedGroups(HostedShard[GroupMachine]):
         """How many offsets are committed; 0 until the log has been read."""
         return 0 if self._machine is None else self._machine.committed_count
 
-    def committed_offsets(self) -> Iterator[tuple[str, TopicPartition, int]]:
-        """Yield group, partition and offset of all that is committed; ask nothing in between."""
-        return iter(()) if self._machine is None else self._machine.committed_offsets()
+    def summaries(self) -> list[GroupSummary]:
+        """Return what metrics show of each group."""
+        return [] if self._machine is None else self._machine.summaries()
+
+    def committed_offsets(self, group_id: str) -> Iterator[tuple[TopicPartition, int]]:
+        """Yield all that a group has committed; ask nothing in between."""
+        return iter(()) if self._machine is None else self._machine.committed_offsets(group_id)
 
     async def submit(self, request: GroupRequest[T]) -> T:
         """Have the machine answer; see :class:`ottla.cluster.api.services.GroupsService`."""

@@ -1,44 +1,105 @@
-"""How many records are before the groups that this broker coordinates, for its figures.
+"""The states and lags of the groups that this broker coordinates, for its metrics.
 
-The coordinator of a group knows what it has committed, and where a log begins and ends if a copy of
-it is here: all of them are, in a cluster that has as many brokers as copies. What is not known, or
-is beyond :data:`~ottla.model.limits.GROUP_LAG_SERIES_MAX`, is counted.
+A coordinator knows what its groups have committed. What lies after that it measures in its own
+replica if that is in sync; else it asks the leader. Where members subscribe and nothing was ever
+committed, all records count, as in ``ottla group lag``: a group may be stuck at its first record.
+
+The numbers of groups and of lags are bounded. Groups with members come first; what is beyond the
+bounds, or cannot be measured, is counted.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from itertools import chain, islice
+import asyncio
+from collections import Counter, defaultdict
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from heapq import nsmallest
+from itertools import islice
+from typing import NamedTuple
 
 from ottla.cluster.coordinator.group_shard import HostedGroups
-from ottla.cluster.partitions.partition import Partition
-from ottla.metrics.registry import GroupLags, GroupLagSample
-from ottla.model.ids import TopicPartition
-from ottla.model.limits import GROUP_LAG_SERIES_MAX
+from ottla.cluster.partitions.lag_meter import Lag, Position
+from ottla.coordinator.requests import GroupSummary
+from ottla.metrics.samples import GroupLagSample, GroupSample, GroupsSample
+from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
+from ottla.model.image import ClusterImage
+from ottla.model.limits import GROUP_LAG_SERIES_MAX, GROUP_SERIES_ID_MAX, GROUP_SERIES_MAX
+
+Measure = Callable[[BrokerId, Sequence[Position]], Awaitable[Mapping[Position, Lag]]]
+"""Returns the lags that a broker knows, be it this one."""
 
 
-def lags_of_groups(
-    shards: Iterable[HostedGroups], partitions: Mapping[TopicPartition, Partition]
-) -> GroupLags:
-    """Look at so many committed offsets as there may be series, and return the lags."""
+class _Progress(NamedTuple):
+    group_id: str
+    topic_partition: TopicPartition
+    committed: int | None
+
+
+async def sample_groups(
+    shards: Iterable[HostedGroups],
+    image: ClusterImage,
+    measure: Measure,
+    *,
+    broker_id: BrokerId,
+    groups_max: int = GROUP_SERIES_MAX,
+    lags_max: int = GROUP_LAG_SERIES_MAX,
+) -> GroupsSample:
+    """Look at the groups of ``shards``, which ``broker_id`` leads."""
     hosted = list(shards)
-    committed = chain.from_iterable(shard.committed_offsets() for shard in hosted)
-    lags = [
-        _lag(group_id, topic_partition, offset, partition)
-        for group_id, topic_partition, offset in islice(committed, GROUP_LAG_SERIES_MAX)
-        if (partition := partitions.get(topic_partition)) is not None
-    ]
-    count = sum(shard.committed_count for shard in hosted)
-    return GroupLags(lags=lags, left_out=count - len(lags))
-
-
-def _lag(
-    group_id: str, topic_partition: TopicPartition, committed: int, partition: Partition
-) -> GroupLagSample:
-    end = partition.high_watermark
-    # Records that retention has taken away do not count.
-    begin = max(committed, partition.log.log_start_offset)
-    topic, number = topic_partition
-    return GroupLagSample(
-        group=group_id, topic=topic, partition=number, records=max(0, end - begin)
+    states: Counter[str] = Counter()
+    shown: list[tuple[GroupSummary, HostedGroups]] = []
+    for shard in hosted:
+        if summaries := shard.summaries():
+            states.update(each.state for each in summaries)
+            shown += [(one, shard) for one in summaries if len(one.group_id) <= GROUP_SERIES_ID_MAX]
+            shown = nsmallest(groups_max, shown, key=lambda one: _precedence(one[0]))
+            await asyncio.sleep(0)  # requests are served between two shards
+    everything = (each for group, shard in shown for each in _progress(group, shard, image))
+    progress = list(islice(everything, lags_max))
+    wanted = sum(shard.committed_count for shard in hosted)
+    wanted += sum(each.committed is None for each in progress)
+    lags = await _measured(progress, image, measure, broker_id)
+    return GroupsSample(
+        states=states,
+        groups=[GroupSample(each.group_id, each.state, each.members) for each, _ in shown],
+        lags=lags,
+        lags_left_out=wanted - sum(lag.seconds is not None for lag in lags),
     )
+
+
+def _precedence(group: GroupSummary) -> tuple[bool, str]:
+    """The same from one scrape to the next, so that series do not come and go."""
+    return not group.members, group.group_id
+
+
+def _progress(group: GroupSummary, shard: HostedGroups, image: ClusterImage) -> Iterator[_Progress]:
+    committed = set()
+    for topic_partition, offset in shard.committed_offsets(group.group_id):
+        committed.add(topic_partition)
+        yield _Progress(group.group_id, topic_partition, offset)
+    for topic in sorted(name for name in group.topics if name in image.topics):
+        for number in range(len(image.topics[topic].partitions)):
+            if (topic_partition := TopicPartition(topic, number)) not in committed:
+                yield _Progress(group.group_id, topic_partition, None)
+
+
+async def _measured(
+    progress: Sequence[_Progress], image: ClusterImage, measure: Measure, broker_id: BrokerId
+) -> list[GroupLagSample]:
+    asked: dict[BrokerId, dict[_Progress, Position]] = defaultdict(dict)
+    for each in progress:
+        partition = image.partition(each.topic_partition)
+        if partition is not None:
+            topic, number = each.topic_partition
+            is_here = broker_id in partition.in_sync_replicas or partition.leader == NO_BROKER
+            position = Position(image.topics[topic].topic_id, number, each.committed or 0)
+            asked[broker_id if is_here else partition.leader][each] = position
+    answers = await asyncio.gather(
+        *(measure(broker, list(set(positions.values()))) for broker, positions in asked.items())
+    )
+    return [
+        GroupLagSample(each.group_id, *each.topic_partition, *lag)
+        for positions, lags in zip(asked.values(), answers, strict=True)
+        for each, position in positions.items()
+        if (lag := lags.get(position)) is not None
+    ]

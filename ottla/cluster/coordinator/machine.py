@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any, Protocol
 
 from ottla.coordinator.effects import Effects, GroupRecord, Token
-from ottla.coordinator.requests import GroupListing, GroupRequest, ListGroups
+from ottla.coordinator.requests import GroupListing, GroupRequest, GroupSummary, ListGroups
 from ottla.model.errors import OttlaError
 from ottla.model.ids import ProducerId, TopicPartition
 from ottla.model.image import ClusterImage
@@ -69,8 +69,11 @@ class GroupMachine(ShardMachine, Protocol):
     def committed_count(self) -> int:
         """How many offsets are committed."""
 
-    def committed_offsets(self) -> Iterator[tuple[str, TopicPartition, int]]:
-        """Yield group, partition and offset of all that is committed; ask nothing in between."""
+    def summaries(self) -> list[GroupSummary]:
+        """Return what metrics show of each group."""
+
+    def committed_offsets(self, group_id: str) -> Iterator[tuple[TopicPartition, int]]:
+        """Yield all that a group has committed; ask nothing in between."""
 
 
 class ShardClock:

@@ -10,7 +10,7 @@ from ottla.cluster.partitions.data_directory import DataDirectory
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.metrics.instruments import Instruments
-from ottla.metrics.registry import BrokerSample, DirectorySample, PartitionSample
+from ottla.metrics.samples import BrokerSample, DirectorySample, PartitionSample
 from ottla.model.administration import (
     CompactionProgress,
     HostedPartition,
@@ -163,6 +163,7 @@ def _sampled(partition: Partition) -> PartitionSample:
         segments=log.segment_count,
         is_leader=partition.is_leader,
         is_under_replicated=partition.is_under_replicated,
+        is_under_min_insync=partition.is_leader and partition.leader.is_under_min_insync,
     )
 
 

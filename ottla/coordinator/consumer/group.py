@@ -46,6 +46,7 @@ from ottla.coordinator.requests import (
     ConsumerHeartbeat,
     ConsumerHeartbeatAnswer,
     ConsumerJoin,
+    GroupSummary,
     LeavingMember,
     OffsetToCommit,
 )
@@ -233,6 +234,11 @@ class ConsumerGroup:
     def means(self, topic: str) -> bool:
         """Return the same for a topic that the group may not have looked at yet."""
         return self._state.subscriptions.means(topic)
+
+    def summary(self) -> GroupSummary:
+        """Return the group as metrics have it."""
+        topics = self._state.subscriptions.topics()
+        return GroupSummary(self.group_id, self.state, len(self._members), topics)
 
     def describe(self) -> ConsumerGroupDescription:
         """Return the group as tools see it."""

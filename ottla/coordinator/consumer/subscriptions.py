@@ -158,6 +158,10 @@ class Subscriptions:
         """Return whether an expression still has subscribers."""
         return expression.expression in self._expressions
 
+    def topics(self) -> set[str]:
+        """Return the topics that members subscribe to, by name or by an expression."""
+        return set(self._names).union(*(each.topics for each in self.expressions()))
+
     def is_subscribed_to(self, topic: str) -> bool:
         """Return whether a member subscribes to a topic."""
         return topic in self._names or any(

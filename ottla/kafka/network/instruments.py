@@ -92,6 +92,8 @@ class KafkaMetrics:
     def connections_changed(self, listener: str, count: int) -> None:
         """See :class:`KafkaInstruments`."""
         self._metrics.kafka.connections.labels(listener).set(count)
+        # There from the first connection on: Prometheus sees no increase in a series that is new.
+        self._metrics.kafka.refused_connections.labels(listener)
 
     def connection_refused(self, listener: str) -> None:
         """See :class:`KafkaInstruments`."""

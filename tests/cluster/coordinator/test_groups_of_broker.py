@@ -10,7 +10,6 @@ from functools import partial
 import pytest
 
 from ottla.broker.group_parts import new_member_id
-from ottla.cluster.coordinator.lags import lags_of_groups
 from ottla.coordinator.requests import (
     JoinGroup,
     ListGroups,
@@ -19,11 +18,10 @@ from ottla.coordinator.requests import (
 )
 from ottla.coordinator.settings import GroupSettings
 from ottla.coordinator.shard import GroupShard
-from ottla.metrics.registry import GroupLagSample
 from ottla.model.errors import OttlaError, UnknownMemberIdError
 from ottla.model.topic_names import CONSUMER_OFFSETS
 from tests.cluster.coordinator.group_world import GroupWorld, commit
-from tests.cluster.world import ME, OTHER, batch
+from tests.cluster.world import ME, OTHER
 
 SETTINGS = GroupSettings(initial_rebalance_delay_ms=0)
 
@@ -80,25 +78,6 @@ async def test_committed_offsets_are_known_to_the_next_leader(
     await groups.commit(7)
     await lead_again(groups)
     assert await groups.committed() == 7
-
-
-async def test_lag_is_what_is_there_and_not_committed(groups: GroupWorld) -> None:
-    await groups.appended(batch(*[b"record"] * 10))
-    await groups.flushed()
-    await groups.commit(4)
-
-    found = lags_of_groups(groups.shards.shards.values(), groups.replicas.partitions)
-
-    assert found.lags == [GroupLagSample(group="group", topic="web", partition=0, records=6)]
-    assert found.left_out == 0
-
-
-async def test_lag_of_a_partition_that_is_elsewhere_is_left_out(groups: GroupWorld) -> None:
-    await groups.commit(4)
-
-    found = lags_of_groups(groups.shards.shards.values(), {})
-
-    assert (found.lags, found.left_out) == ([], 1)
 
 
 async def test_a_member_is_known_to_the_next_leader(groups: GroupWorld) -> None:

@@ -1,0 +1,156 @@
+# Made by scripts/generate_monitoring.py. Explained in docs/troubleshooting.md#alerts.
+groups:
+  - name: ottla
+    rules:
+      - alert: OttlaBrokerDown
+        expr: '1 - up{job=~"ottla.*"} > 0'
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A broker does not answer Prometheus."
+          description: "Read its log, and start it; if it runs, check `http.listen`."
+      - alert: OttlaBrokerNotReady
+        expr: '1 - ottla_broker_is_ready{job=~"ottla.*"} > 0'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A broker runs, and clients should not be sent to it."
+          description: "Its `/readyz` says why."
+      - alert: OttlaNoController
+        expr: '1 - max by (job) (ottla_broker_is_controller{job=~"ottla.*"}) > 0'
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No broker is the controller, so no leader can be elected."
+          description: "Start a majority of the voters (docs/operations.md#voters)."
+      - alert: OttlaPartitionsOffline
+        expr: 'max by (job) (ottla_cluster_leaderless_partitions{job=~"ottla.*"}) > 0'
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Partitions have no leader, and cannot be read or written."
+          description: "Start their brokers; see offline partitions (docs/operations.md#offline-partitions)."
+      - alert: OttlaPartitionsUnderMinInsync
+        expr: 'sum by (job) (ottla_partitions_under_min_insync{job=~"ottla.*"}) > 0'
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Partitions refuse writes with `acks=all`: too few replicas are in sync."
+          description: "Start the missing brokers; `ottla cluster status` names them."
+      - alert: OttlaPartitionsUnderReplicated
+        expr: 'sum by (job) (ottla_partitions_under_replicated{job=~"ottla.*"}) > 0'
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Replicas are missing, or do not catch up."
+          description: "Check brokers, disks and throttles (docs/operations.md#limiting-replication)."
+      - alert: OttlaReplicasOffline
+        expr: 'ottla_offline_partitions{job=~"ottla.*"} > 0'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A broker cannot use some of its replicas."
+          description: "Read the event `replica.partition_offline` in its log."
+      - alert: OttlaRecordsKept
+        expr: 'ottla_kept_truncations{job=~"ottla.*"} > 0'
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A broker truncated records that may have been acknowledged, and kept a copy."
+          description: "Look at them (docs/operations.md#records-that-were-kept), then remove the copy."
+      - alert: OttlaDiskFailed
+        expr: 'ottla_directory_has_failed{job=~"ottla.*"} > 0'
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A write or a sync failed; the broker writes nothing more."
+          description: "Replace the disk (docs/operations.md#replacing-a-disk), or restart the broker."
+      - alert: OttlaDiskFull
+        expr: 'ottla_directory_is_full{job=~"ottla.*"} > 0'
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A disk has no room for records."
+          description: "Make room (docs/operations.md#a-full-disk)."
+      - alert: OttlaCompactionFailing
+        expr: 'ottla_compaction_failed_logs{job=~"ottla.*"} > 0'
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A log cannot be compacted, and grows."
+          description: "Read the event `compaction.failed` in the broker's log."
+      - alert: OttlaTransactionHanging
+        expr: 'sum by (job) (ottla_transactions_overdue{job=~"ottla.*"}) > 0'
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A transaction outlives its time-out; readers of committed records wait."
+          description: "`ottla doctor` names its partitions; it ends when all take writes again."
+      - alert: OttlaWritesSlow
+        expr: 'histogram_quantile(0.99, sum by (job, instance, le) (rate(ottla_request_seconds_bucket{job=~"ottla.*", method=~"Produce|ProduceStream.Request|kafka.Produce"}[5m]))) > 1'
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "More than 1 % of the writes to a broker take over a second."
+          description: "Compare disk syncs and processors of all brokers: a write waits for the slowest."
+      - alert: OttlaGroupBehind
+        expr: 'max by (job, group, topic) (ottla_group_lag_seconds{job=~"ottla.*"}) > 600'
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A group has not committed records that are over ten minutes old."
+          description: "See `ottla group lag GROUP`; restart or add members, or delete an unused group."
+      - alert: OttlaGroupRebalancing
+        expr: 'max by (job, group) (ottla_group_state{job=~"ottla.*", state=~"PreparingRebalance|CompletingRebalance|Assigning|Reconciling"}) > 0'
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A group does not come out of rebalancing."
+          description: "Find the member that hangs or keeps restarting: `ottla group describe GROUP`."
+      - alert: OttlaDiskAlmostFull
+        expr: 'ottla_directory_usable_bytes{job=~"ottla.*"} / ottla_directory_total_bytes{job=~"ottla.*"} < 0.1'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Less than 10 % of a disk is free."
+          description: "Enlarge it, or keep less (docs/operations.md#a-full-disk)."
+      - alert: OttlaDiskFillingUp
+        expr: 'clamp_min(predict_linear(ottla_directory_usable_bytes{job=~"ottla.*"}[6h], 86400), 0) < 1'
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "At the rate of the last six hours, a disk is full within a day."
+          description: "Enlarge it, or shorten the retention of the topic that grows."
+      - alert: OttlaConnectionsRefused
+        expr: 'sum by (job, instance) (rate(ottla_kafka_refused_connections_total{job=~"ottla.*"}[5m])) > 0'
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A broker refuses Kafka clients: it has too many connections."
+          description: "Close unused ones, or raise `max.connections`, `max.connections.per.ip` or the limit of open files (docs/operations.md#open-files)."
+      - alert: OttlaCertificateEnding
+        expr: '(ottla_certificate_end_timestamp_seconds{job=~"ottla.*"} - time()) / 86400 < 30'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A certificate ends within thirty days; then no client can connect."
+          description: "Renew it (docs/networking.md#when-certificates-end)."

@@ -1,0 +1,83 @@
+"""Asks the parts of a broker for their state, when ``/metrics`` is read and at no other time."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+
+from ottla.broker.wiring import BrokerParts, address_of
+from ottla.cluster.coordinator.lags import sample_groups
+from ottla.cluster.partitions.lag_meter import Lag, LagMeter, Position
+from ottla.cluster.rpc.lags import measure_remotely
+from ottla.config.broker_config import BrokerConfig
+from ottla.coordinator.transactions.metadata import TransactionMetadata
+from ottla.metrics.samples import BrokerSample, ClusterSample, TransactionsSample
+from ottla.model.errors import OttlaError
+from ottla.model.ids import NO_BROKER, BrokerId
+from ottla.model.image import ClusterImage
+
+
+class BrokerSampler:
+    """Of one broker whose logs are open."""
+
+    def __init__(self, parts: BrokerParts, config: BrokerConfig) -> None:
+        self._parts = parts
+        self._config = config
+        self._clock = parts.control.surroundings.clock
+        self._meter = LagMeter(parts.replicas.by_topic_id, self._clock)
+
+    async def sample(self) -> BrokerSample:
+        """Return the state; waits only for lags, and not for long."""
+        parts = self._parts
+        image = parts.control.metadata.image
+        groups = await sample_groups(
+            parts.groups.shards.values(),
+            image,
+            partial(self._measure, image),
+            broker_id=parts.broker_id,
+        )
+        return replace(
+            parts.description.sample(image),
+            failed_compactions=parts.compactor.failed_count,
+            cluster=self._cluster(image),
+            groups=groups,
+            transactions=self._transactions(),
+        )
+
+    async def _measure(
+        self, image: ClusterImage, broker_id: BrokerId, positions: Sequence[Position]
+    ) -> Mapping[Position, Lag]:
+        control = self._parts.control
+        if broker_id == control.broker_id:
+            return await self._meter.measure(positions)
+        address = address_of(self._config, image.brokers[broker_id])
+        return await measure_remotely(control.channels, address, positions, asker=control.broker_id)
+
+    def _cluster(self, image: ClusterImage) -> ClusterSample:
+        control = self._parts.control
+        fenced = sum(broker.fenced for broker in image.brokers.values())
+        return ClusterSample(
+            is_controller=control.driver.is_active and control.majority.is_reached,
+            serving_brokers=len(image.brokers) - fenced,
+            fenced_brokers=fenced,
+            leaderless_partitions=sum(
+                partition.leader == NO_BROKER
+                for topic in image.topics.values()
+                for partition in topic.partitions
+            ),
+        )
+
+    def _transactions(self) -> TransactionsSample:
+        found: list[tuple[str, TransactionMetadata]] = []
+        for shard in self._parts.coordinators.transactions.shards.shards.values():
+            with suppress(OttlaError):  # its log is being read, or another broker coordinates
+                found += shard.transactions(states=(), producer_ids=(), older_than_ms=0)
+        now_ms = self._clock.wall_ms()
+        began_ms = min([now_ms, *(each.started_at_ms for _, each in found)])
+        return TransactionsSample(
+            open=len(found),
+            overdue=sum(each.started_at_ms + each.timeout_ms < now_ms for _, each in found),
+            oldest_seconds=(now_ms - began_ms) / 1000,
+        )

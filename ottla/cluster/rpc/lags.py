@@ -1,0 +1,81 @@
+"""``ottla.v1.Lags``, both ends: a coordinator asks for lags in partitions that it does not have."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+from uuid import UUID
+
+import grpc
+
+from ottla.cluster.partitions.lag_meter import Lag, LagMeter, Position
+from ottla.cluster.rpc.channels import BrokerChannels
+from ottla.config.addresses import Address
+from ottla.grpc_common.errors import abort
+from ottla.model.errors import InvalidRequestError, OttlaError
+from ottla.model.ids import BrokerId, TopicId
+from ottla.model.limits import GROUP_LAG_SERIES_MAX, LAG_ANSWER_TIMEOUT_MS
+from ottla.security.identity import check_broker
+from ottla.v1 import lags_pb2 as pb
+from ottla.v1 import lags_pb2_grpc as pb_grpc
+
+if TYPE_CHECKING:
+    from ottla.grpc_common.errors import Context
+
+
+async def measure_remotely(
+    channels: BrokerChannels, address: Address, positions: Sequence[Position], *, asker: BrokerId
+) -> dict[Position, Lag]:
+    """Return the lags that another broker knows; none if it does not answer in time."""
+    request = pb.MeasureLagsRequest(broker_id=asker)
+    for topic_id, partition, offset in positions:
+        request.positions.add(topic_id=topic_id.bytes, partition=partition, offset=offset)
+    try:
+        async with asyncio.timeout(LAG_ANSWER_TIMEOUT_MS / 1000):
+            response = await pb_grpc.LagsStub(await channels.current(address)).MeasureLags(request)
+    except (grpc.aio.AioRpcError, TimeoutError):
+        return {}
+    return {
+        position: Lag(lag.records, lag.seconds if lag.HasField("seconds") else None)
+        for position, lag in zip(positions, response.lags, strict=True)
+        if lag.HasField("records")
+    }
+
+
+class LagsServicer(pb_grpc.LagsServicer):
+    """Serves other brokers."""
+
+    def __init__(self, meter: LagMeter) -> None:
+        self._meter = meter
+
+    def add_to(self, server: grpc.aio.Server) -> None:
+        """Have ``server`` serve it."""
+        pb_grpc.add_LagsServicer_to_server(self, server)
+
+    async def MeasureLags(
+        self, request: pb.MeasureLagsRequest, context: Context
+    ) -> pb.MeasureLagsResponse:
+        try:
+            check_broker(context.auth_context(), BrokerId(request.broker_id))
+            positions = _positions(request)
+        except OttlaError as error:
+            await abort(context, error)
+        lags = await self._meter.measure(positions)
+        response = pb.MeasureLagsResponse()
+        for position in positions:
+            records, seconds = lags.get(position, (None, None))
+            response.lags.add(records=records, seconds=seconds)
+        return response
+
+
+def _positions(request: pb.MeasureLagsRequest) -> list[Position]:
+    if len(request.positions) > GROUP_LAG_SERIES_MAX:
+        raise InvalidRequestError(f"ask for the lags of at most {GROUP_LAG_SERIES_MAX} positions")
+    try:
+        return [
+            Position(TopicId(UUID(bytes=each.topic_id)), each.partition, each.offset)
+            for each in request.positions
+        ]
+    except ValueError:
+        raise InvalidRequestError("give each topic by the 16 bytes of its id") from None

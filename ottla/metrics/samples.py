@@ -1,0 +1,98 @@
+"""The state of a broker at the moment of a scrape, in no terms of Prometheus."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PartitionSample:
+    """One hosted partition at the moment of looking."""
+
+    topic: str
+    partition: int
+    log_start_offset: int
+    log_end_offset: int
+    durable_end_offset: int
+    high_watermark: int
+    size_bytes: int
+    segments: int
+    is_leader: bool
+    is_under_replicated: bool
+    is_under_min_insync: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DirectorySample:
+    """One log directory at the moment of looking."""
+
+    path: str
+    total_bytes: int
+    usable_bytes: int
+    has_failed: bool
+    is_full: bool = False
+
+
+class GroupLagSample(NamedTuple):
+    """What one group has before it in one partition."""
+
+    group: str
+    topic: str
+    partition: int
+    records: int
+    seconds: int | None
+    """``None``: not known."""
+
+
+class GroupSample(NamedTuple):
+    """One group."""
+
+    group: str
+    state: str
+    members: int
+
+
+class GroupsSample(NamedTuple):
+    """The groups that this broker coordinates."""
+
+    states: Mapping[str, int] = {}
+    """How many are in each state, also of those that ``groups`` leaves out."""
+    groups: Sequence[GroupSample] = ()
+    lags: Sequence[GroupLagSample] = ()
+    lags_left_out: int = 0
+
+
+class TransactionsSample(NamedTuple):
+    """The transactions that this broker coordinates."""
+
+    open: int = 0
+    overdue: int = 0
+    oldest_seconds: float = 0
+
+
+class ClusterSample(NamedTuple):
+    """The cluster as this broker knows it."""
+
+    is_controller: bool = False
+    serving_brokers: int = 0
+    fenced_brokers: int = 0
+    leaderless_partitions: int = 0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BrokerSample:
+    """The state of the broker at the moment of looking."""
+
+    metadata_offset: int
+    offline_partitions: int = 0
+    """Partitions that should be hosted and whose log cannot be used."""
+    kept_truncations: int = 0
+    """Directories with records that their partitions' leaders lack."""
+    partitions: Sequence[PartitionSample] = ()
+    directories: Sequence[DirectorySample] = ()
+    failed_compactions: int = 0
+    cluster: ClusterSample = field(default_factory=ClusterSample)
+    groups: GroupsSample = field(default_factory=GroupsSample)
+    transactions: TransactionsSample = field(default_factory=TransactionsSample)

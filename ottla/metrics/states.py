@@ -1,0 +1,198 @@
+"""The sampled state of a broker as gauges."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from prometheus_client.core import GaugeMetricFamily
+from prometheus_client.metrics_core import Metric
+from prometheus_client.registry import Collector
+
+from ottla.metrics.samples import (
+    BrokerSample,
+    ClusterSample,
+    DirectorySample,
+    GroupsSample,
+    PartitionSample,
+    TransactionsSample,
+)
+
+
+class StateCollector(Collector):
+    """The latest sample as metrics."""
+
+    def __init__(self) -> None:
+        self.latest: BrokerSample | None = None
+
+    def describe(self) -> Iterable[Metric]:
+        """Nothing yet: without this, registering would read a sample that is not there."""
+        return ()
+
+    def collect(self) -> Iterable[Metric]:
+        sample = self.latest
+        if sample is None:
+            return
+        yield GaugeMetricFamily(
+            "ottla_metadata_offset",
+            "Position in the metadata log that this broker has applied.",
+            sample.metadata_offset,
+        )
+        yield GaugeMetricFamily(
+            "ottla_offline_partitions",
+            "Partitions that belong here and whose log cannot be used; the broker's log says why.",
+            sample.offline_partitions,
+        )
+        yield GaugeMetricFamily(
+            "ottla_kept_truncations",
+            "Directories with records that were truncated here and may have been acknowledged; "
+            "the event replica.records_kept names each.",
+            sample.kept_truncations,
+        )
+        yield GaugeMetricFamily(
+            "ottla_compaction_failed_logs",
+            "Logs whose last compaction failed; the event compaction.failed says why.",
+            sample.failed_compactions,
+        )
+        yield from _cluster_gauges(sample.cluster)
+        yield from _partition_totals(sample.partitions)
+        yield from _partition_gauges(sample.partitions)
+        yield from _directory_gauges(sample.directories)
+        yield from _group_gauges(sample.groups)
+        yield from _lag_gauges(sample.groups)
+        yield from _transaction_gauges(sample.transactions)
+
+
+def _cluster_gauges(cluster: ClusterSample) -> Iterable[Metric]:
+    yield GaugeMetricFamily(
+        "ottla_broker_is_controller", "1 if this broker is the controller.", cluster.is_controller
+    )
+    brokers = GaugeMetricFamily(
+        "ottla_cluster_brokers", "Registered brokers, as this one knows them.", labels=("state",)
+    )
+    brokers.add_metric(("serving",), cluster.serving_brokers)
+    brokers.add_metric(("fenced",), cluster.fenced_brokers)
+    yield brokers
+    yield GaugeMetricFamily(
+        "ottla_cluster_leaderless_partitions",
+        "Partitions of the whole cluster that cannot be read or written, as this broker knows.",
+        cluster.leaderless_partitions,
+    )
+
+
+def _partition_totals(partitions: Sequence[PartitionSample]) -> Iterable[Metric]:
+    for name, help_text, count in (
+        ("hosted", "Partitions that this broker has a replica of.", len(partitions)),
+        ("led", "Partitions that this broker leads.", sum(p.is_leader for p in partitions)),
+        (
+            "under_replicated",
+            "Partitions led here with fewer in-sync replicas than replicas.",
+            sum(p.is_under_replicated for p in partitions),
+        ),
+        (
+            "under_min_insync",
+            "Partitions led here that refuse acks=all: fewer in sync than min.insync.replicas.",
+            sum(p.is_under_min_insync for p in partitions),
+        ),
+    ):
+        yield GaugeMetricFamily(f"ottla_partitions_{name}", help_text, count)
+
+
+_PARTITION_GAUGES: Final = (
+    ("log_start_offset", "First offset that can be read."),
+    ("log_end_offset", "Offset that the next record will get."),
+    ("durable_end_offset", "End of what is synced to disk here."),
+    ("high_watermark", "End of what is committed."),
+    ("size_bytes", "Bytes in the log's segments."),
+    ("segments", "Segments of the log."),
+)
+
+
+def _partition_gauges(partitions: Sequence[PartitionSample]) -> Iterable[Metric]:
+    labels = [(partition.topic, str(partition.partition)) for partition in partitions]
+    for name, help_text in _PARTITION_GAUGES:
+        family = GaugeMetricFamily(
+            f"ottla_partition_{name}", help_text, labels=("topic", "partition")
+        )
+        for label, partition in zip(labels, partitions, strict=True):
+            family.add_metric(label, getattr(partition, name))
+        yield family
+
+
+_DIRECTORY_GAUGES: Final = (
+    ("total_bytes", "Size of the disk that holds the directory."),
+    ("usable_bytes", "Bytes of that disk which this broker may still use."),
+    ("is_full", "1 if the directory takes no records until there is room again."),
+    ("has_failed", "1 if the directory failed and takes no writes until the broker restarts."),
+)
+
+
+def _directory_gauges(directories: Sequence[DirectorySample]) -> Iterable[Metric]:
+    for name, help_text in _DIRECTORY_GAUGES:
+        family = GaugeMetricFamily(f"ottla_directory_{name}", help_text, labels=("path",))
+        for directory in directories:
+            family.add_metric((directory.path,), getattr(directory, name))
+        yield family
+
+
+def _group_gauges(sample: GroupsSample) -> Iterable[Metric]:
+    counts = GaugeMetricFamily(
+        "ottla_groups",
+        "Groups coordinated here, by Kafka's name of their state.",
+        labels=("state",),
+    )
+    for state, count in sample.states.items():
+        counts.add_metric((state,), count)
+    states = GaugeMetricFamily(
+        "ottla_group_state", "1 for the state that a group is in.", labels=("group", "state")
+    )
+    members = GaugeMetricFamily("ottla_group_members", "Members of a group.", labels=("group",))
+    for each in sample.groups:
+        states.add_metric((each.group, each.state), 1)
+        members.add_metric((each.group,), each.members)
+    yield from (counts, states, members)
+    yield GaugeMetricFamily(
+        "ottla_groups_left_out",
+        "Groups without series of their own: there are too many, or their ids are too long.",
+        sum(sample.states.values()) - len(sample.groups),
+    )
+
+
+def _lag_gauges(sample: GroupsSample) -> Iterable[Metric]:
+    records = GaugeMetricFamily(
+        "ottla_group_lag_records",
+        "Records that are there and that a group coordinated here has not committed.",
+        labels=("group", "topic", "partition"),
+    )
+    seconds = GaugeMetricFamily(
+        "ottla_group_lag_seconds",
+        "Age of the first record that a group has not committed, by its timestamp; 0 without one.",
+        labels=("group", "topic", "partition"),
+    )
+    for lag in sample.lags:
+        labels = lag.group, lag.topic, str(lag.partition)
+        records.add_metric(labels, lag.records)
+        if lag.seconds is not None:
+            seconds.add_metric(labels, lag.seconds)
+    yield from (records, seconds)
+    yield GaugeMetricFamily(
+        "ottla_group_lags_left_out",
+        "Lags that are not shown, or not in seconds: too many, or not measured in time.",
+        sample.lags_left_out,
+    )
+
+
+def _transaction_gauges(sample: TransactionsSample) -> Iterable[Metric]:
+    yield GaugeMetricFamily(
+        "ottla_transactions_open", "Transactions coordinated here that have not ended.", sample.open
+    )
+    yield GaugeMetricFamily(
+        "ottla_transactions_overdue",
+        "Open transactions that are older than their time-out.",
+        sample.overdue,
+    )
+    yield GaugeMetricFamily(
+        "ottla_transactions_oldest_age_seconds",
+        "Age of the oldest open transaction, for which readers of committed records wait.",
+        sample.oldest_seconds,
+    )

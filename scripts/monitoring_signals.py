@@ -1,0 +1,388 @@
+"""What is watched: each signal is a panel of the dashboard, and may have an alert on its query.
+
+In a query, ``$job`` selects the brokers and ``$window`` is the range of a rate. A cluster is a job.
+``scripts/generate_monitoring.py`` makes the files.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+CRITICAL: Final = "critical"
+"""Clients fail, or data is in danger."""
+WARNING: Final = "warning"
+
+
+class Alert(NamedTuple):
+    """Fires when the query of its signal has met a condition for some time."""
+
+    name: str
+    condition: str
+    lasting: str
+    severity: str
+    meaning: str
+    remedy: str
+    """Markdown, with links as from a page in ``docs``."""
+
+
+class Signal(NamedTuple):
+    """One query."""
+
+    title: str
+    query: str
+    legend: str = "{{instance}}"
+    unit: str = "short"
+    """Grafana's name of it."""
+    alert: Alert | None = None
+    is_tile: bool = False
+    """Shown as one number, the sum, that is red if the alert's condition holds."""
+    is_ranked: bool = False
+    """There may be thousands of series; the panel shows the largest."""
+
+
+def _rate(selector: str, by: str) -> str:
+    return f"sum by (job, {by}) (rate({selector}[$window]))"
+
+
+def _p99(selector: str, by: str) -> str:
+    return f"histogram_quantile(0.99, {_rate(selector, f'{by}, le')})"
+
+
+_WRITES: Final = 'method=~"Produce|ProduceStream.Request|kafka.Produce"'
+_REBALANCING: Final = 'state=~"PreparingRebalance|CompletingRebalance|Assigning|Reconciling"'
+
+ROWS: Final = {
+    "Health": (
+        Signal(
+            "Brokers down",
+            "1 - up{$job}",
+            is_tile=True,
+            alert=Alert(
+                "OttlaBrokerDown",
+                "> 0",
+                "1m",
+                CRITICAL,
+                "a broker does not answer Prometheus",
+                "read its log, and start it; if it runs, check `http.listen`",
+            ),
+        ),
+        Signal(
+            "Brokers not ready",
+            "1 - ottla_broker_is_ready{$job}",
+            is_tile=True,
+            alert=Alert(
+                "OttlaBrokerNotReady",
+                "> 0",
+                "5m",
+                WARNING,
+                "a broker runs, and clients should not be sent to it",
+                "its `/readyz` says why",
+            ),
+        ),
+        Signal(
+            "Controller missing",
+            "1 - max by (job) (ottla_broker_is_controller{$job})",
+            is_tile=True,
+            alert=Alert(
+                "OttlaNoController",
+                "> 0",
+                "1m",
+                CRITICAL,
+                "no broker is the controller, so no leader can be elected",
+                "start a majority of the [voters](operations.md#voters)",
+            ),
+        ),
+        Signal(
+            "Offline partitions",
+            "max by (job) (ottla_cluster_leaderless_partitions{$job})",
+            is_tile=True,
+            alert=Alert(
+                "OttlaPartitionsOffline",
+                "> 0",
+                "1m",
+                CRITICAL,
+                "partitions have no leader, and cannot be read or written",
+                "start their brokers; see [offline partitions](operations.md#offline-partitions)",
+            ),
+        ),
+        Signal(
+            "Too few in sync",
+            "sum by (job) (ottla_partitions_under_min_insync{$job})",
+            is_tile=True,
+            alert=Alert(
+                "OttlaPartitionsUnderMinInsync",
+                "> 0",
+                "1m",
+                CRITICAL,
+                "partitions refuse writes with `acks=all`: too few replicas are in sync",
+                "start the missing brokers; `ottla cluster status` names them",
+            ),
+        ),
+        Signal(
+            "Under-replicated",
+            "sum by (job) (ottla_partitions_under_replicated{$job})",
+            is_tile=True,
+            alert=Alert(
+                "OttlaPartitionsUnderReplicated",
+                "> 0",
+                "10m",
+                WARNING,
+                "replicas are missing, or do not catch up",
+                "check brokers, disks and [throttles](operations.md#limiting-replication)",
+            ),
+        ),
+        Signal(
+            "Offline replicas",
+            "ottla_offline_partitions{$job}",
+            is_tile=True,
+            alert=Alert(
+                "OttlaReplicasOffline",
+                "> 0",
+                "5m",
+                WARNING,
+                "a broker cannot use some of its replicas",
+                "read the event `replica.partition_offline` in its log",
+            ),
+        ),
+        Signal(
+            "Kept truncations",
+            "ottla_kept_truncations{$job}",
+            is_tile=True,
+            alert=Alert(
+                "OttlaRecordsKept",
+                "> 0",
+                "1m",
+                CRITICAL,
+                "a broker truncated records that may have been acknowledged, and kept a copy",
+                "[look at them](operations.md#records-that-were-kept), then remove the copy",
+            ),
+        ),
+        Signal(
+            "Failed disks",
+            "ottla_directory_has_failed{$job}",
+            is_tile=True,
+            alert=Alert(
+                "OttlaDiskFailed",
+                "> 0",
+                "1m",
+                CRITICAL,
+                "a write or a sync failed; the broker writes nothing more",
+                "[replace the disk](operations.md#replacing-a-disk), or restart the broker",
+            ),
+        ),
+        Signal(
+            "Full disks",
+            "ottla_directory_is_full{$job}",
+            is_tile=True,
+            alert=Alert(
+                "OttlaDiskFull",
+                "> 0",
+                "1m",
+                CRITICAL,
+                "a disk has no room for records",
+                "[make room](operations.md#a-full-disk)",
+            ),
+        ),
+        Signal(
+            "Failed compactions",
+            "ottla_compaction_failed_logs{$job}",
+            is_tile=True,
+            alert=Alert(
+                "OttlaCompactionFailing",
+                "> 0",
+                "30m",
+                WARNING,
+                "a log cannot be compacted, and grows",
+                "read the event `compaction.failed` in the broker's log",
+            ),
+        ),
+        Signal(
+            "Hung transactions",
+            "sum by (job) (ottla_transactions_overdue{$job})",
+            is_tile=True,
+            alert=Alert(
+                "OttlaTransactionHanging",
+                "> 0",
+                "2m",
+                CRITICAL,
+                "a transaction outlives its time-out; readers of committed records wait",
+                "`ottla doctor` names its partitions; it ends when all take writes again",
+            ),
+        ),
+    ),
+    "Traffic": (
+        Signal(
+            "Bytes written",
+            _rate("ottla_produced_bytes_total{$job}", "topic"),
+            "{{topic}}",
+            "Bps",
+            is_ranked=True,
+        ),
+        Signal(
+            "Bytes read",
+            _rate("ottla_fetched_bytes_total{$job}", "topic"),
+            "{{topic}}",
+            "Bps",
+            is_ranked=True,
+        ),
+        Signal(
+            "Time to acknowledge a write, 99th percentile",
+            _p99(f"ottla_request_seconds_bucket{{$job, {_WRITES}}}", "instance"),
+            unit="s",
+            alert=Alert(
+                "OttlaWritesSlow",
+                "> 1",
+                "10m",
+                WARNING,
+                "more than 1 % of the writes to a broker take over a second",
+                "compare disk syncs and processors of all brokers: a write waits for the slowest",
+            ),
+        ),
+        Signal(
+            "Requests",
+            _rate("ottla_requests_total{$job}", "method"),
+            "{{method}}",
+            "reqps",
+            is_ranked=True,
+        ),
+        Signal(
+            "Requests that failed as a whole",
+            _rate('ottla_requests_total{$job, error!~"NONE|CANCELLED"}', "error"),
+            "{{error}}",
+            "reqps",
+        ),
+        Signal(
+            "Time of requests, 99th percentile",
+            _p99("ottla_request_seconds_bucket{$job}", "method"),
+            "{{method}}",
+            "s",
+            is_ranked=True,
+        ),
+    ),
+    "Groups and transactions": (
+        Signal(
+            "Lag in time",
+            "max by (job, group, topic) (ottla_group_lag_seconds{$job})",
+            "{{group}} {{topic}}",
+            "s",
+            is_ranked=True,
+            alert=Alert(
+                "OttlaGroupBehind",
+                "> 600",
+                "10m",
+                WARNING,
+                "a group has not committed records that are over ten minutes old",
+                "see `ottla group lag GROUP`; restart or add members, or delete an unused group",
+            ),
+        ),
+        Signal(
+            "Lag in records",
+            "sum by (job, group, topic) (ottla_group_lag_records{$job})",
+            "{{group}} {{topic}}",
+            is_ranked=True,
+        ),
+        Signal("Groups by state", "sum by (job, state) (ottla_groups{$job})", "{{state}}"),
+        Signal(
+            "Groups in a rebalance",
+            f"max by (job, group) (ottla_group_state{{$job, {_REBALANCING}}})",
+            "{{group}}",
+            is_ranked=True,
+            alert=Alert(
+                "OttlaGroupRebalancing",
+                "> 0",
+                "10m",
+                WARNING,
+                "a group does not come out of rebalancing",
+                "find the member that hangs or keeps restarting: `ottla group describe GROUP`",
+            ),
+        ),
+        Signal("Open transactions", "ottla_transactions_open{$job}"),
+        Signal(
+            "Age of the oldest transaction", "ottla_transactions_oldest_age_seconds{$job}", unit="s"
+        ),
+    ),
+    "Disks": (
+        Signal(
+            "Free space",
+            "ottla_directory_usable_bytes{$job} / ottla_directory_total_bytes{$job}",
+            unit="percentunit",
+            alert=Alert(
+                "OttlaDiskAlmostFull",
+                "< 0.1",
+                "5m",
+                WARNING,
+                "less than 10 % of a disk is free",
+                "enlarge it, or [keep less](operations.md#a-full-disk)",
+            ),
+        ),
+        Signal(
+            "Free space in a day, by the last six hours",
+            "clamp_min(predict_linear(ottla_directory_usable_bytes{$job}[6h], 86400), 0)",
+            unit="bytes",
+            alert=Alert(
+                "OttlaDiskFillingUp",
+                "< 1",
+                "1h",
+                WARNING,
+                "at the rate of the last six hours, a disk is full within a day",
+                "enlarge it, or shorten the retention of the topic that grows",
+            ),
+        ),
+        Signal(
+            "Size of topics, all replicas",
+            "sum by (job, topic) (ottla_partition_size_bytes{$job})",
+            "{{topic}}",
+            "bytes",
+            is_ranked=True,
+        ),
+        Signal(
+            "Time of disk syncs, 99th percentile",
+            _p99("ottla_flush_seconds_bucket{$job}", "instance"),
+            unit="s",
+        ),
+        Signal("Waiting for compaction", "ottla_compaction_cleanable_bytes{$job}", unit="bytes"),
+        Signal(
+            "Removed by compaction",
+            _rate("ottla_compaction_removed_bytes_total{$job}", "instance"),
+            unit="Bps",
+        ),
+    ),
+    "Brokers": (
+        Signal(
+            "Processor, of one core",
+            _rate("process_cpu_seconds_total{$job}", "instance"),
+            unit="percentunit",
+        ),
+        Signal("Memory", "process_resident_memory_bytes{$job}", unit="bytes"),
+        Signal("Partitions led", "ottla_partitions_led{$job}"),
+        Signal("Kafka connections", "sum by (job, instance) (ottla_kafka_connections{$job})"),
+        Signal(
+            "Refused Kafka connections",
+            _rate("ottla_kafka_refused_connections_total{$job}", "instance"),
+            unit="cps",
+            alert=Alert(
+                "OttlaConnectionsRefused",
+                "> 0",
+                "1m",
+                WARNING,
+                "a broker refuses Kafka clients: it has too many connections",
+                "close unused ones, or raise `max.connections`, `max.connections.per.ip` or "
+                "the [limit of open files](operations.md#open-files)",
+            ),
+        ),
+        Signal(
+            "Days until a certificate ends",
+            "(ottla_certificate_end_timestamp_seconds{$job} - time()) / 86400",
+            "{{instance}} {{file}}",
+            "none",
+            alert=Alert(
+                "OttlaCertificateEnding",
+                "< 30",
+                "5m",
+                WARNING,
+                "a certificate ends within thirty days; then no client can connect",
+                "[renew it](networking.md#when-certificates-end)",
+            ),
+        ),
+    ),
+}

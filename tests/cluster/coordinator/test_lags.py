@@ -1,0 +1,136 @@
+"""A coordinator knows the states and lags of its groups, within bounds."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import pytest
+
+from ottla.broker.group_parts import new_member_id
+from ottla.cluster.coordinator.lags import sample_groups
+from ottla.cluster.partitions.lag_meter import LagMeter
+from ottla.coordinator.requests import JoinGroup, MemberProtocol
+from ottla.coordinator.settings import GroupSettings
+from ottla.coordinator.shard import GroupShard
+from ottla.metrics.samples import GroupLagSample, GroupSample
+from ottla.model.limits import GROUP_SERIES_ID_MAX, LAG_READING_MAX_MS
+from tests.cluster.coordinator.group_world import GroupWorld
+from tests.cluster.world import ME, OTHER, START_MS, batch
+
+
+class Clock:
+    """A minute after the first record; each look at it takes ``step_ms``."""
+
+    def __init__(self, step_ms=0):
+        self._now_ms, self._step_ms = 0, step_ms
+
+    def wall_ms(self):
+        return START_MS + 60_000
+
+    def now_ms(self):
+        self._now_ms += self._step_ms
+        return self._now_ms
+
+
+@pytest.fixture
+async def world():
+    """web-0 has ten records, a second apart."""
+    settings = GroupSettings(initial_rebalance_delay_ms=0)
+    world = GroupWorld(new_machine=partial(GroupShard, settings, new_member_id=new_member_id))
+    await world.start()
+    await world.create_offsets_topic()
+    await world.led()
+    for number in range(10):
+        await world.appended(batch(timestamp_ms=START_MS + 1000 * number))
+    await world.flushed()
+    yield world
+    await world.stop()
+
+
+async def sample(world, meter=None, **bounds):
+    meter = meter or LagMeter(world.replicas.by_topic_id, Clock())
+
+    async def measure(broker_id, positions):
+        return await meter.measure(positions) if broker_id == ME else {}
+
+    shards = world.shards.shards.values()
+    return await sample_groups(shards, world.image, measure, broker_id=ME, **bounds)
+
+
+async def subscribe(world, group_id):
+    await world.groups.submit(
+        JoinGroup(
+            group_id=group_id,
+            member_id="",
+            client_id="client",
+            client_host="/127.0.0.1",
+            protocol_type="consumer",
+            protocols=[MemberProtocol(name="range", metadata=b"\0\0\0\0\0\1\0\3web")],
+            session_timeout_ms=10_000,
+            rebalance_timeout_ms=10_000,
+        )
+    )
+
+
+@pytest.mark.parametrize(("committed", "records", "seconds"), [(4, 6, 56), (10, 0, 0), (99, 0, 0)])
+async def test_lag_is_what_is_there_and_not_committed(world, committed, records, seconds):
+    await world.commit(committed)
+
+    found = await sample(world)
+
+    assert found.lags == [GroupLagSample("group", "web", 0, records, seconds)]
+    assert found.lags_left_out == 0
+
+
+async def test_deleted_records_do_not_count(world):
+    await world.commit(4)
+    world.partition().delete_records_before(8)
+
+    assert (await sample(world)).lags == [GroupLagSample("group", "web", 0, 2, 52)]
+
+
+async def test_group_that_never_committed_has_everything_before_it(world):
+    await subscribe(world, "new")
+
+    assert (await sample(world)).lags == [GroupLagSample("new", "web", 0, 10, 60)]
+
+
+async def test_replica_that_is_out_of_sync_does_not_stand_in_for_a_silent_leader(world):
+    await world.commit(4)
+    await world.change_partition(
+        "web", 0, leader=OTHER, replicas=(ME, OTHER), in_sync_replicas=(OTHER,)
+    )
+
+    found = await sample(world)
+
+    assert (found.lags, found.lags_left_out) == ([], 1)
+
+
+async def test_of_too_many_groups_those_with_members_are_named_and_all_are_counted(world):
+    await world.commit(4, group_id="abandoned")
+    await subscribe(world, "working")
+
+    found = await sample(world, groups_max=1)
+
+    assert found.groups == [GroupSample("working", "CompletingRebalance", 1)]
+    assert found.states == {"Empty": 1, "CompletingRebalance": 1}
+
+
+async def test_lags_beyond_the_bound_and_of_long_ids_are_counted(world):
+    for name in ("a" * (GROUP_SERIES_ID_MAX + 1), "b", "c"):
+        await world.commit(4, group_id=name)
+
+    found = await sample(world, lags_max=1)
+
+    assert ([lag.group for lag in found.lags], found.lags_left_out) == (["b"], 2)
+
+
+async def test_slow_disk_gives_the_largest_lag_first_and_the_next_at_the_next_scrape(world):
+    await world.commit(8, group_id="a")
+    await world.commit(2, group_id="b")
+    meter = LagMeter(world.replicas.by_topic_id, Clock(step_ms=LAG_READING_MAX_MS))
+
+    first, second = await sample(world, meter), await sample(world, meter)
+
+    assert [lag.seconds for lag in first.lags] == [None, 58]
+    assert [lag.seconds for lag in second.lags] == [52, 58]

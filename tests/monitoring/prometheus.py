@@ -1,0 +1,121 @@
+"""A real Prometheus with the project's rules, which fire at once instead of after minutes.
+
+It takes five seconds to notice new targets. So all jobs and their ports are there from the start,
+and brokers come to those ports.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+import subprocess
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from urllib.error import HTTPError, URLError
+from urllib.parse import urlencode
+from urllib.request import urlopen
+
+import pytest
+
+from compat.installation import NotAvailableError, ensure
+from ottla.testing.broker_process import free_port
+
+FILES = Path(__file__).resolve().parents[2] / "monitoring"
+SIZES = {"sound": 4, "hurt": 4, "lossy": 4, "alone": 1, "small": 1, "broken": 1, "closed": 1}
+
+
+def program(name: str) -> str:
+    try:
+        return shutil.which(name) or str(ensure("prometheus") / "usr" / "bin" / name)
+    except NotAvailableError as error:
+        pytest.skip(f"no {name}: {error}")
+
+
+def wait_until(is_so: Callable[[], object], what: str = "") -> None:
+    deadline_s = time.monotonic() + 40
+    while not is_so():
+        assert time.monotonic() < deadline_s, what
+        time.sleep(0.1)
+
+
+@dataclass
+class Job:
+    """The brokers of one cluster, as Prometheus sees them."""
+
+    url: str
+    name: str
+    ports: list[int]
+
+    def query(self, expression: str) -> list[dict]:
+        query = urlencode({"query": expression.replace("$job", self.name)})
+        with urlopen(f"{self.url}/api/v1/query?{query}", timeout=20) as answer:
+            return json.load(answer)["data"]["result"]
+
+    def wait_for(self, expression: str) -> None:
+        wait_until(lambda: self.query(expression), f"nothing for {expression}")
+
+    def wait_quiet(self, alerts: str) -> None:
+        """Wait until rules have been evaluated with all brokers ready, and these do not fire."""
+        self.wait_for(f'evaluated:ready{{job="$job"}} == {len(self.ports)}')
+        self.wait_for(f'absent(ALERTS{{job="$job", alertname=~"{alerts}"}})')
+
+    def wait_firing(self, alert: str, labels: str = "") -> None:
+        self.wait_for(f'ALERTS{{job="$job", alertname="{alert}", alertstate="firing", {labels}}}')
+
+    @contextmanager
+    def causing(self, alert: str, labels: str = "") -> Iterator[None]:
+        """The alert does not fire before the block, and does after it."""
+        self.wait_quiet(alert)
+        yield
+        self.wait_firing(alert, labels)
+
+
+@contextmanager
+def prometheus(directory: Path) -> Iterator[dict[str, Job]]:
+    address = f"127.0.0.1:{free_port()}"
+    jobs = {
+        name: Job(f"http://{address}", f"ottla-{name}", [free_port() for _ in range(size)])
+        for name, size in SIZES.items()
+    }
+    rules = re.sub(r"(?m)^ +for: \w+\n", "", (FILES / "alerts.yml").read_text())
+    last = "      - {record: 'evaluated:ready', expr: 'sum by (job) (ottla_broker_is_ready)'}\n"
+    (directory / "alerts.yml").write_text(rules + last)
+    configuration = {
+        "global": {"scrape_interval": "500ms", "evaluation_interval": "250ms"},
+        "rule_files": ["alerts.yml"],
+        "scrape_configs": [
+            {
+                "job_name": job.name,
+                "static_configs": [{"targets": [f"127.0.0.1:{port}" for port in job.ports]}],
+            }
+            for job in jobs.values()
+        ],
+    }
+    (directory / "prometheus.yml").write_text(json.dumps(configuration))
+    command = [
+        program("prometheus"),
+        "--config.file=prometheus.yml",
+        "--storage.tsdb.path=data",
+        f"--web.listen-address={address}",
+        "--log.level=error",
+    ]
+    with subprocess.Popen(command, cwd=directory) as process:
+        try:
+            wait_until(lambda: _is_ready(address), "Prometheus did not start")
+            yield jobs
+        finally:
+            process.kill()
+
+
+def _is_ready(address: str) -> bool:
+    try:
+        urlopen(f"http://{address}/-/ready", timeout=20).close()
+    except URLError as error:
+        if isinstance(error, HTTPError):
+            error.close()
+        return False
+    return True

@@ -1,0 +1,100 @@
+"""Alerts about disks, connections and certificates fire when these are in trouble."""
+
+import os
+import socket
+from contextlib import ExitStack, suppress
+
+import pytest
+
+from ottla.client import NewTopic
+from ottla.client.blocking import Admin, Producer
+from ottla.model.errors import OttlaError
+from tests.integration.closed_broker import closed_broker
+from tests.integration.small_disk import SmallDisk
+from tests.monitoring.brokers import broker_of, fall_behind
+
+pytestmark = [pytest.mark.monitoring, pytest.mark.timeout(120)]
+
+
+@pytest.fixture(scope="module")
+def broker(jobs, tmp_path_factory):
+    data = tmp_path_factory.mktemp("alone")
+    with broker_of(jobs["alone"], data, "max.connections.per.ip=1") as started:
+        yield started
+
+
+def test_one_connection_too_many_is_refused(jobs, broker):
+    job, address = jobs["alone"], ("127.0.0.1", broker.kafka_port)
+    with socket.create_connection(address):
+        job.wait_for('ottla_kafka_connections{job="$job"} == 1')
+
+        with job.causing("OttlaConnectionsRefused"):
+            socket.create_connection(address).close()
+
+
+def test_compaction_fails_that_cannot_write_its_checkpoint(jobs, broker):
+    settings = {"cleanup.policy": "compact", "segment.bytes": str(2**20)}
+    with Admin(broker.grpc_address) as admin:
+        admin.create_topics([NewTopic("table", configs=settings)])
+    (log,) = broker.data_directory.rglob("table-0")
+
+    with jobs["alone"].causing("OttlaCompactionFailing"), Producer(broker.grpc_address) as producer:
+        (log / "log-compaction-checkpoint.tmp").mkdir()
+        for _ in range(3):
+            producer.send_and_wait("table", os.urandom(600_000), key=b"key")
+
+
+def test_directory_that_vanishes_has_failed_and_takes_no_replica(jobs, tmp_path):
+    job, data = jobs["broken"], tmp_path / "data"
+    with (
+        broker_of(job, data, "log.flush.offset.checkpoint.interval.ms=100") as broker,
+        Admin(broker.grpc_address) as admin,
+        Producer(broker.grpc_address) as producer,
+    ):
+        producer.send_and_wait("web", b"x")
+        with job.causing("OttlaDiskFailed"), job.causing("OttlaReplicasOffline"):
+            data.rename(tmp_path / "gone")
+            data.touch()
+            with suppress(OttlaError):  # the topic is made, and its log is not
+                admin.create_topics([NewTopic("new")])
+            admin.delete_topics(["web"])
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can mount a disk of a chosen size")
+def test_disk_that_is_filled_raises_all_three_alerts(jobs, tmp_path):
+    job, disk = jobs["small"], SmallDisk(tmp_path / "disk")
+    with ExitStack() as stack:
+        stack.callback(disk.unmount)
+        (disk.directory / "other").write_bytes(bytes(2**20))
+        stack.enter_context(broker_of(job, disk.directory / "data"))
+        job.wait_for('ottla_directory_usable_bytes{job="$job"}')
+        (disk.directory / "other").unlink()  # the trend is upwards, whatever the start wrote
+
+        with (
+            job.causing("OttlaDiskFillingUp"),
+            job.causing("OttlaDiskAlmostFull"),
+            job.causing("OttlaDiskFull"),
+        ):
+            disk.fill()
+
+
+class TestAccessControl:
+    @pytest.fixture(scope="class")
+    @classmethod
+    def closed(cls, jobs, tmp_path_factory):
+        with closed_broker(
+            tmp_path_factory.mktemp("closed"),
+            http_listen=f"127.0.0.1:{jobs['closed'].ports[0]}",
+            offsets_topic_num_partitions="1",
+        ) as broker:
+            yield broker
+
+    def test_certificate_of_one_day_ends_soon(self, jobs, closed):
+        jobs["closed"].wait_firing("OttlaCertificateEnding", 'file=~".*broker-0.pem"')
+
+    def test_group_that_is_behind_is_reported_without_any_name(self, jobs, closed):
+        job, address = jobs["closed"], closed.process.grpc_address
+        with job.causing("OttlaGroupBehind"):
+            fall_behind(address, "secret-group", "secret-topic", ssl_ca_location=closed.authority)
+
+        assert "secret-" not in str(job.query('{job="$job"}'))
