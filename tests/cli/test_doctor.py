@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import shlex
 from dataclasses import replace
 from uuid import UUID
 
 from ottla.cli.doctor.checks import examine
-from ottla.cli.doctor.facts import Answered, Endpoint, Facts
+from ottla.cli.doctor.facts import Answered, Backlog, Endpoint, Facts
 from ottla.cli.doctor.finding import Finding, Severity
 from ottla.cli.doctor.run import report
 from ottla.client.addresses import Address
@@ -269,3 +270,75 @@ def test_transaction_that_hangs() -> None:
     )
 
     assert only(replace(SOUND, transactions=(open_one,))).command == "ottla transaction abort pay"
+
+
+def test_connections_run_out_at_half_of_the_files() -> None:
+    assert "beyond 50,000" in only(with_broker(1, open_files=45_000)).problem
+
+
+def test_dead_broker_at_an_address_that_the_user_gave_is_not_advertised_wrongly() -> None:
+    dead = Endpoint(broker_id=0, listener="gRPC", address=Address(HOST, 7092), failure="refused")
+    facts = replace(SOUND, endpoints=(dead,), answers={each: answered(each) for each in (1, 2)})
+
+    assert only(facts).check == "brokers"
+
+
+def test_one_broker_that_is_preferred_everywhere() -> None:
+    topics = tuple(topic(f"t{number}", partition()) for number in range(9))
+
+    assert only(replace(SOUND, topics=topics)).command == "ottla cluster rebalance"
+
+
+def test_brokers_that_differ() -> None:
+    settings = {n: {"min.insync.replicas": value} for n, value in enumerate("212")}
+
+    assert (
+        "2 on broker 0, 2; 1 on broker 1" in only(replace(SOUND, broker_settings=settings)).problem
+    )
+
+
+def test_super_users_that_differ_are_not_named() -> None:
+    settings = {0: {"super.users": "User:ann"}, 1: {"super.users": "User:bob"}}
+
+    assert "User:" not in only(replace(SOUND, broker_settings=settings)).problem
+
+
+def test_more_replicas_by_default_than_brokers() -> None:
+    facts = replace(SOUND, broker_settings={0: {"default.replication.factor": "4"}})
+
+    assert only(facts).remedy.startswith("Set it to 3 or less")
+
+
+def test_records_that_no_request_can_carry() -> None:
+    facts = replace(
+        SOUND,
+        broker_settings={1: {"socket.request.max.bytes": "2000000"}},
+        topic_settings={"web": {"max.message.bytes": "8000000"}},
+    )
+
+    assert "max.message.bytes of web" in only(facts).problem
+
+
+def test_advice_on_segments_ends_the_finding() -> None:
+    for settings in (
+        {"retention.bytes": "1000", "segment.bytes": str(GB)},
+        {"retention.ms": "1000", "segment.ms": "604800000"},
+    ):
+        advice = only(replace(SOUND, topic_settings={"web": settings})).command
+        key, value = advice.split()[-1].split("=")
+
+        assert examine(replace(SOUND, topic_settings={"web": {**settings, key: value}})) == []
+
+
+def behind(name: str) -> Facts:
+    return replace(SOUND, backlogs={name: Backlog(age_ms=3_600_000, partitions=())})
+
+
+def test_name_of_a_group_is_one_argument_of_the_command() -> None:
+    assert shlex.split(only(behind("-a; b")).command)[3:] == ["--", "-a; b"]
+
+
+def test_name_of_a_group_does_not_steer_the_terminal() -> None:
+    facts = behind("a\n\x1b[2J")
+
+    assert all(line.isprintable() for line in report(facts, examine(facts)))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from ottla.cli.doctor import client_checks, cluster_checks, machine_checks
+from ottla.cli.doctor import client_checks, cluster_checks, machine_checks, settings_checks
 from ottla.cli.doctor.facts import Facts
 from ottla.cli.doctor.finding import Finding
 
@@ -15,6 +15,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     cluster_checks.check_brokers,
     cluster_checks.check_quorum,
     cluster_checks.check_partitions,
+    cluster_checks.check_placement,
     cluster_checks.check_kept_records,
     machine_checks.check_addresses,
     machine_checks.check_disks,
@@ -25,9 +26,14 @@ CHECKS: Final[tuple[Check, ...]] = (
     machine_checks.check_clocks,
     cluster_checks.check_replication,
     cluster_checks.check_retention,
+    settings_checks.check_retained_sizes,
+    settings_checks.check_record_sizes,
+    settings_checks.check_default_replicas,
+    settings_checks.check_differences,
     cluster_checks.check_certificates,
     cluster_checks.check_versions,
     client_checks.check_groups,
+    client_checks.check_backlogs,
     client_checks.check_transactions,
 )
 

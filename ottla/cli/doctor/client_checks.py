@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 
 from ottla.cli.doctor.facts import Facts
@@ -19,7 +20,7 @@ def check_groups(facts: Facts) -> Iterator[Finding]:
                 problem=f"Group {group.group_id} has been rebalancing for more than "
                 f"{duration(watched_ms)} ({group.state}) and may read nothing.",
                 remedy="See which member does not answer, and restart it.",
-                command=f"ottla group describe {group.group_id}",
+                command=f"ottla group describe {_argument(group.group_id)}",
             )
             continue
         idle = [each for each in group.members if not each.assignment and not each.target]
@@ -30,8 +31,41 @@ def check_groups(facts: Facts) -> Iterator[Finding]:
                 problem=f"{counted(len(idle), 'member')} of {len(group.members)} in group "
                 f"{group.group_id} {'has' if len(idle) == 1 else 'have'} no partition to read.",
                 remedy="Start fewer members, or give the topic more partitions.",
-                command=f"ottla group describe {group.group_id}",
+                command=f"ottla group describe {_argument(group.group_id)}",
             )
+
+
+def check_backlogs(facts: Facts) -> Iterator[Finding]:
+    """Find groups with old records before them: that hang, catch up, or have no members."""
+    active = {group.group_id for group in facts.groups if group.members}
+    for name, backlog in facts.backlogs.items():
+        if name not in active:
+            continue
+        if backlog.unmoved:
+            progress = (
+                f"committed nothing in {named(backlog.unmoved)} within "
+                f"{duration(backlog.watched_ms)}"
+            )
+            remedy = "See which member reads there, and whether it hangs or fails at a record."
+        else:
+            progress, remedy = "reads on", "Add members if it does not catch up."
+        yield Finding(
+            severity=Severity.WARNING if backlog.unmoved else Severity.NOTE,
+            check="groups",
+            problem=f"Group {name} is {duration(backlog.age_ms)} behind, and {progress}.",
+            remedy=remedy,
+            command=f"ottla group lag {_argument(name)}",
+        )
+    if empty := [name for name in facts.backlogs if name not in active]:
+        age_ms = max(facts.backlogs[name].age_ms for name in empty)
+        yield Finding(
+            severity=Severity.NOTE,
+            check="groups",
+            problem=f"Records have waited up to {duration(age_ms)} for "
+            f"{counted(len(empty), 'group')} without members: {named(empty)}.",
+            remedy="Start the consumers, or delete a group that is no longer used.",
+            command=f"ottla group lag {_argument(empty[0])}",
+        )
 
 
 def check_transactions(facts: Facts) -> Iterator[Finding]:
@@ -46,5 +80,10 @@ def check_transactions(facts: Facts) -> Iterator[Finding]:
             f"{duration(facts.now_ms - transaction.started_at_ms)}; readers of committed records "
             f"wait in {named(transaction.partitions) or 'its partitions'}.",
             remedy="Abort it; its producer has to begin again.",
-            command=f"ottla transaction abort {transaction.transactional_id}",
+            command=f"ottla transaction abort {_argument(transaction.transactional_id)}",
         )
+
+
+def _argument(name: str) -> str:
+    """Return a name that a client chose as one argument of a command that is copied to a shell."""
+    return f"-- {shlex.quote(name)}" if name.startswith("-") else shlex.quote(name)

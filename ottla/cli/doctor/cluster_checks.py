@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections import Counter, defaultdict
+from collections.abc import Iterator
 from typing import Final
 
 from ottla.cli.cluster.status import CERTIFICATE_WARNING_MS
-from ottla.cli.doctor.facts import Facts
+from ottla.cli.doctor.facts import Facts, number
 from ottla.cli.doctor.finding import Finding, Severity, counted, duration, named
 from ottla.client.admin.values import PartitionDescription
 from ottla.model.ids import NO_BROKER
 
+SEGMENT_MIN_MS: Final = 60_000
+"""Shorter segments are not advised: each is some files."""
 LEADERS_ELSEWHERE_SHARE_MAX: Final = 0.1
 """As Kafka's ``leader.imbalance.per.broker.percentage``."""
+LEADERS_BEYOND_SHARE_MAX: Final = 0.5
+LEADERS_BEYOND_SHARE_MIN: Final = 3
+"""A few partitions cannot be spread evenly."""
 
 
 def check_brokers(facts: Facts) -> Iterator[Finding]:
@@ -22,12 +27,12 @@ def check_brokers(facts: Facts) -> Iterator[Finding]:
     for broker in facts.cluster.brokers:
         if broker.broker_id in facts.answers:
             continue
-        state = "does not serve" if broker.is_fenced else "serves, but does not answer here"
+        state = "does not serve" if broker.is_fenced else "does not answer here"
         yield Finding(
             severity=Severity.ERROR,
             check="brokers",
             problem=f"Broker {broker.broker_id} at {broker.address} {state}.",
-            remedy=remedy if broker.is_fenced else "See whether it hangs, or is cut off from here.",
+            remedy=remedy if broker.is_fenced else "See whether it runs, hangs or is cut off.",
             command="ottla cluster status",
         )
 
@@ -110,6 +115,27 @@ def check_partitions(facts: Facts) -> Iterator[Finding]:
         )
 
 
+def check_placement(facts: Facts) -> Iterator[Finding]:
+    """Find a broker that is the preferred leader of far more than its share; no election helps."""
+    brokers = [each for each in facts.cluster.brokers if not each.is_draining]
+    preferred = Counter(
+        p.replicas[0] for t in facts.topics if not t.is_internal for p in t.partitions
+    )
+    if not preferred or not brokers:
+        return
+    ((broker_id, count),) = preferred.most_common(1)
+    share = preferred.total() / len(brokers)
+    if count - share > max(LEADERS_BEYOND_SHARE_MIN, LEADERS_BEYOND_SHARE_MAX * share):
+        yield Finding(
+            severity=Severity.WARNING,
+            check="leaders",
+            problem=f"Broker {broker_id} is the preferred leader of {count:,} of "
+            f"{preferred.total():,} partitions; its share is {share:,.0f}.",
+            remedy="Spread the partitions over all brokers.",
+            command="ottla cluster rebalance",
+        )
+
+
 def check_kept_records(facts: Facts) -> Iterator[Finding]:
     """Find records that were truncated and kept, because they may have been acknowledged."""
     for broker_id, answer in sorted(facts.answers.items()):
@@ -145,7 +171,7 @@ def check_replication(facts: Facts) -> Iterator[Finding]:
     by_problem: dict[tuple[int, int], list[str]] = defaultdict(list)
     for topic in facts.topics:
         replicas = min((len(part.replicas) for part in topic.partitions), default=0)
-        needed = _number(facts.topic_settings.get(topic.name, {}), "min.insync.replicas") or 1
+        needed = number(facts.topic_settings.get(topic.name, {}), "min.insync.replicas") or 1
         if needed >= replicas > 1 or needed > replicas:
             by_problem[needed, replicas].append(topic.name)
     for (needed, replicas), names in sorted(by_problem.items()):
@@ -166,15 +192,15 @@ def check_retention(facts: Facts) -> Iterator[Finding]:
     """Find topics that keep records for longer than they say, for their segments are long."""
     late: list[tuple[str, int, int]] = []
     for name, settings in facts.topic_settings.items():
-        retention_ms, segment_ms = (_number(settings, k) for k in ("retention.ms", "segment.ms"))
+        retention_ms, segment_ms = (number(settings, k) for k in ("retention.ms", "segment.ms"))
         is_deleted = "delete" in settings.get("cleanup.policy", "delete")
         if not is_deleted or segment_ms is None or retention_ms is None:
             continue
-        if 0 <= retention_ms < segment_ms:
+        if retention_ms >= 0 and max(retention_ms, SEGMENT_MIN_MS) < segment_ms:
             late.append((name, retention_ms, segment_ms))
     if late:
         name, retention_ms, segment_ms = late[0]
-        shorter_ms = max(60_000, retention_ms // 4)
+        shorter_ms = max(SEGMENT_MIN_MS, retention_ms // 4)
         yield Finding(
             severity=Severity.WARNING,
             check="settings",
@@ -235,13 +261,6 @@ def _lacks(partition: PartitionDescription) -> bool:
 
 def _have(names: list[str]) -> str:
     return "has" if len(names) == 1 else "have"
-
-
-def _number(settings: Mapping[str, str], key: str) -> int | None:
-    try:
-        return int(settings[key])
-    except (KeyError, ValueError):
-        return None
 
 
 def _more_replicas(facts: Facts, name: str) -> str:

@@ -8,9 +8,9 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Final, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
-from ottla.cli.doctor.facts import Answered, Endpoint, Facts
+from ottla.cli.doctor.facts import Answered, Backlog, Endpoint, Facts
 from ottla.cli.doctor.machine_checks import GRPC
 from ottla.client.addresses import Address, parse_addresses
 from ottla.client.admin.admin import Admin
@@ -19,23 +19,40 @@ from ottla.client.admin.transactions import TransactionDescription
 from ottla.client.admin.values import ClusterDescription, TopicDescription
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import OttlaError
+from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.limits import TOPICS_PER_REQUEST_MAX
 
 ANSWER_TIMEOUT_S: Final = 5.0
 """A broker that needs longer hangs."""
 CONNECT_TIMEOUT_S: Final = 2.0
-REBALANCE_WATCH_S: Final = 6.0
-"""Longer than a healthy group needs, with the three seconds that it waits for more members."""
+GROUP_WATCH_S: Final = 6.0
+"""Longer than a healthy group needs to rebalance, with the three seconds that it waits for more
+members, and than the five seconds after which clients commit."""
+BACKLOG_AGE_MAX_MS: Final = 600_000
+"""Twice the time that clients allow an application between two polls."""
 DESCRIBED_MAX: Final = 200
 """Groups and open transactions, each of which costs a request."""
 AT_ONCE: Final = 16
 
-_SETTINGS: Final = ("min.insync.replicas", "retention.ms", "segment.ms", "cleanup.policy")
+_SETTINGS: Final = (
+    "min.insync.replicas",
+    "retention.ms",
+    "segment.ms",
+    "cleanup.policy",
+    "retention.bytes",
+    "segment.bytes",
+    "max.message.bytes",
+)
 _REBALANCING: Final = ("PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling")
 _OPEN: Final = ("Ongoing", "PrepareCommit", "PrepareAbort")
 
 T = TypeVar("T")
 Item = TypeVar("Item")
+
+
+class _Old(NamedTuple):
+    committed: int
+    written_ms: int
 
 
 class Collector:
@@ -50,17 +67,20 @@ class Collector:
         """Return what could be seen; raises :exc:`OttlaError` if no broker answers."""
         admin = self._admin
         cluster = await admin.describe_cluster()
-        topics, quorum, answers, groups, transactions = await asyncio.gather(
+        topics, quorum, answers, groups, transactions, changes = await asyncio.gather(
             self._seen("topics", admin.describe_topics(include_internal=True)),
             self._seen("the metadata quorum", admin.describe_quorum()),
             self._brokers(cluster),
             self._groups(),
             self._transactions(),
+            self._seen("recent changes", admin.list_recent_changes()),
         )
-        settings, endpoints, rebalancing_ms = await asyncio.gather(
+        settings, endpoints, rebalancing_ms, backlogs, broker_settings = await asyncio.gather(
             self._settings(topics or ()),
             _try_all(_endpoints(cluster, answers)),
             self._rebalancing(groups),
+            self._backlogs(groups, topics or ()),
+            _each(list(answers), self._broker_settings),
         )
         return Facts(
             now_ms=_now_ms(),
@@ -74,6 +94,9 @@ class Collector:
             groups=tuple(groups),
             rebalancing_ms=rebalancing_ms,
             transactions=tuple(transactions),
+            backlogs=backlogs,
+            broker_settings=dict(zip(answers, broker_settings, strict=True)),
+            recent_changes=tuple(changes or ()),
             unseen=tuple(self._unseen),
         )
 
@@ -113,9 +136,17 @@ class Collector:
             for resource, entries in (described or {}).items()
         }
 
+    async def _broker_settings(self, broker_id: int) -> dict[str, str]:
+        resource = ConfigResource.broker(broker_id)
+        described = await self._seen(
+            f"settings of broker {broker_id}", self._admin.describe_configs([resource])
+        )
+        return {entry.key: entry.value for entry in (described or {}).get(resource, ())}
+
     async def _groups(self) -> list[GroupDescription]:
         listed = await self._seen("groups", self._admin.list_groups()) or []
-        names = [each.group_id for each in listed if each.state not in ("Empty", "Dead")]
+        listed.sort(key=lambda each: each.state == "Empty")
+        names = [each.group_id for each in listed if each.state != "Dead"]
         self._leave_out("groups", len(names))
         found = await _each(
             names[:DESCRIBED_MAX],
@@ -128,17 +159,67 @@ class Collector:
         first = {each.group_id: each for each in groups if each.state in _REBALANCING}
         if not first:
             return {}
-        await asyncio.sleep(REBALANCE_WATCH_S)
+        await asyncio.sleep(GROUP_WATCH_S)
         again = await _each(
             list(first),
             lambda name: self._seen(f"group {name}", self._admin.describe_group(name)),
         )
         return {
-            each.group_id: int(REBALANCE_WATCH_S * 1000)
+            each.group_id: int(GROUP_WATCH_S * 1000)
             for each in again
             if each is not None
             and each.state in _REBALANCING
             and each.epoch == first[each.group_id].epoch
+        }
+
+    async def _backlogs(
+        self, groups: Sequence[GroupDescription], topics: Sequence[TopicDescription]
+    ) -> dict[str, Backlog]:
+        """Find groups with old records before them, and watch whether their members commit."""
+        led = {
+            TopicPartition(topic.name, part.partition)
+            for topic in topics
+            for part in topic.partitions
+            if part.leader != NO_BROKER
+        }
+
+        async def look(some: Sequence[GroupDescription]) -> dict[str, dict[TopicPartition, _Old]]:
+            found = await _each(
+                some, lambda one: self._seen(f"lag of group {one.group_id}", self._old(one, led))
+            )
+            return {one.group_id: old for one, old in zip(some, found, strict=True) if old}
+
+        first = await look(groups)
+        watched = [each for each in groups if each.members and each.group_id in first]
+        if watched:
+            await asyncio.sleep(GROUP_WATCH_S)
+        again = await look(watched)
+        return {
+            name: Backlog(
+                age_ms=_now_ms() - min(each.written_ms for each in old.values()),
+                partitions=tuple(old),
+                unmoved=tuple(each for each in old if again.get(name, {}).get(each) == old[each]),
+                watched_ms=int(GROUP_WATCH_S * 1000) if name in again else 0,
+            )
+            for name, old in first.items()
+        }
+
+    async def _old(
+        self, group: GroupDescription, led: set[TopicPartition]
+    ) -> dict[TopicPartition, _Old]:
+        """Return where the next record of a group is old: in what it reads, or used to read."""
+        committed = await self._admin.group_offsets(group.group_id)
+        assigned = {each for member in group.members for each in member.assignment}
+        offsets = {
+            each: max(0, at.offset) if (at := committed.get(each)) else 0
+            for each in sorted(led.intersection(assigned if group.members else committed))
+        }
+        written = await self._admin.times_written(offsets) if offsets else {}
+        return {
+            each: _Old(offset, at_ms)
+            for each, offset in offsets.items()
+            if (at_ms := written.get(each)) is not None
+            and 0 <= at_ms < _now_ms() - BACKLOG_AGE_MAX_MS
         }
 
     async def _transactions(self) -> list[TransactionDescription]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import click
 
 from ottla.cli.connection import Connection, connection_options
@@ -9,16 +11,21 @@ from ottla.cli.connection import Connection, connection_options
 
 @click.command
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@click.option(
+    "--bundle",
+    type=click.Path(dir_okay=False, path_type=Path),
+    help="Also write all that was seen to this new JSON file, for a bug report. It has no secrets.",
+)
 @connection_options
-def doctor(*, as_json: bool, connection: Connection) -> int:
+def doctor(*, as_json: bool, bundle: Path | None, connection: Connection) -> int:
     """Find what is wrong with a cluster and its machines, and say what to do.
 
     Looks at brokers, replicas, disks, memory, open files, clocks, certificates, settings, groups,
     transactions, and at the addresses that brokers tell clients. Changes nothing.
 
     The exit status is 0 if all is well or there are notes only, 1 if something is to be done, and 2
-    if no broker answered.
+    if no broker answered or the bundle cannot be written.
     """
     from ottla.cli.doctor.run import examine_cluster  # noqa: PLC0415 -- brings gRPC along
 
-    return examine_cluster(connection, as_json=as_json)
+    return examine_cluster(connection, as_json=as_json, bundle=bundle)

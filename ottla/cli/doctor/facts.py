@@ -12,7 +12,8 @@ from ottla.client.addresses import Address
 from ottla.client.admin.groups import GroupDescription
 from ottla.client.admin.transactions import TransactionDescription
 from ottla.client.admin.values import ClusterDescription, TopicDescription
-from ottla.model.administration import BrokerDescription, QuorumDescription
+from ottla.model.administration import BrokerDescription, QuorumDescription, RecentChange
+from ottla.model.ids import TopicPartition
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -37,6 +38,18 @@ class Endpoint:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Backlog:
+    """Old records that a group has not committed."""
+
+    age_ms: int
+    """Of the oldest."""
+    partitions: tuple[TopicPartition, ...]
+    unmoved: tuple[TopicPartition, ...] = ()
+    """Those of them that a member has, and in which it committed nothing while it was watched."""
+    watched_ms: int = 0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Facts:
     """Of one cluster."""
 
@@ -51,9 +64,22 @@ class Facts:
     endpoints: tuple[Endpoint, ...] = ()
     topic_settings: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     """In force, by topic."""
+    broker_settings: Mapping[int, Mapping[str, str]] = field(default_factory=dict)
     groups: tuple[GroupDescription, ...] = ()
     rebalancing_ms: Mapping[str, int] = field(default_factory=dict)
     """For how long groups were watched that did not finish to rebalance meanwhile."""
+    backlogs: Mapping[str, Backlog] = field(default_factory=dict)
+    """By group."""
     transactions: tuple[TransactionDescription, ...] = ()
+    recent_changes: tuple[RecentChange, ...] = ()
+    """No check needs them; a bug report does."""
     unseen: tuple[str, ...] = ()
     """What could not be looked at, each with the reason."""
+
+
+def number(settings: Mapping[str, str], key: str) -> int | None:
+    """Return a setting that is a number; ``None`` if it was not seen."""
+    try:
+        return int(settings[key])
+    except (KeyError, ValueError):
+        return None

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from ottla.cli.doctor.facts import Endpoint, Facts
-from ottla.cli.doctor.finding import Finding, Severity, counted, duration, named
+from ottla.cli.doctor.finding import Finding, Severity, duration, named
 from ottla.cli.output import as_size
 from ottla.model.administration import LogDirectory
 from ottla.model.topic_names import INTERNAL_TOPICS
@@ -17,6 +17,7 @@ CLOCK_DIFFERENCE_MAX_MS: Final = 1_000
 """Time stamps, retention and certificates go by clocks; half a second is usual without NTP."""
 
 OPEN_FILES_SHARE_MAX: Final = 0.8
+OPEN_FILES_SHARE_HIGH: Final = 0.4
 OPEN_FILES_FEW: Final = 4_096
 """Connections get half of them, logs a quarter."""
 
@@ -84,6 +85,15 @@ def check_open_files(facts: Facts) -> Iterator[Finding]:
                 severity=Severity.ERROR,
                 check="open files",
                 problem=f"Broker {broker_id} has {used:,} of {most:,} files and connections open.",
+                remedy=remedy,
+                command="ulimit -n 1048576",
+            )
+        elif used > OPEN_FILES_SHARE_HIGH * most:
+            yield Finding(
+                severity=Severity.WARNING,
+                check="open files",
+                problem=f"Broker {broker_id} has {used:,} of {most:,} files and connections open; "
+                f"it refuses Kafka connections beyond {most // 2:,}.",
                 remedy=remedy,
                 command="ulimit -n 1048576",
             )
@@ -219,6 +229,8 @@ def check_addresses(facts: Facts) -> Iterator[Finding]:
     for endpoint in facts.endpoints:
         if endpoint.broker_id not in serving:
             continue
+        if endpoint.address in facts.bootstrap:
+            continue  # the user says that it is right; a broker that is not there is reported
         if endpoint.failure or (is_remote and _is_loopback(endpoint.address.host)):
             failed[endpoint.listener].append(endpoint)
         elif endpoint.listener != GRPC:
@@ -237,11 +249,11 @@ def check_addresses(facts: Facts) -> Iterator[Finding]:
         yield Finding(
             severity=Severity.NOTE if is_other_network else Severity.ERROR,
             check="addresses",
-            problem=f"{counted(len(endpoints), 'broker')} tell clients of {listener} to connect to "
-            f"{addresses}, {reason}.",
+            problem=f"Clients of {listener} are told to find broker "
+            f"{named([each.broker_id for each in endpoints])} at {addresses}, {reason}.",
             remedy="Nothing, if that listener is for another network."
             if is_other_network
-            else "Advertise an address that clients reach, and restart the broker.",
+            else "If the broker runs, advertise an address that clients reach, and restart it.",
             command="" if is_other_network else f"ottla broker --set {setting}={example}",
         )
 

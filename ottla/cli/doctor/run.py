@@ -4,25 +4,27 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import asdict
+from pathlib import Path
 
 from ottla.cli.client_loop import run_client
 from ottla.cli.connection import Connection
+from ottla.cli.doctor.bundle import write_bundle
 from ottla.cli.doctor.checks import examine
 from ottla.cli.doctor.collect import ANSWER_TIMEOUT_S, Collector
 from ottla.cli.doctor.facts import Facts
 from ottla.cli.doctor.finding import Finding, Severity, counted
 from ottla.cli.failure import CommandError
-from ottla.cli.output import print_json
+from ottla.cli.output import print_json, say
 from ottla.client.admin.admin import Admin
 
 
 class CouldNotLookError(CommandError):
-    """No broker answered."""
+    """No broker answered, or what they said cannot be kept."""
 
     exit_code = 2
 
 
-def examine_cluster(connection: Connection, *, as_json: bool) -> int:
+def examine_cluster(connection: Connection, *, as_json: bool, bundle: Path | None) -> int:
     """Print what is wrong; return the exit status."""
 
     async def collect() -> Facts:
@@ -48,6 +50,14 @@ def examine_cluster(connection: Connection, *, as_json: bool) -> int:
         )
     else:
         print("\n".join(report(facts, findings)))
+    if bundle is not None:
+        try:
+            write_bundle(bundle, facts, findings)
+        except OSError as error:
+            raise CouldNotLookError(
+                f"cannot write {bundle}: {error.strerror}; give --bundle another file"
+            ) from error
+        say(f"wrote {bundle}; it names topics, groups and hosts, so read it before you send it")
     return int(any(each.severity is not Severity.NOTE for each in findings))
 
 
@@ -65,7 +75,7 @@ def report(facts: Facts, findings: Sequence[Finding]) -> list[str]:
             (
                 counted(len(facts.answers), "broker"),
                 counted(sum(len(topic.partitions) for topic in facts.topics), "partition"),
-                counted(len(facts.groups), "active group"),
+                counted(sum(bool(group.members) for group in facts.groups), "active group"),
                 counted(len(facts.transactions), "open transaction"),
             )
         )
@@ -73,4 +83,9 @@ def report(facts: Facts, findings: Sequence[Finding]) -> list[str]:
             f"{'Nothing else' if findings or facts.unseen else 'Nothing'} is wrong with "
             f"{looked_at}, their machines, addresses and settings."
         )
-    return lines
+    return list(map(_printable, lines))
+
+
+def _printable(line: str) -> str:
+    """Clients choose the names of groups: none begins a line of its own, or steers the terminal."""
+    return "".join(each if each.isprintable() else repr(each)[1:-1] for each in line)

@@ -1,0 +1,117 @@
+"""Checks of brokers' settings: against each other, the cluster's size and the topics'."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from typing import Final
+
+from ottla.cli.doctor.bundle import shown
+from ottla.cli.doctor.facts import Facts, number
+from ottla.cli.doctor.finding import Finding, Severity, counted, named
+from ottla.cli.output import as_size
+from ottla.model.limits import MIB
+
+ALIKE: Final = (
+    "allow.everyone.if.no.acl.found",
+    "authorizer.enable",
+    "auto.create.topics.enable",
+    "default.replication.factor",
+    "grpc.authentication.required",
+    "log.cleanup.policy",
+    "log.retention.bytes",
+    "log.retention.ms",
+    "log.write.caching",
+    "message.max.bytes",
+    "min.insync.replicas",
+    "num.partitions",
+    "offsets.retention.minutes",
+    "super.users",
+    "unclean.leader.election.enable",
+)
+"""Where these differ, what becomes of a request depends on which broker happens to lead."""
+
+
+def check_differences(facts: Facts) -> Iterator[Finding]:
+    """Find settings on which brokers should agree, and do not."""
+    for key in ALIKE:
+        brokers: dict[str, list[int]] = defaultdict(list)
+        for broker_id, settings in sorted(facts.broker_settings.items()):
+            if key in settings:
+                brokers[";".join(sorted(settings[key].split(";")))].append(broker_id)
+        if len(brokers) > 1:
+            listed = "; ".join(
+                f"{shown(key, value) or 'not set'} on broker {named(ids)}"
+                for value, ids in brokers.items()
+            )
+            yield Finding(
+                severity=Severity.WARNING,
+                check="settings",
+                problem=f"The brokers differ in {key}: {listed}.",
+                remedy="Give all the same value, or it depends on who leads which one holds.",
+            )
+
+
+def check_default_replicas(facts: Facts) -> Iterator[Finding]:
+    """Find brokers that would give a new topic more replicas than there are brokers."""
+    size = len(facts.cluster.brokers)
+    brokers = [
+        broker_id
+        for broker_id, settings in sorted(facts.broker_settings.items())
+        if (number(settings, "default.replication.factor") or 0) > size
+    ]
+    if brokers:
+        yield Finding(
+            severity=Severity.WARNING,
+            check="settings",
+            problem=f"default.replication.factor of broker {named(brokers)} asks for more replicas "
+            f"than {counted(size, 'broker')} can hold.",
+            remedy=f"Set it to {size} or less, or start more brokers.",
+        )
+
+
+def check_record_sizes(facts: Facts) -> Iterator[Finding]:
+    """Find topics that allow batches which no request can carry."""
+    limits = [
+        (most, broker_id)
+        for broker_id, settings in facts.broker_settings.items()
+        if (most := number(settings, "socket.request.max.bytes"))
+    ]
+    if not limits:
+        return
+    most, broker_id = min(limits)
+    topics = [
+        name
+        for name, settings in facts.topic_settings.items()
+        if (number(settings, "max.message.bytes") or 0) > most
+    ]
+    if topics:
+        yield Finding(
+            severity=Severity.WARNING,
+            check="settings",
+            problem=f"max.message.bytes of {named(topics)} allows more than the {as_size(most)} "
+            f"that broker {broker_id} takes from Kafka clients (socket.request.max.bytes).",
+            remedy="Raise the broker's limit, or lower the topic's.",
+        )
+
+
+def check_retained_sizes(facts: Facts) -> Iterator[Finding]:
+    """Find topics that keep more than they say, for their segments are large."""
+    topics = {
+        name: kept
+        for name, settings in facts.topic_settings.items()
+        if "delete" in settings.get("cleanup.policy", "delete")
+        and (kept := number(settings, "retention.bytes")) is not None
+        and kept >= 0
+        and max(kept, MIB) < (number(settings, "segment.bytes") or 0)
+    }
+    if topics:
+        name, kept = next(iter(topics.items()))
+        yield Finding(
+            severity=Severity.WARNING,
+            check="settings",
+            problem=f"{counted(len(topics), 'topic')} may keep a whole segment (segment.bytes) of "
+            f"each partition, which is more than retention.bytes: {named(list(topics))}.",
+            remedy="Close segments sooner: only closed ones are deleted.",
+            command=f"ottla topic alter {name} --config segment.bytes={max(MIB, kept // 4)}",
+        )
