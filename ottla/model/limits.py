@@ -642,6 +642,9 @@ thousands of empty ones."""
 GROUP_SERIES_ID_MAX: Final = 255
 """Characters of the id of such a group: every series repeats it, and a client may send 32,767."""
 
+LAGS_AT_ONCE_MAX: Final = 500
+"""Between two turns of the event loop: a few milliseconds."""
+
 LAG_READING_MAX_MS: Final = 250
 """For which one scrape reads timestamps from logs: under 2 % of a core, scraped every 15 s."""
 

@@ -18,12 +18,17 @@ from itertools import islice
 from typing import NamedTuple
 
 from ottla.cluster.coordinator.group_shard import HostedGroups
-from ottla.cluster.partitions.lag_meter import Lag, Position
+from ottla.cluster.partitions.lag_meter import Lag, Position, paced
 from ottla.coordinator.requests import GroupSummary
 from ottla.metrics.samples import GroupLagSample, GroupSample, GroupsSample
 from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
-from ottla.model.limits import GROUP_LAG_SERIES_MAX, GROUP_SERIES_ID_MAX, GROUP_SERIES_MAX
+from ottla.model.limits import (
+    GROUP_LAG_SERIES_MAX,
+    GROUP_SERIES_ID_MAX,
+    GROUP_SERIES_MAX,
+    LAGS_AT_ONCE_MAX,
+)
 
 Measure = Callable[[BrokerId, Sequence[Position]], Awaitable[Mapping[Position, Lag]]]
 """Returns the lags that a broker knows, be it this one."""
@@ -54,8 +59,12 @@ async def sample_groups(
             shown += [(one, shard) for one in summaries if len(one.group_id) <= GROUP_SERIES_ID_MAX]
             shown = nsmallest(groups_max, shown, key=lambda one: _precedence(one[0]))
             await asyncio.sleep(0)  # requests are served between two shards
-    everything = (each for group, shard in shown for each in _progress(group, shard, image))
-    progress = list(islice(everything, lags_max))
+    progress: list[_Progress] = []
+    for group, shard in shown:
+        before = len(progress)
+        progress += islice(_progress(group, shard, image), lags_max - before)
+        if len(progress) // LAGS_AT_ONCE_MAX > before // LAGS_AT_ONCE_MAX:
+            await asyncio.sleep(0)  # not within a group, whose offsets may change meanwhile
     wanted = sum(shard.committed_count for shard in hosted)
     wanted += sum(each.committed is None for each in progress)
     lags = await _measured(progress, image, measure, broker_id)
@@ -63,7 +72,7 @@ async def sample_groups(
         states=states,
         groups=[GroupSample(each.group_id, each.state, each.members) for each, _ in shown],
         lags=lags,
-        lags_left_out=wanted - sum(lag.seconds is not None for lag in lags),
+        lags_left_out=max(0, wanted - sum(lag.seconds is not None for lag in lags)),
     )
 
 
@@ -87,7 +96,7 @@ async def _measured(
     progress: Sequence[_Progress], image: ClusterImage, measure: Measure, broker_id: BrokerId
 ) -> list[GroupLagSample]:
     asked: dict[BrokerId, dict[_Progress, Position]] = defaultdict(dict)
-    for each in progress:
+    async for each in paced(progress):
         partition = image.partition(each.topic_partition)
         if partition is not None:
             topic, number = each.topic_partition
@@ -100,6 +109,6 @@ async def _measured(
     return [
         GroupLagSample(each.group_id, *each.topic_partition, *lag)
         for positions, lags in zip(asked.values(), answers, strict=True)
-        for each, position in positions.items()
+        async for each, position in paced(positions.items())
         if (lag := lags.get(position)) is not None
     ]

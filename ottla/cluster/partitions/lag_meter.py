@@ -9,17 +9,32 @@ from __future__ import annotations
 
 import asyncio
 from collections import OrderedDict
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import suppress
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from ottla.cluster.partitions.partition import Partition
 from ottla.model.ages import age_seconds
 from ottla.model.errors import OttlaError
 from ottla.model.ids import Offset, TopicId
-from ottla.model.limits import GROUP_LAG_SERIES_MAX, LAG_READING_MAX_MS, LAG_READING_TIMEOUT_MS
+from ottla.model.limits import (
+    GROUP_LAG_SERIES_MAX,
+    LAG_READING_MAX_MS,
+    LAG_READING_TIMEOUT_MS,
+    LAGS_AT_ONCE_MAX,
+)
 from ottla.runtime.clock import Clock
 from ottla.storage.log.log import PartitionLog
+
+T = TypeVar("T")
+
+
+async def paced(items: Iterable[T]) -> AsyncIterator[T]:
+    """Yield the items, and let the event loop serve requests in between."""
+    for count, item in enumerate(items, 1):
+        yield item
+        if count % LAGS_AT_ONCE_MAX == 0:
+            await asyncio.sleep(0)
 
 
 class Position(NamedTuple):
@@ -65,7 +80,11 @@ class LagMeter:
 
     async def measure(self, positions: Sequence[Position]) -> dict[Position, Lag]:
         """Return the lags of those positions whose partitions are here."""
-        backlogs = {each: found for each in positions if (found := self._backlog(each)) is not None}
+        backlogs = {
+            each: found
+            async for each in paced(positions)
+            if (found := self._backlog(each)) is not None
+        }
         written_ms = await self._times_written([each for each in backlogs.values() if each.records])
         now_ms = self._clock.wall_ms()
 
@@ -74,7 +93,10 @@ class LagMeter:
                 return age_seconds(written_ms[backlog.first], now_ms=now_ms)
             return None if backlog.records else 0
 
-        return {position: Lag(each.records, seconds(each)) for position, each in backlogs.items()}
+        return {
+            position: Lag(each.records, seconds(each))
+            async for position, each in paced(backlogs.items())
+        }
 
     def _backlog(self, position: Position) -> _Backlog | None:
         partition = self._find(position.topic_id, position.partition)
@@ -90,13 +112,15 @@ class LagMeter:
         """Return the timestamps of first records; ``None``: only markers of transactions follow."""
         remembered = self._written_ms
         found: dict[_Record, int | None] = {
-            each.first: remembered[each.first] for each in backlogs if each.first in remembered
+            each.first: remembered[each.first]
+            async for each in paced(backlogs)
+            if each.first in remembered
         }
         if unknown := [each for each in backlogs if each.first not in found]:
             with suppress(TimeoutError):
                 async with asyncio.timeout(LAG_READING_TIMEOUT_MS / 1000):
                     found |= await self._read_in_turn(unknown)
-        for record, written_ms in found.items():
+        async for record, written_ms in paced(found.items()):
             if written_ms is not None:
                 remembered[record] = written_ms
                 remembered.move_to_end(record)
