@@ -421,9 +421,7 @@ COMPONENTS: Final = {
             recipe=_install_franz_go,
             inputs=tuple(sorted(FRANZ_GO.iterdir())),
         ),
-        Component(
-            name="prometheus", version="1", recipe=_unpacked_debian("prometheus"), on_request=True
-        ),
+        Component(name="prometheus", version="1", recipe=_unpacked_debian("prometheus")),
         Component(name="nginx", version="1", recipe=_unpacked_debian("nginx")),
         Component(
             name="rsyslog",

@@ -42,7 +42,11 @@ def clients(cluster, job):
     names = {"ca": "ca.pem", "certificate": "client.pem", "key": "client-key.pem"}
     tls = {f"ssl_{kind}_location": str(cluster.certificates / name) for kind, name in names.items()}
     kafka = {key.replace("_", "."): value for key, value in tls.items()}
-    kafka |= {"bootstrap.servers": cluster.kafka_bootstrap, "security.protocol": "SSL"}
+    kafka |= {
+        "bootstrap.servers": cluster.kafka_bootstrap,
+        "security.protocol": "SSL",
+        "log_level": 0,
+    }
     fall_behind(cluster.bootstrap, "late", "old", **tls)
     transactional = confluent_kafka.Producer({**kafka, "transactional.id": "open"})
     with (
