@@ -20,7 +20,8 @@ if TYPE_CHECKING:
     from playwright.sync_api import Browser, ConsoleMessage, Page
 
 PROGRAMS = (
-    os.environ.get("CHROMIUM") or "chromium",
+    os.environ.get("CHROMIUM") or "chromium-headless-shell",
+    "chromium",
     "chromium-browser",
     "google-chrome",
     "google-chrome-stable",
