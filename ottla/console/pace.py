@@ -11,9 +11,9 @@ from typing import Final
 
 PAUSE_HEADER: Final = "Ottla-Pause-Ms"
 
-PAGE_SHARE: Final = 180
-TOPICS_SHARE: Final = 500
-"""Pauses are so many times as long as the work: 0.75 % together, and the rest is HTTP's."""
+PAGE_SHARE: Final = 250
+TOPICS_SHARE: Final = 600
+"""Pauses are so many times as long as the work: 0.6 % together, and the rest is HTTP's."""
 
 PAGE_PAUSE_MIN_MS: Final = 1_000
 PAGE_PAUSE_MAX_MS: Final = 25_000

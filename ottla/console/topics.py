@@ -72,14 +72,17 @@ async def topics_page(page: Page) -> Response:
     admin, rates = await page.admin(), page.clients.rates(page.user)
     wanted = asked["find"].lower()
     found = [
-        Listed(row, rates.of(row.name))
+        row
         for row in await page.clients.topics(page.user).rows(admin)
         if wanted in row.name.lower() and (asked["internal"] or not row.is_internal)
     ]
-    found.sort(key=lambda each: each.topic.name)
-    found.sort(key=column, reverse=asked["sort"].startswith("-"))
+    found.sort(key=lambda row: row.name)
+    found.sort(
+        key=lambda row: column(Listed(row, rates.of(row.name))),
+        reverse=asked["sort"].startswith("-"),
+    )
     skip = page.asked_number("skip", 0, most=len(found))
-    rows = found[skip : skip + ROWS]
+    rows = [Listed(row, rates.of(row.name)) for row in found[skip : skip + ROWS]]
     return page.render(
         "topics.html",
         rows=rows,
