@@ -10,8 +10,6 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from cryptography import x509
-
 from ottla.model.errors import InvalidConfigError
 
 DAY_MS: Final = 86_400_000
@@ -83,6 +81,8 @@ def _end(validity: CertificateValidity) -> int:
 
 
 def _in(file: Path) -> list[CertificateValidity]:
+    from cryptography import x509  # noqa: PLC0415 -- large, and of use only with TLS
+
     try:
         content = file.read_bytes()
     except OSError as error:

@@ -122,6 +122,17 @@ def test_listing_the_commands_imports_none_of_them() -> None:
     assert done.stderr == b""
 
 
+def test_broker_imports_nothing_for_certificates_and_tokens_until_it_has_some() -> None:
+    script = (
+        "import sys, ottla.cli.server.run_broker;"
+        "assert not {'cryptography.x509', 'jwt'} & set(sys.modules)"
+    )
+
+    done = subprocess.run([sys.executable, "-c", script], check=False, capture_output=True)
+
+    assert done.stderr == b""
+
+
 # --- Wrong arguments ------------------------------------------------------------------
 
 
