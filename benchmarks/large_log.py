@@ -134,15 +134,20 @@ def _beside_small_log(folder: Path, synced: Offset, sizes: Sizes) -> list[Figure
         end = log.log_end_offset
         log.read(Offset(int(end * place)), max_bytes=BATCH_BYTES, end_offset=end)
 
+    def small_log(directory: Path) -> PartitionLog:
+        """Opened again, like the large one."""
+        with closing(open_log(directory)) as log:
+            while log.size_bytes < SMALL_BYTES:
+                append(log)
+        return open_log(directory, recovery_point=log.log_end_offset)
+
     appends, reads = [], []
     with closing(open_log(folder, recovery_point=synced)) as large:
         for _ in range(3 * sizes.rounds):
             with (
                 tempfile.TemporaryDirectory(dir=folder.parent) as other,
-                closing(open_log(Path(other))) as small,
+                closing(small_log(Path(other))) as small,
             ):
-                while small.size_bytes < SMALL_BYTES:
-                    append(small)
                 places = [random.random() for _ in range(CALLS)]
                 _speed_share(read, large, small, places)  # into the page cache
                 reads.append(_speed_share(read, large, small, places))
@@ -150,7 +155,12 @@ def _beside_small_log(folder: Path, synced: Offset, sizes: Sizes) -> list[Figure
     unit = "% of the speed at 20 MB"
     return [
         Figure(name="... append of 64 KiB", unit=unit, rounds=appends, goal=90),
-        Figure(name="... read of 64 KiB anywhere, cached", unit=unit, rounds=reads, goal=90),
+        Figure(
+            name="... read of 64 KiB anywhere, cached, after a restart",
+            unit=unit,
+            rounds=reads,
+            goal=90,
+        ),
     ]
 
 

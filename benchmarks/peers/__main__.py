@@ -44,7 +44,7 @@ MANUAL: Final = ROOT / "docs" / "benchmarks.md"
 
 _BUILD: Final = ROOT / "build"
 _FULL: Final = {"rounds": 3, "scale": 1.0, "warm": 40.0, "systems": list(KINDS)}
-_QUICK: Final = {"rounds": 1, "scale": 0.08, "warm": 0.01, "systems": ["ottla"]}
+_QUICK: Final = {"rounds": 1, "scale": 0.08, "warm": 0.0, "systems": ["ottla"]}
 
 
 def main() -> int:
@@ -101,9 +101,7 @@ def _options() -> argparse.Namespace:
     add("--systems", type=_some_of(KINDS), help=", ".join(KINDS))
     add("--rounds", type=int, help="of each system at each work")
     add("--scale", type=float, help="multiplies the duration of rounds")
-    add(
-        "--warm", type=float, help="seconds after which a warm-up ends, though a JVM still compiles"
-    )
+    add("--warm", type=float, help="seconds of a warm-up at most; twice as many for `three`")
     add("--data", type=Path, help="a directory on the disk to measure")
     add("--out", type=Path, help="where rounds, report and plots are kept")
     either = parser.add_mutually_exclusive_group()

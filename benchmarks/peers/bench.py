@@ -121,17 +121,16 @@ class Bench:
             self.failures.append(f"{self.scenario}, {who}: {error}")
             say(f"  FAILED {self.failures[-1]}")
 
-    def warm_up(self, system: System, work: Callable[[System], object]) -> None:
-        """Do the work once, and again for as long as a JVM compiles for it."""
-        began_s = time.monotonic()
-        with self.attempt(system.name):
-            while time.monotonic() - began_s < self.warm_up_max_s:
-                meter = Meter(system)
-                work(system)
-                share = meter.compiling_s() / (meter.brokers_s() + meter.client_s())
-                say(f"  warm-up, {system.name}: {meter.seconds():.0f} s, compilers {share:.0%}")
-                if share < WARM_SHARE:
-                    return
+    def warm_up(self, system: System, work: Callable[[], object], part: float = 1.0) -> None:
+        """Do the work, and again while a JVM compiles for it, within a part of the time."""
+        end_s = time.monotonic() + part * self.warm_up_max_s
+        while True:
+            meter = Meter(system)
+            work()
+            share = meter.compiling_s() / (meter.brokers_s() + meter.client_s())
+            say(f"  warm-up, {system.name}: {meter.seconds():.0f} s, compilers {share:.0%}")
+            if share < WARM_SHARE or time.monotonic() > end_s:
+                return
 
     def quiet_meter(self, system: System) -> Meter:
         """Wait, for a short time at most, until no broker is busy; then begin to count."""

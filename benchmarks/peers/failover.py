@@ -6,6 +6,7 @@ may have been acknowledged by that leader. The leader may be the controller too,
 
 from __future__ import annotations
 
+import random
 import time
 from typing import Final
 
@@ -48,7 +49,8 @@ def _lose_leader(system: System, load: Load, margin_s: float) -> tuple[float, li
                     return done_s
             raise BenchmarkError("the load tool ended before writes were acknowledged again")
 
-        until_due_after(until_due_after(0) + margin_s)
+        # Not in step with the timers of the client, which looks for leaders once a second.
+        until_due_after(until_due_after(0) + margin_s * random.uniform(0.5, 1.5))
         killed_s = time.monotonic()
         system.kill(leader)
         back_s = until_due_after(time.monotonic())

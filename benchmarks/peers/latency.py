@@ -7,6 +7,7 @@ works send at a fixed rate, so their percentiles are free of coordinated omissio
 from __future__ import annotations
 
 from contextlib import ExitStack
+from functools import partial
 from typing import Final
 
 from benchmarks.load.tool import AT_ONCE, Load
@@ -25,16 +26,11 @@ _WORKS: Final = {
 def measure(bench: Bench) -> None:
     """Each system keeps its topic, so that the leader is the one that was warmed up."""
     loads: dict[System, Load] = {}
-
-    def warm_up(system: System) -> None:
-        load = loads[system].using(AT_ONCE)
-        load.latencies_ms("one-by-one", seconds=2 * bench.scale)
-        load.latencies_ms("end-to-end", seconds=bench.scale, rate=500)
-
     with ExitStack() as topics:
         for system in bench.systems(3):
-            loads[system] = topics.enter_context(system.topic())
-            bench.warm_up(system, warm_up)
+            with bench.attempt(system.name):
+                loads[system] = topics.enter_context(system.topic())
+                bench.warm_up(system, partial(_warm_up, loads[system], bench.scale))
         for action, (seconds, rate, settings) in _WORKS.items():
             for system in bench.turns(list(loads)):
                 with bench.attempt(system.name):
@@ -43,3 +39,8 @@ def measure(bench: Bench) -> None:
                     taken_ms = load.latencies_ms(action, seconds=seconds * bench.scale, rate=rate)
                     figures = {f"p{each}": percentile(taken_ms, each) for each in (50, 99, 99.9)}
                     bench.record(action, system, figures, meter.doubts(), taken_ms)
+
+
+def _warm_up(load: Load, seconds: float) -> None:
+    load.using(AT_ONCE).latencies_ms("one-by-one", seconds=2 * seconds)
+    load.latencies_ms("end-to-end", seconds=seconds, rate=10_000)

@@ -19,7 +19,7 @@ A figure is the median of its rounds, with the lowest and the highest. The syste
 a warm-up, and share the cores with one load tool: librdkafka with `acks=all`, or nats.c with a
 stream for each partition. Ottla syncs before it acknowledges; the others, by default, do not.
 Latency at a fixed rate counts from when a record was due. End to end, clients gather records as
-they do by default: librdkafka for 5 ms.
+they do by default: librdkafka for 5 ms. CPU for a megabyte is without the JVM's compilers.
 """
 _MARKS: Final = f"""\
 † Rounds are left out in which other processes, or the JVM's compilers, took more than

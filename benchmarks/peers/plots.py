@@ -94,10 +94,9 @@ def _percentiles(axes: Axes, rounds: Sequence[Round], work: str) -> None:
             for count in one_in
         ]
         axes.loglog(one_in, line, color=_COLOURS[system], linewidth=2.5)
-        label = f" {short(line[-1])}{_mark(found[0])}"
-        axes.text(one_in[-1], line[-1], label, color=_COLOURS[system], va="center")
+        axes.text(one_in[-1], line[-1], _mark(found[0]), color=_COLOURS[system], va="center")
     axes.set_xticks([2, 10, 100, 1_000], ["median", "p90", "p99", "p99.9"])
-    axes.set_xlim(2, 2_500)
+    axes.set_xlim(2, 1_300)
     axes.yaxis.set_major_locator(LogLocator(subs=(1, 2, 5)))
     axes.yaxis.set_major_formatter("{x:g}")
     for axis in (axes.xaxis, axes.yaxis):

@@ -1,4 +1,4 @@
-"""How long three new brokers take until they serve, and what each uses with nothing to do."""
+"""How long three new brokers take until they serve, and how much memory each has then."""
 
 from __future__ import annotations
 
@@ -18,10 +18,5 @@ def measure(bench: Bench) -> None:
         with bench.attempt(kind.name), system:
             bench.record("start", system, {"s": system.start_s}, meter.doubts(must_be_warm=False))
             time.sleep(2 * bench.scale)
-            meter = Meter(system)
-            time.sleep(2 * bench.scale)
-            figures = {
-                "%": 100 * meter.brokers_s() / meter.seconds() / system.size,
-                "MB": statistics.mean(map(processes.resident_mb, system.pids)),
-            }
-            bench.record("idle", system, figures, meter.doubts())
+            memory_mb = statistics.mean(map(processes.resident_mb, system.pids))
+            bench.record("idle", system, {"MB": memory_mb}, doubts=())

@@ -72,7 +72,6 @@ SECTIONS: Final[Mapping[str, Sequence[Row]]] = {
         Row("`kill -9` of a leader until a write is acknowledged, s", "failover", "s", goal=0.4),
         Row("start, s", "start", "s", goal=1.2),
         Row("memory of one, idle after the start, MB", "idle", "MB", goal=60),
-        Row("CPU of one, idle after the start, % of a core", "idle", "%", goal=1),
     ),
 }
 
@@ -117,12 +116,14 @@ def _cells(row: Row, rounds: Sequence[Round], systems: Sequence[str]) -> list[st
         cells.append(f"{short(medians[system])}{spread}{marks[system]}")
     ratio = medians[OTTLA] / medians[KAFKA] if OTTLA in medians and medians.get(KAFKA) else None
     cells.append("" if ratio is None else f"{ratio:.2f}{max(marks[OTTLA], marks[KAFKA])}")
-    return [*cells, _verdict(row, medians.get(OTTLA), ratio)]
+    is_doubted = "‡" in (marks.get(OTTLA, "") if row.ratio is None else cells[-1])
+    return [*cells, _verdict(row, medians.get(OTTLA), ratio, is_doubted=is_doubted)]
 
 
-def _verdict(row: Row, figure: float | None, ratio: float | None) -> str:
+def _verdict(row: Row, figure: float | None, ratio: float | None, *, is_doubted: bool) -> str:
     goal, value, unit = (row.goal, figure, "") if row.ratio is None else (row.ratio, ratio, " ×")
     if goal is None or value is None:
         return ""
     sign, is_met = ("≥", value >= goal) if row.figure == "records/s" else ("≤", value <= goal)
-    return f"{sign} {goal:g}{unit}: {'met' if is_met else '**missed**'}"
+    verdict = "unknown" if is_doubted else "met" if is_met else "**missed**"
+    return f"{sign} {goal:g}{unit}: {verdict}"

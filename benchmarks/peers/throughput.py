@@ -17,7 +17,8 @@ SECONDS: Final = 1.5
 
 _SMALL_BATCHES: Final = {
     "batch.num.messages": "10",
-    "queue.buffering.max.messages": "1000",
+    "queue.buffering.max.messages": "500",
+    "linger.ms": "1",
     "max.partition.fetch.bytes": "1000",
 }
 
@@ -40,7 +41,8 @@ def secured(bench: Bench) -> None:
 def _compare(bench: Bench, systems: Sequence[System], sizes: Sequence[int]) -> None:
     entrants: list[tuple[System, Mapping[str, str]]] = []
     for system in systems:
-        bench.warm_up(system, partial(_warm_up, seconds=bench.scale))
+        with bench.attempt(system.name):
+            _warm_up(bench, system)
         entrants.append((system, {}))
         if isinstance(system, Ottla) and system.size > 1:
             entrants.append((system, {"write.caching": "true"}))
@@ -50,12 +52,19 @@ def _compare(bench: Bench, systems: Sequence[System], sizes: Sequence[int]) -> N
                 _round(bench, system, size, configs)
 
 
-def _warm_up(system: System, seconds: float) -> None:
+def _warm_up(bench: Bench, system: System) -> None:
     """A JVM compiles what it has run thousands of times, so small requests come first."""
-    for size, settings in ((100, BULK | _SMALL_BATCHES), (500, BULK)):
-        with system.topic(PARTITIONS, record_bytes=size) as plain:
+
+    def work(settings: Mapping[str, str], seconds: float) -> None:
+        with system.topic(PARTITIONS, record_bytes=200) as plain:
             load = plain.using(settings)
-            load.consume(records=load.produce(seconds=seconds).records, seconds=seconds)
+            produced = load.produce(seconds=seconds)
+            if system.size == 1:
+                load.consume(records=produced.records, seconds=seconds)
+
+    longer = min(2, system.size)  # several JVMs compile on the same cores
+    bench.warm_up(system, partial(work, BULK | _SMALL_BATCHES, 2 * bench.scale), part=0.6 * longer)
+    bench.warm_up(system, partial(work, BULK, bench.scale), part=0.4 * longer)
 
 
 def _round(bench: Bench, system: System, size: int, configs: Mapping[str, str]) -> None:
@@ -63,7 +72,8 @@ def _round(bench: Bench, system: System, size: int, configs: Mapping[str, str]) 
         figures = {
             "records/s": moved.records_per_s,
             "MB/s": moved.megabytes / moved.seconds,
-            "ms/MB": meter.brokers_s() * 1e3 / moved.megabytes,
+            "ms/MB": (meter.brokers_s() - meter.compiling_s()) * 1e3 / moved.megabytes,
+            "compilers ms/MB": meter.compiling_s() * 1e3 / moved.megabytes,
             "client ms/MB": meter.client_s() * 1e3 / moved.megabytes,
         }
         bench.record(f"{bench.scenario} {action} {size}", system, figures, meter.doubts())

@@ -5,6 +5,7 @@ Each node is broker and controller, as those of Ottla are.
 
 from __future__ import annotations
 
+import shutil
 import subprocess
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -24,6 +25,7 @@ _SERVER: Final = (
     "-XX:MaxGCPauseMillis=20",
     "-XX:InitiatingHeapOccupancyPercent=35",
     "-XX:+ExplicitGCInvokesConcurrent",
+    "-XX:-UseDynamicNumberOfCompilerThreads",  # the time of one that ends could not be counted
 )
 _CLUSTER_ID: Final = "b3R0bGEtYmVuY2htYXJrcw"
 
@@ -49,6 +51,11 @@ class ApacheKafka(KafkaProtocolSystem):
         file.write_text(
             "".join(f"{key}={value}\n" for key, value in self._settings(broker).items())
         )
+        # Formatting takes seconds, and what it writes depends only on the number of the node.
+        data, kept = self.home / f"data-{broker}", self.home.parent / f"formatted-{broker}"
+        if kept.exists():
+            shutil.copytree(kept, data)
+            return
         tool = (*_JAVA, "-XX:TieredStopAtLevel=1", "kafka.tools.StorageTool")
         ran = subprocess.run(
             [*tool, "format", "-t", _CLUSTER_ID, "-c", file],
@@ -59,6 +66,7 @@ class ApacheKafka(KafkaProtocolSystem):
         )
         if ran.returncode:
             raise BenchmarkError(f"{self.name} could not format its log: {ran.stderr[-2_000:]}")
+        shutil.copytree(data, kept)
 
     def _settings(self, broker: int) -> dict[str, object]:
         settings = self._common_settings(broker)

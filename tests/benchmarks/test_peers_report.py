@@ -49,6 +49,10 @@ def test_figure_of_doubted_rounds_alone_is_marked_and_so_is_its_ratio():
     assert last_row(produced(4), produced(2, KAFKA, doubts=["cold"]))[:3] == ["4", "2 ‡", "2.00 ‡"]
 
 
+def test_doubted_figure_meets_no_goal():
+    assert last_row(produced(4), produced(2, KAFKA, doubts=["cold"]))[-1].endswith("unknown")
+
+
 def test_write_caching_is_compared_with_the_default_of_the_others():
     assert last_row(produced(6, work="three cached 100"), produced(2, KAFKA))[2] == "3.00"
 
