@@ -51,6 +51,8 @@ SPARK_VERSION: Final = "4.3.0"
 NATS_VERSION: Final = "2.14.5"
 FRANZ_GO_VERSION: Final = "1.22.3"
 FRANZ_GO: Final = ROOT / "compat" / "clients" / "franz_go"
+OTELCOL_VERSION: Final = "0.165.1"
+OTELCOL: Final = ROOT / "compat" / "clients" / "otelcol"
 JAVA_SOURCES: Final = tuple(
     sorted((ROOT / "compat" / "clients").glob("java/*.java"))
     + sorted((ROOT / "compat" / "clients").glob("kafka_streams/*.java"))
@@ -332,6 +334,13 @@ def _install_nats(directory: Path) -> None:
     run("go", "install", module, environment={"GOBIN": str(directory), "CGO_ENABLED": "0"})
 
 
+def _install_otelcol(directory: Path) -> None:
+    """Compile a Collector; without optimisation its thousand packages take less long."""
+    need_programs({"go": "golang-go"})
+    quickly = ("-gcflags=all=-N -l -dwarf=false", "-ldflags=-s -w")
+    run("go", "build", *quickly, "-o", directory / "otelcol", ".", cwd=OTELCOL)
+
+
 def _install_novel(directory: Path) -> None:
     """Keep the text of a package that has it in parts and in other formats, too."""
     need_programs({"npm": "npm"})
@@ -429,6 +438,21 @@ COMPONENTS: Final = {
             recipe=_unpacked_debian(
                 "rsyslog", "rsyslog-kafka", "libestr0", "libfastjson4", "liblognorm5", "librdkafka1"
             ),
+        ),
+        Component(
+            name="syslog-ng",
+            version="1",
+            recipe=_unpacked_debian(
+                *("syslog-ng-core", "syslog-ng-mod-rdkafka", "librdkafka1", "libglib2.0-0"),
+                *("libivykis0", "libjson-c5", "libnet1", "libpcre3", "libwrap0"),
+            ),
+        ),
+        Component(
+            name="otelcol",
+            version=OTELCOL_VERSION,
+            recipe=_install_otelcol,
+            inputs=tuple(sorted(OTELCOL.iterdir())),
+            on_request=True,
         ),
         Component(
             name="opensearch",

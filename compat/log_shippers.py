@@ -7,14 +7,14 @@ shipper keeps is in that directory, too.
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
 from compat.installation import ROOT, ensure
 
 SETTINGS: Final = ROOT / "examples" / "logs"
-_BROKERS: Final = '"127.0.0.1:9092", "127.0.0.1:9093", "127.0.0.1:9094"'
+_BROKERS: Final = "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"
 
 Command = Sequence[str | Path]
 
@@ -23,7 +23,9 @@ def rsyslog(directory: Path, kafka: str, topic: str = "requests") -> Command:
     """Return the command of rsyslog, which reports to ``rsyslog.log``."""
     root = ensure("rsyslog")
     (libraries,) = root.glob("usr/lib/*-linux-gnu")
-    settings = _settings("rsyslog.conf", "/var/spool/rsyslog", directory, kafka, topic)
+    (directory / "spool").mkdir()
+    own = {"/var/spool/rsyslog": str(directory / "spool"), _list(_BROKERS): _list(kafka)}
+    settings = _settings("rsyslog.conf", directory, topic, own)
     with settings.open("a") as file:
         file.write(f'action(type="omfile" file="{directory}/rsyslog.log")\n')
     return (
@@ -32,15 +34,37 @@ def rsyslog(directory: Path, kafka: str, topic: str = "requests") -> Command:
     )
 
 
-def _settings(name: str, spool: str, directory: Path, kafka: str, topic: str) -> Path:
-    (directory / "spool").mkdir()
+def syslog_ng(directory: Path, kafka: str, topic: str) -> Command:
+    """Return the command of syslog-ng."""
+    root = ensure("syslog-ng")
+    own = root / "usr/lib/syslog-ng"
+    (module,) = own.glob("*/libkafka.so")
+    libraries = ":".join(map(str, (own, *root.glob("**/lib/*-linux-gnu"))))
+    settings = _settings("syslog-ng.conf", directory, topic, {_BROKERS: kafka})
+    settings.write_text(f"@version: {module.parent.name}\n{settings.read_text()}")
+    return (
+        *("env", f"LD_LIBRARY_PATH={libraries}", root / "usr/sbin/syslog-ng", "-Fe", "--no-caps"),
+        *("-f", settings, "--module-path", module.parent, "-R", directory / "persist"),
+        *("-p", directory / "pid", "-c", directory / "control"),
+    )
+
+
+def otelcol(directory: Path, kafka: str, topic: str) -> Command:
+    """Return the command of the OpenTelemetry Collector."""
+    own = {"/var/lib/otelcol-contrib": str(directory / "spool"), _list(_BROKERS): _list(kafka)}
+    settings = _settings("otelcol.yaml", directory, topic, own)
+    gate = "--feature-gates=stanza.synchronousLogEmitter"
+    return (ensure("otelcol") / "otelcol", gate, "--config", settings)
+
+
+def _list(brokers: str) -> str:
+    return json.dumps(brokers.split(","))
+
+
+def _settings(name: str, directory: Path, topic: str, own: Mapping[str, str]) -> Path:
     text = (SETTINGS / name).read_text()
-    for old, new in {
-        "/var/log/nginx": str(directory),
-        spool: str(directory / "spool"),
-        _BROKERS: json.dumps(kafka.split(","))[1:-1],
-        '"requests"': json.dumps(topic),
-    }.items():
+    replaced = {"/var/log/nginx": str(directory), '"requests"': json.dumps(topic), **own}
+    for old, new in replaced.items():
         assert old in text, f"{name} has no {old}"
         text = text.replace(old, new)
     path = directory / name

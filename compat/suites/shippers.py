@@ -12,6 +12,7 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import Final
 from uuid import uuid4
@@ -19,7 +20,7 @@ from uuid import uuid4
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from compat.log_shippers import Command, rsyslog
+from compat.log_shippers import Command, otelcol, rsyslog, syslog_ng
 from compat.results import CaseResult, Outcome
 from compat.suites.suite import LAST_WORDS_MAX, Run, Suite
 from compat.targets import Shape
@@ -28,6 +29,8 @@ from ottla.testing.cluster_processes import ClusterProcesses
 LINES_A_SECOND: Final = 1000
 PAUSE_S: Final = 3.0
 """Between one thing that happens and the next."""
+BACKLOG_LINES: Final = 25_000
+"""More than a shipper keeps in memory."""
 STOP_S: Final = 30.0
 PATIENCE_S: Final = 60.0
 
@@ -36,11 +39,28 @@ Prepare = Callable[[Path, str, str], Command]
 """Returns the command for a directory, brokers and a topic."""
 
 
-class Shipper:
-    """A process, and the cluster that it sends to."""
+class AccessLog:
+    """A file of numbered lines of JSON."""
 
-    def __init__(self, command: Command, log: Path, cluster: ClusterProcesses) -> None:
-        self._command, self._log = command, log
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        self.written = Counter[bytes]()
+        self._lock = threading.Lock()
+
+    def write(self, count: int) -> None:
+        """Append so many lines."""
+        with self._lock, self.path.open("ab") as file:
+            lines = [b'{"line":%d}' % (len(self.written) + each) for each in range(count)]
+            file.write(b"\n".join(lines) + b"\n")
+            self.written.update(lines)
+
+
+class Shipper:
+    """A process, the file that it reads, and the cluster that it sends to."""
+
+    def __init__(self, command: Command, source: AccessLog, cluster: ClusterProcesses) -> None:
+        self._command, self._log = command, source.path.with_name("shipper.log")
+        self.source = source
         self.brokers = cluster.brokers
         self.start()
 
@@ -50,9 +70,13 @@ class Shipper:
             self._process = subprocess.Popen(self._command, stdout=log, stderr=log)
 
     def end(self, number: signal.Signals = signal.SIGTERM) -> None:
-        """Send a signal, and wait for its end."""
+        """Send a signal, and wait for its end; kill it if that takes long, as systemd does."""
         self._process.send_signal(number)
-        self._process.wait(STOP_S)
+        try:
+            self._process.wait(STOP_S)
+        except subprocess.TimeoutExpired:
+            self._process.kill()
+            self._process.wait()
 
 
 def _restart(shipper: Shipper) -> None:
@@ -73,11 +97,21 @@ def _kill_a_broker(shipper: Shipper) -> None:
     shipper.brokers[1].start()
 
 
-def _restart_without_brokers(shipper: Shipper) -> None:
+def _restart_with_backlog(shipper: Shipper) -> None:
+    shipper.brokers[1].kill()
+    for lines in (2_000, 2_000, 2_000, BACKLOG_LINES):
+        shipper.end()
+        shipper.source.write(lines)
+        shipper.start()
+        time.sleep(PAUSE_S)
+    shipper.brokers[1].start()
+
+
+def _end_without_brokers(shipper: Shipper, number: signal.Signals) -> None:
     for broker in shipper.brokers:
         broker.kill()
     time.sleep(PAUSE_S)
-    shipper.end()
+    shipper.end(number)
     for broker in shipper.brokers:
         broker.launch()
     for broker in shipper.brokers:
@@ -89,7 +123,9 @@ CASES: Final[dict[str, Callable[[Shipper], None]]] = {
     "is restarted": _restart,
     "is killed": _kill,
     "sends to a broker that is killed": _kill_a_broker,
-    "is restarted while no broker runs": _restart_without_brokers,
+    "is restarted while no broker runs": partial(_end_without_brokers, number=signal.SIGTERM),
+    "is killed while no broker runs": partial(_end_without_brokers, number=signal.SIGKILL),
+    "finds a backlog while a broker is down": _restart_with_backlog,
 }
 
 
@@ -126,20 +162,21 @@ def _ship(
     topic = f"lines-{uuid4()}"
     admin = AdminClient({"bootstrap.servers": cluster.kafka_bootstrap})
     admin.create_topics([NewTopic(topic, 3)])[topic].result()
-    written, done = Counter[bytes](), threading.Event()
+    source, done = AccessLog(directory / "access.log"), threading.Event()
+    source.write(100)
+    written = source.written
 
     def write() -> None:
-        with (directory / "access.log").open("wb", buffering=0) as log:
-            while not done.wait(0.05):
-                lines = [b"line %d" % (len(written) + each) for each in range(LINES_A_SECOND // 20)]
-                log.write(b"\n".join(lines) + b"\n")
-                written.update(lines)
+        while not done.wait(0.05):
+            source.write(LINES_A_SECOND // 20)
 
     writer = threading.Thread(target=write)
     command = prepare(directory, cluster.kafka_bootstrap, topic)
-    shipper = Shipper(command, directory / "shipper.log", cluster)
-    writer.start()
+    shipper = Shipper(command, source, cluster)
     try:
+        if lost := written - _read(cluster.kafka_bootstrap, topic, written):
+            return lost, 0  # it does not work even without a fault
+        writer.start()
         time.sleep(PAUSE_S)
         fault(shipper)
         time.sleep(PAUSE_S)
@@ -167,7 +204,7 @@ def _read(kafka: str, topic: str, expected: Counter[bytes]) -> Counter[bytes]:
     return arrived
 
 
-def _suite(name: str, title: str, prepare: Prepare) -> Suite:
+def _suite(name: str, title: str, prepare: Prepare, *, on_request: bool = False) -> Suite:
     return Suite(
         name=name,
         title=f"{title}, which loses no line while it and brokers are killed",
@@ -175,8 +212,13 @@ def _suite(name: str, title: str, prepare: Prepare) -> Suite:
         cases=lambda run: _cases(run, prepare),
         shape=Shape(settings=(("broker.session.timeout.ms", "3000"),)),
         in_quick=False,
+        on_request=on_request,
         targets=frozenset({"ottla"}),
     )
 
 
-SUITES: Final = (_suite("rsyslog", "rsyslog 8.2302 of Debian", rsyslog),)
+SUITES: Final = (
+    _suite("rsyslog", "rsyslog 8.2302 of Debian", rsyslog),
+    _suite("syslog-ng", "syslog-ng 3.38 of Debian", syslog_ng),
+    _suite("otelcol", "The OpenTelemetry Collector 0.165", otelcol, on_request=True),
+)

@@ -7,7 +7,7 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 
 
-@pytest.mark.parametrize("name", ["rsyslog.conf"])
+@pytest.mark.parametrize("name", ["rsyslog.conf", "syslog-ng.conf", "otelcol.yaml"])
 def test_the_page_shows_the_settings_that_compat_runs(name):
     settings = (ROOT / "examples/logs" / name).read_text().split("\n", 1)[1]
     assert f"\n{settings}```" in (ROOT / "docs/shippers.md").read_text()
