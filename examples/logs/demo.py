@@ -13,27 +13,28 @@ import argparse
 import http.client
 import json
 import signal
+import socket
 import sys
 import tempfile
 import threading
 import time
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from itertools import count
 from pathlib import Path
 from typing import Any
 
-from opensearchpy import OpenSearch, helpers
-from servers import nginx, opensearch, running, shipper
+from opensearchpy import OpenSearch, TransportError, helpers
+from servers import Server, install, nginx, opensearch, running, shipper
 
 from compat.installation import NotAvailableError
 from ottla.testing.cluster_processes import ClusterProcesses
 
 HERE = Path(__file__).parent
 REQUESTS_A_SECOND = 400
-PATIENCE_S = 60
+PATIENCE_S = 120
 STARTED = time.monotonic()
 
 Request = dict[str, Any]
@@ -47,6 +48,7 @@ def say(text: str) -> None:
 def browse(address: str, seconds: float) -> None:
     """Be the visitors of the web server; one request in fifty fails."""
     connection = http.client.HTTPConnection(address)
+    connection.connect()
     end = time.monotonic() + seconds
     for number in count():
         if time.monotonic() > end:
@@ -54,6 +56,10 @@ def browse(address: str, seconds: float) -> None:
         connection.request("GET", "/broken" if number % 50 == 0 else f"/page/{number}")
         connection.getresponse().read()
         time.sleep(1 / REQUESTS_A_SECOND)
+    # nginx logs a request after it has answered; by the time it hangs up, it has.
+    connection.sock.shutdown(socket.SHUT_WR)
+    connection.sock.recv(1)
+    connection.close()
 
 
 @contextmanager
@@ -74,6 +80,23 @@ def webhook() -> Iterator[tuple[str, Counter[str]]]:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         yield f"http://127.0.0.1:{server.server_port}", alerts
         server.shutdown()
+
+
+def until(condition: Callable[[], bool], *programs: Server) -> None:
+    """Wait for what programs bring about, or until patience ends."""
+    deadline = time.monotonic() + PATIENCE_S
+    while not condition() and time.monotonic() < deadline:
+        for program in programs:
+            program.supervise()
+        time.sleep(0.5)
+
+
+def indexed(search: OpenSearch) -> int:
+    """Return how many documents can be found by now."""
+    try:
+        return int(search.count(index="requests")["count"])
+    except TransportError:  # the index is not there yet
+        return 0
 
 
 def found(search: OpenSearch) -> list[Request]:
@@ -97,8 +120,10 @@ def run(directory: Path, cluster: ClusterProcesses, pause_s: float) -> bool:
         ) as indexer,
         running(
             sys.executable, HERE / "alerts.py", webhook_url, log=directory / "alerts.log", **home
-        ),
+        ) as alerter,
     ):
+        search = OpenSearch(search_url, timeout=PATIENCE_S)
+        until(lambda: indexed(search) > 0, indexer, alerter)  # the request that waited for nginx
         say("all parts run; people visit the site")
         browse(site, pause_s)
         say("killing the program that fills the search engine")
@@ -116,13 +141,8 @@ def run(directory: Path, cluster: ClusterProcesses, pause_s: float) -> bool:
         lines = [json.loads(line) for line in (directory / "access.log").read_text().splitlines()]
         errors = {line["id"] for line in lines if line["status"] >= 500}  # noqa: PLR2004
         say(f"{len(lines):,} requests, {len(errors)} errors; waiting until all are found")
-        search, documents = OpenSearch(search_url), []
-        deadline = time.monotonic() + PATIENCE_S
-        while time.monotonic() < deadline:
-            documents = found(search)
-            if len(documents) >= len(lines) and alerts.keys() >= errors:
-                break
-            time.sleep(0.5)
+        until(lambda: indexed(search) >= len(lines) and alerts.keys() >= errors, indexer, alerter)
+        documents = found(search)
     by_id = {document["id"]: document for document in documents}
     missing = [line for line in lines if by_id.get(line["id"]) != line]
     lost = len(missing)
@@ -142,10 +162,11 @@ def main() -> int:
     parser.add_argument("--quick", action="store_true", help="shorter; a missing part is no error")
     quick: bool = parser.parse_args().quick
     try:
+        install()
         say("starting nginx, rsyslog, three brokers, OpenSearch, and two programs between them")
         with (
             tempfile.TemporaryDirectory(prefix="ottla-logs-") as directory,
-            ClusterProcesses() as cluster,
+            ClusterProcesses(start_timeout_s=120) as cluster,
         ):
             is_right = run(Path(directory), cluster, 2 if quick else 10)
     except NotAvailableError as error:

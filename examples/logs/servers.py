@@ -18,7 +18,7 @@ from compat.log_shippers import rsyslog
 from ottla.testing.broker_process import free_port
 
 HERE = Path(__file__).parent
-PATIENCE_S = 90
+PATIENCE_S = 180
 
 
 class Server:
@@ -36,11 +36,18 @@ class Server:
                 self._command, env=self._environment, stdout=log, stderr=log
             )
 
+    def supervise(self) -> None:
+        """Start it again if it has ended by itself, as systemd would."""
+        if self._process.poll() is not None:
+            words = self._log.read_text(errors="replace").strip().rpartition("\n")[2]
+            print(f"{self._log.stem} has ended, and is started again: {words}", flush=True)
+            self.start()
+
     def end(self) -> None:
         """Have it end in an orderly way."""
         self._process.terminate()
         try:
-            self._process.wait(10)
+            self._process.wait(30)
         except subprocess.TimeoutExpired:
             self.kill()
 
@@ -62,6 +69,12 @@ class Server:
                 time.sleep(0.1)
             else:
                 return
+
+
+def install() -> None:
+    """Fetch the servers that are not there yet."""
+    for name in ("nginx", "rsyslog", "opensearch"):
+        ensure(name)
 
 
 @contextmanager

@@ -115,15 +115,19 @@ def main() -> int:
     """Run the demonstration; 1 if a view is missing or counted twice."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--quick", action="store_true", help="fewer and shorter hours")
-    hours, seconds = (2, 1) if parser.parse_args().quick else (12, 4)
+    parser.add_argument(
+        "--warehouse", metavar="URL", help="for the table's files: s3://BUCKET/PATH"
+    )
+    asked = parser.parse_args()
+    hours, seconds = (2, 1) if asked.quick else (12, 4)
     try:
         say("starting three brokers")
         with (
             tempfile.TemporaryDirectory(prefix="ottla-warehouse-") as home,
-            ClusterProcesses() as cluster,
+            ClusterProcesses(start_timeout_s=120) as cluster,
         ):
             os.environ["PYICEBERG_CATALOG__DEFAULT__URI"] = f"sqlite:///{home}/catalog.db"
-            os.environ["PYICEBERG_CATALOG__DEFAULT__WAREHOUSE"] = home
+            os.environ["PYICEBERG_CATALOG__DEFAULT__WAREHOUSE"] = asked.warehouse or home
             report = f"{home}/report.duckdb"
             sent = asyncio.run(warehouse(cluster.bootstrap, report, hours, seconds))
             right = check(sent, report)
@@ -135,4 +139,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # ends all parts, as Ctrl-C does
     sys.exit(main())
