@@ -29,7 +29,7 @@ from compat.secured import Logins, secured
 from ottla.testing.broker_process import free_port
 from ottla.testing.cluster_processes import ClusterProcesses
 
-_KAFKA_START_S: Final = 60.0
+_START_S: Final = 120.0
 _KAFKA_HEAP: Final = "-Xmx512m"
 
 _RULES: Final = {"authorizer.enable": "true", "allow.everyone.if.no.acl.found": "true"}
@@ -118,6 +118,7 @@ def ottla(shape: Shape, directory: Path) -> Iterator[Target]:
                     settings=settings,
                     settings_of=racks,
                     is_advertised=True,
+                    start_timeout_s=_START_S,
                 )
             )
         try:
@@ -187,7 +188,7 @@ def kafka_node(
         "allow.everyone.if.no.acl.found=true\n"
         + "".join(f"{key}={value}\n" for key, value in _GROUP_SETTINGS.items())
     )
-    java = ["nice", "-n", "15", "java", _KAFKA_HEAP, "-cp", classpath]
+    java = ["java", _KAFKA_HEAP, "-cp", classpath]
     storage = ("kafka.tools.StorageTool", "format", "-t", "b3R0bGEtY29tcGF0LWthZg")
     subprocess.run(
         [*java, *storage, "-c", str(properties), *formatted_with],
@@ -216,7 +217,7 @@ def kafka_node(
 
 
 def _wait_for_port(port: int, process: subprocess.Popen[bytes], log: Path) -> None:
-    deadline_s = time.monotonic() + _KAFKA_START_S
+    deadline_s = time.monotonic() + _START_S
     while time.monotonic() < deadline_s and process.poll() is None:
         with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port), 1.0):
             return

@@ -14,7 +14,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
@@ -41,6 +41,8 @@ COPIED_WITHIN_S: Final = 120.0
 DEMONSTRATED_WITHIN_S: Final = 300.0
 
 Record = tuple[object, ...]
+Records = dict[int, list[tuple[int, Record]]]
+"""By partition, each with its offset."""
 
 
 @contextmanager
@@ -81,7 +83,7 @@ def _write(bootstrap: str, topic: str, numbers: range) -> None:
     producer.flush()
 
 
-def _read(bootstrap: str, topic: str) -> dict[int, list[tuple[int, Record]]]:
+def _read(bootstrap: str, topic: str) -> Records:
     """Return the offset and the content of each record that is committed, by partition."""
     consumer = confluent_kafka.Consumer(
         {
@@ -93,7 +95,7 @@ def _read(bootstrap: str, topic: str) -> dict[int, list[tuple[int, Record]]]:
         }
     )
     consumer.assign([TopicPartition(topic, number, 0) for number in range(PARTITIONS)])
-    found: dict[int, list[tuple[int, Record]]] = {number: [] for number in range(PARTITIONS)}
+    found: Records = {number: [] for number in range(PARTITIONS)}
     left = set(found)
     deadline_s = time.monotonic() + COPIED_WITHIN_S
     while left and time.monotonic() < deadline_s:
@@ -111,22 +113,30 @@ def _read(bootstrap: str, topic: str) -> dict[int, list[tuple[int, Record]]]:
     return found
 
 
-def _committed(bootstrap: str, topic: str, *, commit: Mapping[int, int] | None = None) -> list[int]:
-    """Return the offsets of the group; commit some first."""
-    consumer = confluent_kafka.Consumer({"bootstrap.servers": bootstrap, "group.id": GROUP})
-    if commit:
-        offsets = [TopicPartition(topic, *each) for each in commit.items()]
-        consumer.commit(offsets=offsets, asynchronous=False)
-    asked = [TopicPartition(topic, number) for number in range(PARTITIONS)]
-    found = [each.offset for each in consumer.committed(asked, 10.0)]
-    consumer.close()
-    return found
+def _group(bootstrap: str) -> closing[confluent_kafka.Consumer]:
+    return closing(confluent_kafka.Consumer({"bootstrap.servers": bootstrap, "group.id": GROUP}))
+
+
+def _commit(bootstrap: str, topic: str, offsets: Mapping[int, int]) -> bool:
+    """Move the group; false while a new cluster has no coordinator for it."""
+    with _group(bootstrap) as consumer, suppress(confluent_kafka.KafkaException):
+        asked = [TopicPartition(topic, *each) for each in offsets.items()]
+        return not any(each.error for each in consumer.commit(offsets=asked, asynchronous=False))
+    return False
+
+
+def _unread(bootstrap: str, topic: str, records: Records) -> list[int]:
+    """Return how many records of each partition the group would read."""
+    with _group(bootstrap) as consumer:
+        asked = [TopicPartition(topic, number) for number in range(PARTITIONS)]
+        found = consumer.committed(asked, COPIED_WITHIN_S)
+    return [sum(place >= each.offset for place, _ in records[each.partition]) for each in found]
 
 
 def _until(condition: Callable[[], bool]) -> None:
     deadline_s = time.monotonic() + COPIED_WITHIN_S
     while not condition() and time.monotonic() < deadline_s:
-        time.sleep(0.5)
+        time.sleep(3.0)  # a look reads a whole topic
 
 
 def _is_there(bootstrap: str, topic: str) -> bool:
@@ -142,28 +152,34 @@ def _mirror(run: Run, directory: Path, start: Start) -> str:
         admin.create_topics([NewTopic(topic, PARTITIONS)])[topic].result()
         _write(source.bootstrap, topic, range(RECORDS))
 
-        def add(name: str, *what: str) -> None:
-            command = [*OTTLA, "add", name, "--from", f"kafka://{source.bootstrap}", *what]
-            subprocess.run(command, env=environment, check=True, capture_output=True)
+        _until(lambda: _commit(source.bootstrap, topic, dict.fromkeys(range(PARTITIONS), 0)))
 
-        add(f"{source.name}-records", "--topic", topic)
-        add(f"{source.name}-groups", "--group", GROUP)
+        def connect(*words: str) -> None:
+            subprocess.run([*OTTLA, *words], env=environment, check=True, stdout=subprocess.DEVNULL)
+
+        connect("add", "copy", "--from", f"kafka://{source.bootstrap}", "--topic", topic)
+        connect("add", "copy-groups", "--from", f"kafka://{source.bootstrap}", "--group", GROUP)
         _until(lambda: _is_there(target, topic) and any(_read(target, topic).values()))
         os.kill(int(environment["WORKER_PID"]), signal.SIGKILL)
         _write(source.bootstrap, topic, range(RECORDS, RECORDS + LATER))
-        _until(lambda: sum(map(len, _read(target, topic).values())) >= RECORDS + LATER)
-        original, copy = _read(source.bootstrap, topic), _read(target, topic)
-        for partition, records in original.items():
-            if [content for _, content in copy[partition]] != [content for _, content in records]:
-                return f"partition {partition}: {len(copy[partition])} of {len(records)} records"
-        ends = {partition: records[-1][0] + 1 for partition, records in original.items()}
-        _committed(source.bootstrap, topic, commit=ends)
-        _until(lambda: min(_committed(target, topic)) > 0)
-        for partition, offset in enumerate(_committed(target, topic)):
-            again = sum(place >= offset for place, _ in copy[partition])
-            if offset < 0 or again > READ_AGAIN_MAX:
-                return f"partition {partition}: the group would read {again} records again"
-    return ""
+        wrong = _compare(source.bootstrap, target, topic)
+        connect("remove", "copy")
+        connect("remove", "copy-groups")
+    return wrong
+
+
+def _compare(source: str, target: str, topic: str) -> str:
+    """Wait for the copy of a topic, then of the group at its end; return what is wrong."""
+    _until(lambda: sum(map(len, _read(target, topic).values())) >= RECORDS + LATER)
+    original, copy = _read(source, topic), _read(target, topic)
+    for partition, records in original.items():
+        if [content for _, content in copy[partition]] != [content for _, content in records]:
+            return f"partition {partition}: {len(copy[partition])} of {len(records)} records"
+    ends = {partition: records[-1][0] + 1 for partition, records in original.items()}
+    _until(lambda: _commit(source, topic, ends))
+    _until(lambda: max(_unread(target, topic, copy)) <= READ_AGAIN_MAX)
+    again = _unread(target, topic, copy)
+    return f"the group would read {again} records again" if max(again) > READ_AGAIN_MAX else ""
 
 
 def _capture(run: Run, directory: Path) -> str:

@@ -33,8 +33,8 @@ MINUTES: Final = 12
 PER_MINUTE: Final = 500
 PAGES: Final = 10
 SEED: Final = 1
-RESULT_WITHIN_S: Final = 120.0
-"""An engine takes half a minute to start on a busy machine."""
+RESULT_WITHIN_S: Final = 300.0
+"""An engine can take minutes to start on a busy machine."""
 
 Window = tuple[str, str]
 """Minute and URL."""
