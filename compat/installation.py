@@ -18,7 +18,6 @@ import json
 import os
 import platform
 import shutil
-import subprocess
 import sys
 import tarfile
 import time
@@ -27,6 +26,15 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
+
+from compat.system_packages import (
+    NotAvailableError,
+    need_headers,
+    need_programs,
+    run,
+    say,
+    unpacked_debian,
+)
 
 ROOT: Final = Path(__file__).resolve().parent.parent
 REQUIREMENTS: Final = ROOT / "compat" / "requirements"
@@ -58,7 +66,6 @@ JAVA_SOURCES: Final = tuple(
     + sorted((ROOT / "compat" / "clients").glob("kafka_streams/*.java"))
 )
 
-_DAY_S: Final = 24 * 3600
 
 _SERVICE: Final = '''"""Stands in for a module that is not distributed."""
 
@@ -79,95 +86,6 @@ class ExternalService:
 class SpawnedService:
     """Never made."""
 '''
-
-
-class NotAvailableError(Exception):
-    """A component cannot be had on this machine; the message says why."""
-
-
-def say(text: str) -> None:
-    """Print what is being done."""
-    sys.stderr.write(f"setup-compat: {text}\n")
-
-
-def run(
-    *command: str | Path, cwd: Path | None = None, environment: Mapping[str, str] | None = None
-) -> str:
-    """Run a command politely and return its output; :exc:`NotAvailableError` if it fails."""
-    try:
-        done = subprocess.run(
-            ["nice", "-n", "15", *map(str, command)],
-            cwd=cwd,
-            env={**os.environ, **(environment or {})},
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            check=False,
-        )
-    except OSError as error:
-        raise NotAvailableError(f"{command[0]}: {error}") from error
-    if done.returncode:
-        last = (done.stderr.strip() or done.stdout.strip()).splitlines()[-8:]
-        shown = " ".join(str(part) for part in command[:6])
-        raise NotAvailableError(f"`{shown}` failed: " + " / ".join(last))
-    return done.stdout
-
-
-def need_programs(packages: Mapping[str, str]) -> None:
-    """Install the Debian packages of programs that are missing; ``{program: package}``."""
-    missing = sorted({pkg for program, pkg in packages.items() if not shutil.which(program)})
-    if missing:
-        _install_debian(missing)
-
-
-def need_headers(packages: Mapping[str, str]) -> None:
-    """Install the Debian packages of C headers that are missing; ``{header: package}``."""
-    missing = sorted(package for header, package in packages.items() if not _has_header(header))
-    if missing:
-        _install_debian(missing)
-
-
-def _has_header(header: str) -> bool:
-    """Whether a header is installed, for all processors or for this one."""
-    found = Path("/usr/include")
-    return (found / header).exists() or any(found.glob(f"*-linux-*/{header}"))
-
-
-def _install_debian(packages: Sequence[str]) -> None:
-    names = " ".join(packages)
-    as_root = _update_debian_lists(names)
-    say(f"apt-get install {names}")
-    quiet = {"DEBIAN_FRONTEND": "noninteractive"}
-    install = ("apt-get", "install", "-y", "-qq", "--no-install-recommends")
-    run(*as_root, *install, *packages, environment=quiet)
-
-
-def _update_debian_lists(names: str) -> Sequence[str]:
-    """Read anew which packages there are, once a day; return what makes a command run as root."""
-    if not shutil.which("apt-get"):
-        raise NotAvailableError(f"needs {names}, and there is no apt-get to install it with")
-    as_root = [] if os.geteuid() == 0 else ["sudo", "-n"]
-    if as_root and not shutil.which("sudo"):
-        raise NotAvailableError(f"needs {names}; install it as root: apt-get install {names}")
-    lists = Path("/var/lib/apt/lists")
-    newest = max((path.stat().st_mtime for path in lists.glob("*_Packages*")), default=0.0)
-    if time.time() - newest > _DAY_S:
-        run(*as_root, "apt-get", "update", "-qq")
-    return as_root
-
-
-def _unpacked_debian(*packages: str) -> Callable[[Path], None]:
-    """Unpack packages into a folder: a server that is installed would be started, too."""
-
-    def install(directory: Path) -> None:
-        _update_debian_lists(" ".join(packages))
-        directory.mkdir(parents=True)
-        run("apt-get", "download", "-qq", *packages, cwd=directory)
-        for archive in directory.glob("*.deb"):
-            run("dpkg-deb", "-x", archive, directory)
-            archive.unlink()
-
-    return install
 
 
 def python_of(component: str) -> Path:
@@ -430,19 +348,19 @@ COMPONENTS: Final = {
             recipe=_install_franz_go,
             inputs=tuple(sorted(FRANZ_GO.iterdir())),
         ),
-        Component(name="prometheus", version="1", recipe=_unpacked_debian("prometheus")),
-        Component(name="nginx", version="1", recipe=_unpacked_debian("nginx")),
+        Component(name="prometheus", version="1", recipe=unpacked_debian("prometheus")),
+        Component(name="nginx", version="1", recipe=unpacked_debian("nginx")),
         Component(
             name="rsyslog",
             version="1",
-            recipe=_unpacked_debian(
+            recipe=unpacked_debian(
                 "rsyslog", "rsyslog-kafka", "libestr0", "libfastjson4", "liblognorm5", "librdkafka1"
             ),
         ),
         Component(
             name="syslog-ng",
             version="1",
-            recipe=_unpacked_debian(
+            recipe=unpacked_debian(
                 *("syslog-ng-core", "syslog-ng-mod-rdkafka", "librdkafka1", "libglib2.0-0"),
                 *("libivykis0", "libjson-c5", "libnet1", "libpcre3", "libwrap0"),
             ),
@@ -475,7 +393,7 @@ COMPONENTS: Final = {
             on_request=True,
         ),
         Component(name="nats", version=NATS_VERSION, recipe=_install_nats, on_request=True),
-        Component(name="librdkafka-header", version="1", recipe=_unpacked_debian("librdkafka-dev")),
+        Component(name="librdkafka-header", version="1", recipe=unpacked_debian("librdkafka-dev")),
         Component(name="novel", version=NOVEL_VERSION, recipe=_install_novel),
         Component(
             name="librdkafka", version=LIBRDKAFKA_VERSION, recipe=_install_librdkafka, revision=3
