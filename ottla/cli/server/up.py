@@ -17,6 +17,8 @@ from typing import Final
 
 import click
 
+from ottla.cli.output import say
+from ottla.cli.server.broker_count import BROKERS_DEFAULT, BROKERS_MAX, brokers_for, usable_cores
 from ottla.cli.server.local_cluster_plan import (
     UP_DEFAULTS,
     Wanted,
@@ -32,10 +34,6 @@ from ottla.config.broker_config import BrokerConfig
 from ottla.config.listeners import write_listeners
 from ottla.config.sources import Found
 
-BROKERS_DEFAULT: Final = 3
-BROKERS_MAX: Final = 64
-"""Each is a process; a machine has no more cores to offer than this, or hardly ever."""
-
 GRPC_PORT_DEFAULT: Final = 7092
 KAFKA_PORT_DEFAULT: Final = 9092
 HTTP_PORT_DEFAULT: Final = 8092
@@ -43,14 +41,21 @@ HTTP_PORT_DEFAULT: Final = 8092
 _PORT = click.IntRange(min=0, max=PORT_MAX)
 
 
+def _as_count(context: click.Context, parameter: click.Parameter, value: str) -> int | None:
+    if value == "auto":
+        return None
+    return int(click.IntRange(min=1, max=BROKERS_MAX).convert(value, parameter, context))
+
+
 @click.command
 @click.option(
     "--brokers",
-    type=click.IntRange(min=1, max=BROKERS_MAX),
-    default=BROKERS_DEFAULT,
+    callback=_as_count,
+    default=str(BROKERS_DEFAULT),
     show_default=True,
     metavar="N",
-    help="How many. Three keep three copies of everything; one serves in this process.",
+    help="How many. Three keep three copies of everything; one serves in this process; "
+    "'auto' starts one for every two cores, at least three.",
 )
 @data_option("Keep data in DIR/broker-0, DIR/broker-1 and so on.")
 @click.option(
@@ -91,7 +96,7 @@ _PORT = click.IntRange(min=0, max=PORT_MAX)
 @source_options
 def up(
     *,
-    brokers: int,
+    brokers: int | None,
     data: Path | None,
     ephemeral: bool,
     host: str | None,
@@ -113,6 +118,8 @@ def up(
     if ephemeral and data is not None:
         raise click.UsageError("--ephemeral and --data exclude each other")
     with _data_directory(data, ephemeral=ephemeral) as directory:
+        sources = Sources(config_file, settings, directory)
+        brokers = brokers or _by_cores(sources)
         flags = [Found("log.ephemeral", "true", "--ephemeral")] if ephemeral else []
         defaults = UP_DEFAULTS
         administrator = None
@@ -125,7 +132,7 @@ def up(
             administrator = securing.Administrator(certificates.absolute())
         wanted = Wanted(
             count=brokers,
-            sources=Sources(config_file, settings, directory),
+            sources=sources,
             flags=flags,
             defaults=defaults,
             certificates=None if certificates is None else certificates.absolute(),
@@ -149,6 +156,13 @@ def up(
             as_json=as_json,
             administrator=administrator,
         )
+
+
+def _by_cores(sources: Sources) -> int:
+    cores = usable_cores()
+    count = brokers_for(cores, data=load(sources, defaults=UP_DEFAULTS).storage.log_dir.parent)
+    say(f"{count} brokers for {cores} cores; a topic needs {count} partitions to use them all")
+    return count
 
 
 @contextmanager
