@@ -19,6 +19,7 @@ from pathlib import Path
 from benchmarks import (
     client_library,
     compaction,
+    console,
     coordinators,
     crowded,
     failover,
@@ -54,6 +55,7 @@ QUESTIONS: dict[str, tuple[str, Callable[[Path], list[Figure]]]] = {
     "transactions": ("Transactions and idempotence", transactions.measure),
     "failover": ("A broker is lost", failover.measure),
     "restart": ("A broker with data starts", restart.measure),
+    "console": ("The console", console.measure),
     "partitions": ("Many partitions", many_partitions.measure),
 }
 SIZED: dict[str, tuple[str, Callable[[Path, Sizes], list[Figure]]]] = {
