@@ -55,7 +55,7 @@ def test_clean_start_reads_nothing_of_closed_segments(batches: int) -> None:
         active,
         f"{world.log.log_end_offset:020d}",  # its producers' snapshot
     }
-    assert len(disk.reads) < 40
+    assert len(disk.reads) < 30
 
 
 def test_clean_start_reads_little_of_the_active_segment() -> None:
@@ -67,7 +67,7 @@ def test_clean_start_reads_little_of_the_active_segment() -> None:
     world.log = world.open(clean=True)
 
     assert world.log.log_end_offset == 10_000
-    assert sum(size for _, size in disk.reads) < 40_000  # of 900,000
+    assert sum(size for _, size in disk.reads) < 50_000  # of 900,000
 
 
 def test_recovery_reads_nothing_before_the_last_segment_below_the_recovery_point() -> None:
@@ -121,7 +121,7 @@ def test_first_read_anywhere_costs_a_search_of_the_index_and_two_reads(batches: 
 
     of_log = [size for name, size in disk.reads if name == log_name]
     assert len(of_log) == 2
-    assert len(disk.reads) - len(of_log) <= 40  # two bisections of at most 2^20 entries
+    assert len(disk.reads) - len(of_log) <= 3
 
 
 def test_reading_on_costs_one_read() -> None:
@@ -146,7 +146,7 @@ def test_reading_the_newest_batches_costs_one_read_and_no_index() -> None:
     assert len(disk.reads) == 1
 
 
-def test_large_read_of_tiny_batches_does_not_look_at_them_all() -> None:
+def test_large_read_of_tiny_batches_calls_no_python_function_for_each() -> None:
     world, _ = filled(20_000, index_interval_bytes=4_096)
     calls = 0
 

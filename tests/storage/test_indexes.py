@@ -239,3 +239,16 @@ def test_files_are_named_by_base_offset_in_twenty_digits() -> None:
 )
 def test_other_names_are_nobodys(name: str) -> None:
     assert parse_name(name) is None
+
+
+@pytest.mark.parametrize("written", [0, 700, 1_500])
+def test_lookup_finds_every_entry_of_a_large_index_in_file_and_memory(disk, written) -> None:
+    index = offset_index(disk)
+    for number in range(1_500):
+        index.append(100 + 2 * number, number)
+        if number + 1 == written:
+            index.entries.spill()
+
+    found = [index.at_or_before(100 + offset).position for offset in range(3_000)]
+
+    assert found == [offset // 2 for offset in range(3_000)]

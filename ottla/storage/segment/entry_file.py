@@ -2,7 +2,7 @@
 
 Entries are written at the end and searched by bisection *in the file*. An index is not held in
 memory: a partition has two for each segment, together easily larger than the machine, while one
-search costs some twenty reads of a few bytes that the page cache answers. Only the newest
+search costs some ten small reads that the page cache answers. Only the newest
 entries, up to ``TAIL_ENTRIES``, wait in memory to be written together: an index entry is due
 every few kilobytes of log and must not cost a system call each time.
 
@@ -25,6 +25,9 @@ from ottla.runtime.files import File, FileSystem
 
 TAIL_ENTRIES: Final = 512
 """Entries waiting in memory: at most 6 KiB of a time index for each partition."""
+
+_BLOCK_ENTRIES: Final = 512
+"""When a search has so few left, it reads them with one system call instead of nine."""
 
 Entry = tuple[int, ...]
 
@@ -79,18 +82,20 @@ class EntryFile:
         Raises:
             WouldWaitError: ``cached_only``, and it has to come from the disk.
         """
+        return self._entry.unpack(self._read(index, index + 1, cached_only=cached_only))
+
+    def _read(self, start: int, end: int, *, cached_only: bool) -> bytes:
+        """Return the entries from number ``start`` to before ``end``, as the file has them."""
         written, tail = self._loaded()
         size = self._entry.size
-        if index >= written:
-            return self._entry.unpack_from(tail, (index - written) * size)
-        file = self._file()
-        if cached_only:
-            content = file.read_cached(index * size, size)
-            if content is None:
-                raise WouldWaitError
-        else:
-            content = file.read_at(index * size, size)
-        return self._entry.unpack(content)
+        content: bytes | None = b""
+        if start < written:
+            file = self._file()
+            read = file.read_cached if cached_only else file.read_at
+            content = read(start * size, (min(end, written) - start) * size)
+        if content is None:
+            raise WouldWaitError
+        return content + tail[max(0, start - written) * size : max(0, end - written) * size]
 
     def last(self) -> Entry | None:
         """Return the last entry; ``None`` if there are none."""
@@ -101,8 +106,17 @@ class EntryFile:
         self, key: Callable[[Entry], int], bound: int, *, cached_only: bool = False
     ) -> int:
         """Return how many entries have a ``key`` of at most ``bound``; keys must not decrease."""
-        return bisect_right(
-            range(len(self)), bound, key=lambda i: key(self.at(i, cached_only=cached_only))
+        low, high = 0, len(self)
+        while high - low > _BLOCK_ENTRIES:
+            middle = (low + high) // 2
+            if key(self.at(middle, cached_only=cached_only)) <= bound:
+                low = middle + 1
+            else:
+                high = middle
+        block, entry = self._read(low, high, cached_only=cached_only), self._entry
+        positions = range(0, len(block), entry.size)
+        return low + bisect_right(
+            positions, bound, key=lambda at: key(entry.unpack_from(block, at))
         )
 
     def last_at_most(
