@@ -129,8 +129,7 @@ async def ask_to_empty(page: Page) -> Response:
             "What is written meanwhile stays, and so do the topic and its settings.",
             (
                 "Disk space comes back in whole segments, after file.delete.delay.ms (a minute by "
-                "default). The newest segment of each partition stays: to free that too, lower "
-                "retention.ms, or delete the topic."
+                "default); that of the newest ones after the next check of retention."
             ),
         ],
         action=f"/topics/{name}/empty",

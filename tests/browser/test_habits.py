@@ -57,7 +57,7 @@ def test_full_disk_is_freed(page, tmp_path, request):
         Producer(broker.grpc_address) as producer,
     ):
         with Admin(broker.grpc_address) as admin:
-            configs = {"segment.bytes": "2000000", "file.delete.delay.ms": "0"}
+            configs = {"file.delete.delay.ms": "0"}
             admin.create_topics([NewTopic("debug", configs=configs)])
         producer.send_and_wait("accounts", b"x")
         sent = [producer.send("debug", bytes(500_000)) for _ in range(36)]

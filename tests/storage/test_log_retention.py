@@ -136,3 +136,14 @@ def test_retained_log_starts_there_after_a_crash_too(disk: SimulatedDisk) -> Non
     disk.crash()
 
     assert started(disk).logs[WEB].log_start_offset == start_offset
+
+
+@pytest.mark.parametrize(("deleted", "plans"), [(9, 0), (10, 1)])
+def test_active_segment_goes_when_all_its_records_are_deleted(disk, deleted, plans) -> None:
+    manager = started(disk)
+    log = manager.create(WEB, TOPIC, LogConfig(), wall_ms=WALL_MS)
+    append(log, 10)
+    log.delete_records_before(Offset(deleted))
+
+    assert retain(manager, high_watermark=10) == plans
+    assert (log.size_bytes == 0) == bool(plans)

@@ -40,7 +40,10 @@ def plan_retention(
     segments = log.closed_segments()
     active = log.active_segment()
     active_size_bytes = active.size_bytes
-    if active_size_bytes and is_expired(active.largest_timestamp_ms, rules, now_ms=wall_ms):
+    if active_size_bytes and (
+        active.next_offset <= log.log_start_offset
+        or is_expired(active.largest_timestamp_ms, rules, now_ms=wall_ms)
+    ):
         # It will be rolled, and goes as a closed one.
         segments.append(active)
         active_size_bytes = 0
