@@ -31,6 +31,7 @@ LOOKED_UP = {
     "sasl.oauthbearer.sub.claim.name": "test_tokens",
     "sasl.oauthbearer.clock.skew.seconds": "test_tokens",
     "authorizer.enable": "test_access_control",
+    "authorizer.metrics.names.enable": "test_metrics",
     "super.users": "test_access_control",
     "allow.everyone.if.no.acl.found": "test_access_control",
     "sasl.enabled.mechanisms": "test_access_control",

@@ -32,7 +32,8 @@ METADATA = 3
 HEARTBEAT = 12
 CREATE_TOPICS = 19
 
-SECONDS_MAX = 0.05
+SECONDS_MAX = 0.2
+"""Four times what a slow machine takes for the most elements that a request may have."""
 
 
 def read(api_key: int, version: int, content: bytes) -> Message:

@@ -1,7 +1,7 @@
 """What changed in the cluster lately, for those who ask what happened.
 
-Each broker compares the images that its metadata cache publishes, at most once a second, and keeps
-what differs in words of an operator: a broker that went, partitions with another leader, a setting.
+Each broker compares the images that its metadata cache publishes, once a second or when it is
+asked, and keeps what differs in words of an operator: a broker that went, new leaders, a setting.
 Nothing runs while nothing changes. The history begins with the broker and is kept in memory.
 """
 
@@ -37,7 +37,10 @@ class RecentChanges:
         metadata.subscribe(self._published)
 
     def list(self) -> Sequence[RecentChange]:
-        """Return what changed, the newest first."""
+        """Return what changed, the newest first; also what changed a moment ago."""
+        if self._due is not None:
+            self._due.cancel()
+            self._compare(self._wall_ms())
         return tuple(reversed(self._changes))
 
     def _published(self, image: ClusterImage) -> None:
