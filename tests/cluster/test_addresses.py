@@ -9,6 +9,7 @@ import pytest
 
 from ottla.broker.lifecycle import Broker
 from ottla.config.broker_config import broker_config
+from ottla.testing.broker_process import free_port
 from tests.runtime.test_listening import answers, needs_ipv6
 
 
@@ -45,7 +46,7 @@ async def test_each_port_is_reached_at_both_addresses_of_localhost(
 @needs_ipv6
 async def test_port_that_another_program_has_at_ipv6_is_served_at_ipv4(tmp_path: Path) -> None:
     with socket.socket(socket.AF_INET6) as taken:
-        taken.bind(("::1", 0))
+        taken.bind(("::1", free_port()))  # one that no outgoing connection has at IPv4
         taken.listen()
         port = taken.getsockname()[1]
         broker = Broker(

@@ -44,7 +44,8 @@ _PORT = click.IntRange(min=0, max=PORT_MAX)
 def _as_count(context: click.Context, parameter: click.Parameter, value: str) -> int | None:
     if value == "auto":
         return None
-    return int(click.IntRange(min=1, max=BROKERS_MAX).convert(value, parameter, context))
+    count = click.INT.convert(value, parameter, context)
+    return int(click.IntRange(min=1, max=BROKERS_MAX).convert(count, parameter, context))
 
 
 @click.command
