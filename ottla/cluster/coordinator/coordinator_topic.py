@@ -1,9 +1,9 @@
 """The topic of a coordinator, which the first client that needs one brings into being.
 
 ``__consumer_offsets`` is for groups, and ``__transaction_state`` for transactions. Their records
-are never deleted by age or size: a coordinator's record counts until it writes another, and it
-keeps the logs short by itself. What was acknowledged is on the disks of the in-sync replicas,
-whatever the cluster's default for other topics is.
+are compacted, and never deleted by age or size: a coordinator's record counts until it writes
+another. What was acknowledged is on the disks of the in-sync replicas, whatever the cluster's
+default for other topics is.
 
 As many replicas as there are brokers, up to the number that is set. A cluster that is just starting
 would have too few for ever, so a voter that has not registered yet is waited for.
@@ -45,7 +45,7 @@ BROKERS_WAIT_MS: Final = 5_000
 
 _CONFIGS: Final[Mapping[str, str]] = MappingProxyType(
     {
-        "cleanup.policy": "delete",
+        "cleanup.policy": "compact",
         "retention.ms": "-1",
         "retention.bytes": "-1",
         "compression.type": "producer",

@@ -8,8 +8,8 @@ from functools import partial
 from typing import Any, Final, TypeVar, cast
 
 from ottla.cluster.api.transactions import TransactionMarker
-from ottla.cluster.coordinator.log import OpenTransactions
 from ottla.cluster.coordinator.machine import GroupMachine
+from ottla.cluster.coordinator.open_transactions import OpenTransactions
 from ottla.cluster.coordinator.pending import request_bytes
 from ottla.cluster.coordinator.shard import HostedShard
 from ottla.coordinator.effects import Effects, Token

@@ -6,7 +6,7 @@ itself many times, and a look at every record would be most of the work. Replayi
 event loop, some records a turn, so that a long log does not keep other tasks waiting.
 
 Compaction leaves the open segment as it is, which may hold a million records. So the coordinator
-keeps its log short by itself::
+also keeps its log short by itself::
 
     start                    first                     end
       | records, most of them  | every current record    |
@@ -26,8 +26,9 @@ from collections.abc import Callable, Sequence
 from itertools import islice
 from typing import Final, NamedTuple, Protocol
 
-from ottla.cluster.coordinator.log import GroupLog, LogContents, OpenTransactions
+from ottla.cluster.coordinator.log import GroupLog, LogContents
 from ottla.cluster.coordinator.machine import ShardMachine
+from ottla.cluster.coordinator.open_transactions import OpenTransactions
 from ottla.coordinator.effects import GroupRecord
 from ottla.model.ids import Offset
 from ottla.model.limits import (

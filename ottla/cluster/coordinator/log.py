@@ -16,9 +16,15 @@ from concurrent.futures import Executor
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import groupby
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from ottla.cluster.api.transactions import TransactionMarker
+from ottla.cluster.coordinator.open_transactions import (
+    LatestValues,
+    OpenTransactions,
+    OvertakenRecords,
+    values_of,
+)
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.services.offsets import RemoveLater
 from ottla.cluster.services.transaction_markers import append_marker
@@ -42,21 +48,6 @@ from ottla.replication.leader import ACKS_ALL
 from ottla.runtime.clock import Clock
 from ottla.runtime.purgatory import Outcome, Purgatory
 from ottla.storage.segment.damage import DamagedLogError
-
-LatestValues: TypeAlias = dict[bytes | None, bytes | None]
-"""What the last record of each key says; ``None``: the key is gone. No coordinator writes a record
-without a key, which says nothing."""
-
-
-class OpenTransaction(NamedTuple):
-    """What a producer has written in a transaction that has not ended."""
-
-    producer: ProducerIdentity
-    latest: LatestValues
-
-
-OpenTransactions = dict[int, OpenTransaction]
-"""By producer id."""
 
 
 @dataclass(slots=True)
@@ -87,6 +78,7 @@ class GroupLog:
         self.partition: Final = partition
         self._context: Final = context
         self.leader_epoch: Final[LeaderEpoch] = partition.leader.leader_epoch
+        self._overtaken = OvertakenRecords({})
 
     def __repr__(self) -> str:
         return f"<GroupLog {self.topic_partition} in epoch {self.leader_epoch}>"
@@ -156,6 +148,10 @@ class GroupLog:
 
     # --- Writing ---
 
+    def resume(self, transactions: OpenTransactions) -> None:
+        """Take over the transactions that were found open when the log was read."""
+        self._overtaken = OvertakenRecords(transactions)
+
     def append(self, records: Sequence[GroupRecord]) -> None:
         """Append ``records``, all or none. They are committed later.
 
@@ -168,11 +164,16 @@ class GroupLog:
         self.check_ours()
         batches = _batches(records, timestamp_ms=self._context.clock.wall_ms())
         self.partition.append(batches, acks=ACKS_ALL)
+        self._overtaken.appended(records)
 
     def append_marker(self, marker: TransactionMarker) -> None:
         """Append the end of a transaction; raises as :meth:`append`."""
         self.check_ours()
+        producer_id = marker.producer.producer_id
+        if marker.commit and (overtaken := self._overtaken.of(producer_id)):
+            self.append(overtaken)
         append_marker(self.partition, marker, now_ms=self._context.clock.wall_ms())
+        self._overtaken.ended(producer_id)
 
     def when_committed(
         self, *, end_offset: Offset, timeout_ms: int, done: Callable[[Outcome | OttlaError], None]
@@ -279,10 +280,7 @@ def _transaction_of(header: BatchHeader, transactions: OpenTransactions) -> Late
     producer = ProducerIdentity(
         ProducerId(header.producer_id), ProducerEpoch(header.producer_epoch)
     )
-    known = transactions.get(producer.producer_id)
-    latest = {} if known is None else known.latest
-    transactions[producer.producer_id] = OpenTransaction(producer, latest)
-    return latest
+    return values_of(producer, transactions)
 
 
 def _batches(records: Sequence[GroupRecord], *, timestamp_ms: int) -> list[RecordBatch]:

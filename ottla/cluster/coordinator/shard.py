@@ -36,8 +36,9 @@ from functools import partial
 from typing import Final, Generic, Protocol, TypeVar
 
 from ottla.cluster.coordinator.loading import LogShortener, replay_log
-from ottla.cluster.coordinator.log import GroupLog, OpenTransactions
+from ottla.cluster.coordinator.log import GroupLog
 from ottla.cluster.coordinator.machine import ShardClock, ShardMachine
+from ottla.cluster.coordinator.open_transactions import OpenTransactions
 from ottla.cluster.coordinator.pending import Waiting, WaitingRequests
 from ottla.coordinator.effects import Answer, Effects, GroupRecord, Token
 from ottla.model.errors import (
@@ -169,6 +170,7 @@ class HostedShard(Generic[Machine]):
             machine.image_changed(self._context.image(), self._now_ms())
             replayed = await replay_log(self.log, machine)
             self._replay_open(machine, replayed.transactions)
+            self.log.resume(replayed.transactions)
         emit(
             SHARD_LOADED,
             partition=self.log.topic_partition,

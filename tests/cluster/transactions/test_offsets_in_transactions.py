@@ -203,3 +203,52 @@ async def test_any_history_leaves_what_a_dictionary_beside_it_says(
             await groups.lead_again()
         for name in (f"group-{number}" for number in range(3)):
             assert await groups.committed(group_id=name) == committed.get(name, -1)
+
+
+@pytest.mark.parametrize("changes_leader", [False, True])
+async def test_compaction_keeps_an_offset_that_was_pending_while_the_log_was_rewritten(
+    groups: TransactionalGroups, *, changes_leader: bool
+) -> None:
+    for _ in range(38):
+        await groups.commit(3)
+    await groups.commit_in_transaction(8)
+    await groups.commit(1, group_id="other")
+    await until(lambda: groups.partition(CONSUMER_OFFSETS).log.log_start_offset > 0)
+    if changes_leader:
+        await groups.lead_again()
+    await groups.end()
+
+    await groups.compact()
+    await groups.lead_again()
+
+    assert groups.counted.compactions
+    assert await groups.stable() == 8
+
+
+async def test_offset_that_nothing_overtook_is_written_once(groups: TransactionalGroups) -> None:
+    await groups.commit_in_transaction(8)
+
+    await groups.end()
+
+    assert groups.log_end(CONSUMER_OFFSETS) == 2
+
+
+@pytest.mark.parametrize("seed", range(6))
+async def test_compaction_changes_nothing_that_the_next_coordinator_answers(
+    groups: TransactionalGroups, seed: int
+) -> None:
+    chance = random.Random(seed)
+    producers = [producer(number) for number in range(3)]
+    for offset in range(10, 160, 10):
+        for by in chance.sample(producers, k=3):
+            await groups.commit_in_transaction(offset + by.producer_id, by=by)
+            if chance.random() < 0.2:
+                await groups.commit(offset + 5)
+        for by in chance.sample(producers, k=3):
+            await groups.end(by=by, commit=chance.random() < 0.8)
+        before = await groups.stable()
+
+        await groups.compact()
+        await groups.lead_again()
+
+        assert await groups.stable() == before

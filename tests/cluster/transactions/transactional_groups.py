@@ -18,6 +18,7 @@ from ottla.model.errors import OttlaError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.topic_names import CONSUMER_OFFSETS
 from ottla.model.transactions import ProducerIdentity
+from tests.cluster.compactions import compactor_of
 from tests.cluster.coordinator.group_world import WEB, GroupWorld, commit
 from tests.cluster.transactions.transactional_world import Coordinator, producer
 from tests.cluster.world import ME, OTHER
@@ -48,7 +49,9 @@ class TransactionalGroups(GroupWorld):
 
     async def start(self) -> None:
         await super().start()
-        await self.create_offsets_topic()
+        await self.create_offsets_topic(
+            cleanup_policy="compact", segment_ms="1000", min_cleanable_dirty_ratio="0"
+        )
         await self.led()
 
     async def commit_in_transaction(
@@ -92,3 +95,9 @@ class TransactionalGroups(GroupWorld):
         await self.change_partition(CONSUMER_OFFSETS, 0, leader=OTHER, replicas=(ME, OTHER))
         await self.change_partition(CONSUMER_OFFSETS, 0, leader=ME)
         await self.led()
+
+    async def compact(self) -> None:
+        """Close the open segment, and compact the log."""
+        self.clock.passed_ms += 2_000
+        await self.commit(0, group_id="in the next segment")
+        await compactor_of(self).run_due()
