@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
+import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor, ThreadPoolExecutor
 from dataclasses import replace
@@ -244,6 +245,7 @@ class World:
                 clock=self.clock,
                 propose_isr=self._isr_proposed,
                 copier=self.make_copier(),
+                damage_found=lambda log, error: self.replicas.damage_found(log, error),  # noqa: PLW0108
             ),
             metadata=self.metadata,
             settings_of=lambda topic_configs, image: PartitionSettings.of(
@@ -424,9 +426,12 @@ class World:
 
 
 async def until(condition: Callable[[], object]) -> None:
-    """Let the event loop turn until the condition holds; the test's time-out is the limit."""
+    """Let the event loop turn until the condition holds."""
+    # The test's own time-out is lost if it strikes in a callback of the event loop.
+    deadline_s = time.monotonic() + 120
     # There is nothing to wait for: what the conditions look at belongs to the code under test.
-    while not condition():  # noqa: ASYNC110
+    while not condition():
+        assert time.monotonic() < deadline_s, "the condition never held"
         await asyncio.sleep(0)
 
 

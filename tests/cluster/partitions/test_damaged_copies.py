@@ -116,3 +116,21 @@ async def test_damaged_copy_does_not_lead_because_a_controller_did_not_know(pair
     await pair.change(leader=OTHER)
 
     assert [str(partition) for partition in pair.two.replicas.offline] == ["orders-0"]
+
+
+async def test_damage_that_a_truncation_meets_costs_that_copy_and_not_the_directory(
+    pair: Pair,
+) -> None:
+    await pair.two.disconnect()
+    await pair.one.append(batch(b"lost"), name="orders", acks=1)
+    await pair.change(leader=OTHER, in_sync_replicas=(OTHER,), to=(pair.two,))
+    await pair.two.append(batch(b"b", b"c"), name="orders", acks=1)
+    length_at = 8
+    pair.one.disk.flip_bit(DIRECTORY / "orders-0" / f"{0:020}.log", length_at)
+
+    await pair.change(to=(pair.one,))
+
+    await until(lambda: damaged_copies(pair.one) and pair.one.replicas.partitions)
+    await until(lambda: pair.one.log_end("orders") == 3)
+    assert pair.one.directory.failure is None
+    assert pair.records(pair.one) == pair.records(pair.two)
