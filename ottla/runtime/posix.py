@@ -17,6 +17,7 @@ from __future__ import annotations
 import ctypes
 import errno
 import fcntl
+import io
 import os
 import resource
 import shutil
@@ -25,9 +26,12 @@ import sys
 import threading
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Final, TypeAlias
+from typing import TYPE_CHECKING, Final, TypeAlias
 
 from ottla.runtime.files import Buffer
+
+if TYPE_CHECKING:
+    from _typeshed import WriteableBuffer
 
 LOCK_FILE_NAME: Final = ".lock"
 """The name that Kafka gives it."""
@@ -47,7 +51,8 @@ say what is: what live readers and followers ask for, and an index that is being
 _OPEN_FILES_MAX_DARWIN: Final = 10_240
 """``OPEN_MAX`` of macOS, which refuses more however high the hard limit is."""
 
-_thread = threading.local()
+_UNCOPIED_BYTES_MIN: Final = 64 << 10
+"""Copying less than this costs less than the objects that avoid it."""
 
 
 ReadAtOnce: TypeAlias = Callable[[int, int, int], bytes | None]
@@ -385,18 +390,35 @@ def _read(descriptor: int, position: int, size: int) -> bytes:
 
 if sys.platform == "linux" and hasattr(os, "RWF_NOWAIT"):
 
-    def _read_cached(descriptor: int, position: int, size: int) -> bytes | None:
-        """Read without waiting, by way of a buffer that the thread keeps.
+    class _CachedBytes(io.RawIOBase):
+        """A file from a position on, as far as it is in the page cache."""
 
-        The kernel says only while copying whether it would have to wait. Copying to
-        pages that are mapped already and from there to the result costs less than a
-        fresh buffer and its page faults.
+        def __init__(self, descriptor: int, position: int) -> None:
+            self._descriptor = descriptor
+            self._position = position
+
+        def readable(self) -> bool:
+            return True
+
+        def tell(self) -> int:
+            return self._position
+
+        def readinto(self, buffer: WriteableBuffer) -> int:
+            count = os.preadv(self._descriptor, [buffer], self._position, os.RWF_NOWAIT)
+            self._position += count
+            return count
+
+    def _read_cached(descriptor: int, position: int, size: int) -> bytes | None:
+        """Read without waiting.
+
+        Only ``preadv`` has the flag for it, and needs a buffer to fill. A buffered reader without
+        room of its own has it fill the very ``bytes`` that it returns, which saves a copy.
         """
-        scratch: bytearray | None = getattr(_thread, "scratch", None)
-        if scratch is None or len(scratch) < size:
-            _thread.scratch = scratch = bytearray(size)
-        target = memoryview(scratch)[:size]
         try:
+            if size >= _UNCOPIED_BYTES_MIN:
+                content = io.BufferedReader(_CachedBytes(descriptor, position), 1).read(size)
+                return content if len(content) == size else None
+            target = bytearray(size)
             count = os.preadv(descriptor, [target], position, os.RWF_NOWAIT)
         except BlockingIOError:
             return None
