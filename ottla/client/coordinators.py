@@ -22,7 +22,12 @@ from ottla.client.connections import BrokerConnection, Connections
 from ottla.client.metadata import MetadataCache
 from ottla.client.rpc import call
 from ottla.client.settings import ConnectionSettings
-from ottla.model.errors import MetadataError, OttlaError, RequestTimedOutError
+from ottla.model.errors import (
+    CoordinatorLoadInProgressError,
+    MetadataError,
+    OttlaError,
+    RequestTimedOutError,
+)
 from ottla.v1 import groups_pb2, transactions_pb2
 
 Request = TypeVar("Request")
@@ -101,6 +106,8 @@ class Coordinator(ABC):
                 return await self._call_at(address, method, request, patience_ms)
             except OttlaError as error:
                 deadline_ms += max(0, _now_ms() - due_ms)
+                if isinstance(error, CoordinatorLoadInProgressError):
+                    backoff.succeeded()  # it is found and alive, and ready in a moment
                 delay_ms = backoff.next_delay_ms()
                 if not error.retriable or _now_ms() + delay_ms >= deadline_ms:
                     raise

@@ -10,6 +10,8 @@ coordinator writes, the consumer group stays.
 
 from __future__ import annotations
 
+from typing import Final
+
 from ottla.coordinator.effects import Effects, GroupRecord
 from ottla.coordinator.group_table import GroupTable
 from ottla.coordinator.offsets import CommittedOffsets, OffsetsByPartition
@@ -40,6 +42,9 @@ from ottla.wire.group_records import (
     read_record_value,
 )
 
+_PARTITION_BYTES: Final = 4
+"""At the end of the key of a commit."""
+
 ConsumerGroupKey = (
     ConsumerGroupMetadataKey
     | ConsumerGroupPartitionMetadataKey
@@ -64,15 +69,13 @@ class ShardLoading:
 
     def replay(self, key: bytes, value: bytes | None, image: ClusterImage) -> None:
         """Take note of a record. Raises :exc:`~ottla.wire.malformed.MalformedError`."""
-        commit = None if value is None else split_offset_key(key)
-        if commit is not None and value is not None:
-            start, partition = commit
-            partitions = self._partitions.get(start)
-            if partitions is None:
-                partitions = self._offsets.partitions_of(*read_offset_names(start))
-                self._partitions[start] = partitions
-            partitions[partition] = value if is_usual(value) else read_offset(value)
-            return
+        if value is not None:
+            # Nearly every record, so no function of Python is called for it.
+            partitions = self._partitions.get(key[:-_PARTITION_BYTES]) or self._first_commit(key)
+            if partitions is not None:
+                partition = int.from_bytes(key[-_PARTITION_BYTES:], signed=True)
+                partitions[partition] = value if is_usual(value) else read_offset(value)
+                return
         about = read_record_key(key)
         if isinstance(about, OffsetCommitKey | LegacyOffsetCommitKey):
             topic_partition = TopicPartition(about.topic, about.partition)
@@ -89,6 +92,15 @@ class ShardLoading:
                 self._classic[about.group] = record, read_group(value)
         elif isinstance(about, ConsumerGroupKey):
             self._replay_consumer(about, value, image)
+
+    def _first_commit(self, key: bytes) -> OffsetsByPartition | None:
+        """Return where the offsets of a group and a topic go; ``None``: it is no commit's key."""
+        commit = split_offset_key(key)
+        if commit is None:
+            return None
+        start, _ = commit
+        self._partitions[start] = self._offsets.partitions_of(*read_offset_names(start))
+        return self._partitions[start]
 
     def replay_pending(self, producer: ProducerIdentity, key: bytes, value: bytes | None) -> None:
         """Take note of a record of a transaction that is open; raises as :meth:`replay`."""

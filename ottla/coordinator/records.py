@@ -5,9 +5,9 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from functools import lru_cache
-from operator import itemgetter
 from struct import Struct
 from typing import Final, NamedTuple
 from uuid import UUID
@@ -39,16 +39,20 @@ _PARTITION: Final = Struct(">i")
 _USUAL: Final = Struct(">hqi1sq3s16s")
 """The value of nearly every commit, version 4 without metadata and with a topic id. A new
 coordinator reads hundreds of thousands before it can answer, and writes them again now and then."""
-_USUAL_PARTS: Final = itemgetter(slice(0, 2), slice(14, 15), slice(23, 26))
 _NO_METADATA: Final = b"\x01"
 """Its length."""
 _TOPIC_ID_FOLLOWS: Final = bytes((1, 0, 16))
 """One tagged field, the one with tag 0, in 16 bytes."""
-_USUAL_PART_VALUES: Final = (
-    OffsetCommitValue.VERSION_WRITTEN.to_bytes(2, "big"),
-    _NO_METADATA,
-    _TOPIC_ID_FOLLOWS,
-)
+is_usual: Final = re.compile(
+    b"%b.{12}%b.{8}%b.{16}"
+    % (
+        re.escape(OffsetCommitValue.VERSION_WRITTEN.to_bytes(2, "big")),
+        re.escape(_NO_METADATA),
+        re.escape(_TOPIC_ID_FOLLOWS),
+    ),
+    re.DOTALL,
+).fullmatch
+"""Whether the value of a commit is sound at a glance, and without metadata."""
 
 
 class StoredOffset(NamedTuple):
@@ -157,11 +161,6 @@ def read_offset_names(start_of_key: bytes) -> tuple[str, str]:
     about = read_record_key(start_of_key + bytes(_PARTITION.size))
     assert isinstance(about, OffsetCommitKey), about
     return about.group, about.topic
-
-
-def is_usual(content: bytes) -> bool:
-    """Whether the value of a commit is sound at a glance, and without metadata."""
-    return len(content) == _USUAL.size and _USUAL_PARTS(content) == _USUAL_PART_VALUES
 
 
 def read_offset(content: bytes) -> StoredOffset:

@@ -141,7 +141,7 @@ def record_ends(records: bytes, count: int) -> list[int]:
     return ends
 
 
-def read_pairs(records: bytes, count: int) -> list[tuple[bytes | None, bytes | None]]:
+def read_pairs(records: bytes, count: int) -> Iterable[tuple[bytes | None, bytes | None]]:
     """Read key and value of the ``count`` records of a batch, and nothing else.
 
     Raises:
@@ -151,11 +151,11 @@ def read_pairs(records: bytes, count: int) -> list[tuple[bytes | None, bytes | N
     return _read_each(records, count) if alike is None else alike
 
 
-def _read_alike(records: bytes, count: int) -> list[tuple[bytes | None, bytes | None]] | None:
-    """Read pairs in half the time if all have keys and values of the same lengths, else ``None``.
+def _read_alike(records: bytes, count: int) -> Iterable[tuple[bytes, bytes]] | None:
+    """Read pairs without a loop if all have keys and values of the same lengths, else ``None``.
 
-    So have the offsets that a group commits. Matches that are as long as all bytes follow on each
-    other, so each begins where a record does.
+    So have the offsets that a group commits. Matches with nothing between them each begin where a
+    record does.
     """
     first = _FIRST.match(records)
     if first is None or first[1][0] & 1:
@@ -165,11 +165,9 @@ def _read_alike(records: bytes, count: int) -> list[tuple[bytes | None, bytes | 
     if at >= len(records) or records[at] > _ONE_BYTE or records[at] & 1:
         return None
     value_bytes = records[at] >> 1
-    found = _alike(key_bytes, value_bytes).findall(records)
-    size = sum([len(start) for start, _, _ in found]) + len(found) * (key_bytes + value_bytes + 2)
-    if len(found) != count or size != len(records):
-        return None
-    return [(key, value) for _, key, value in found]
+    parts = _alike(key_bytes, value_bytes).split(records)
+    between, keys, values = parts[::3], parts[1::3], parts[2::3]
+    return None if len(keys) != count or any(between) else zip(keys, values, strict=True)
 
 
 @lru_cache(maxsize=64)
@@ -177,7 +175,7 @@ def _alike(key_bytes: int, value_bytes: int) -> re.Pattern[bytes]:
     """Match a record without headers, with a key and a value of these lengths."""
     key_length, value_length = (re.escape(bytes([2 * size])) for size in (key_bytes, value_bytes))
     return re.compile(
-        b"(%b%b)(.{%d})%b(.{%d})\\x00" % (_START, key_length, key_bytes, value_length, value_bytes),
+        b"%b%b(.{%d})%b(.{%d})\\x00" % (_START, key_length, key_bytes, value_length, value_bytes),
         re.DOTALL,
     )
 

@@ -10,7 +10,7 @@ import pytest
 
 from ottla.client.coordinators import Coordinator
 from ottla.client.settings import ConnectionSettings, read_settings
-from ottla.model.errors import RequestTimedOutError
+from ottla.model.errors import CoordinatorLoadInProgressError, RequestTimedOutError
 from ottla.simulation.loop import now_ms, run_in_virtual_time
 from ottla.v1 import groups_pb2
 
@@ -82,3 +82,14 @@ def test_process_that_stood_still_for_longer_than_a_request_may_take_asks_again(
 def test_process_that_stood_still_does_not_ask_for_ever() -> None:
     with pytest.raises(RequestTimedOutError):
         call(Hanging(4, stands_still_s=60))
+
+
+def test_coordinator_that_loads_is_asked_again_without_growing_delays() -> None:
+    async def loading(request: str, **_) -> str:
+        if now_ms() < 1_000:
+            raise CoordinatorLoadInProgressError("a moment")
+        return request
+
+    _, took_ms = call(loading)
+
+    assert 1_000 <= took_ms <= 1_125

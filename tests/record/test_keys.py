@@ -38,7 +38,7 @@ def test_shortcuts_find_what_decoding_finds(seed: int) -> None:
         assert scan.tombstones == [n for n, one in enumerate(decoded) if one.value is None]
         assert record_ends(records, header.record_count) == scan.ends
         pairs = [(record.key, record.value) for record in decoded]
-        assert read_pairs(records, header.record_count) == pairs
+        assert list(read_pairs(records, header.record_count)) == pairs
         latest = latest_timestamp_delta(records, (0, *scan.ends[:-1]))
         assert header.base_timestamp + latest == max(record.timestamp_ms for record in decoded)
 
@@ -61,7 +61,7 @@ def test_pairs_of_records_that_are_alike_are_what_decoding_finds(seed: int) -> N
 
         pairs = read_pairs(record_bytes(batch), batch.header.record_count)
 
-        assert pairs == [(record.key, record.value) for record in iterate_records(batch)]
+        assert list(pairs) == [(record.key, record.value) for record in iterate_records(batch)]
 
 
 @pytest.mark.parametrize("records", [b"\x04\x00", b"\x80", b"\x01\x01", b"\x00"])

@@ -262,18 +262,18 @@ class GroupLog:
                     latest.update(ended.latest)
                 continue
             values = _transaction_of(header, transactions) if header.is_transactional else latest
-            pairs = _pairs(batch, offset)
-            values.update(pairs)
-            contents.record_count += len(pairs)
+            contents.record_count += _put(batch, offset, values)
         return Offset(read.next_offset)
 
 
-def _pairs(batch: RecordBatch, offset: Offset) -> list[tuple[bytes | None, bytes | None]]:
-    """Return key and value of the records in ``batch`` from ``offset`` on."""
+def _put(batch: RecordBatch, offset: Offset, values: LatestValues) -> int:
+    """Put the records of ``batch`` from ``offset`` on into ``values``; return their number."""
     if batch.header.base_offset >= offset:
-        return read_pairs(record_bytes(batch), batch.header.record_count)
-    records = iterate_records(batch)
-    return [(record.key, record.value) for record in records if record.offset >= offset]
+        values.update(read_pairs(record_bytes(batch), batch.header.record_count))
+        return batch.header.record_count
+    pairs = [(each.key, each.value) for each in iterate_records(batch) if each.offset >= offset]
+    values.update(pairs)
+    return len(pairs)
 
 
 def _transaction_of(header: BatchHeader, transactions: OpenTransactions) -> LatestValues:
