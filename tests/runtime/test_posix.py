@@ -92,6 +92,15 @@ def test_read_of_what_is_partly_cached_is_whole_or_would_wait(tmp_path: Path) ->
     assert file.read_at(0, 1 << 22) == content
 
 
+@pytest.mark.parametrize("size", [1, 65_535, 65_536, 1_000_001])
+def test_cached_read_of_any_size_gives_exactly_those_bytes(tmp_path: Path, size: int) -> None:
+    content = os.urandom(1 << 20)
+    file = PosixFileSystem().open(tmp_path / "file", create=True)
+    file.append([content])
+
+    assert file.read_cached(7, size) == content[7 : 7 + size]
+
+
 def cannot_tell(descriptor: int, position: int, size: int) -> bytes | None:
     """Read like a file system that does not know ``RWF_NOWAIT``."""
     raise OSError(errno.EOPNOTSUPP, "Operation not supported")

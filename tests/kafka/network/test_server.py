@@ -25,6 +25,7 @@ from ottla.wire.messages.produce import (
     ProduceRequest,
     ProduceResponse,
     TopicProduceData,
+    TopicProduceResponse,
 )
 from tests.cluster.world import until
 from tests.kafka.network.servers import (
@@ -412,6 +413,26 @@ async def test_requests_of_any_size_come_through_tls(make: MakeServer, files: Pa
         client.send(ProduceRequest(acks=1, topic_data=[topic]), PRODUCE_VERSION)
 
     assert [(await client.produced()).throttle_time_ms for _ in sizes] == sizes
+
+
+async def test_large_responses_come_through_tls_whole_and_in_order(make, files) -> None:
+    names = [f"{number:05}" * 2_000 for number in range(700)]
+
+    async def answer(_context, request):
+        topics = [TopicProduceResponse(name=name) for name in names]
+        return ProduceResponse(responses=topics, throttle_time_ms=request.timeout_ms)
+
+    kafka_server = await make(listeners=[encrypted()], tls=mutual(files), produce=answer)
+    client = await kafka_server.connect(
+        "SSL", ssl=client_context(files, named=True), server_hostname="localhost"
+    )
+    for number in range(3):
+        client.send(ProduceRequest(acks=1, timeout_ms=number), PRODUCE_VERSION)
+
+    for number in range(3):
+        response = await client.produced()
+        assert response.throttle_time_ms == number
+        assert [topic.name for topic in response.responses] == names
 
 
 def address_in_a_network() -> str:
