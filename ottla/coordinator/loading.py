@@ -10,6 +10,7 @@ coordinator writes, the consumer group stays.
 
 from __future__ import annotations
 
+from struct import Struct
 from typing import Final
 
 from ottla.coordinator.effects import Effects, GroupRecord
@@ -42,8 +43,9 @@ from ottla.wire.group_records import (
     read_record_value,
 )
 
-_PARTITION_BYTES: Final = 4
-"""At the end of the key of a commit."""
+_PARTITION_AT: Final = -4
+"""In the key of a commit, from its end."""
+_read_partition: Final = Struct(">i").unpack_from
 
 ConsumerGroupKey = (
     ConsumerGroupMetadataKey
@@ -71,9 +73,9 @@ class ShardLoading:
         """Take note of a record. Raises :exc:`~ottla.wire.malformed.MalformedError`."""
         if value is not None:
             # Nearly every record, so no function of Python is called for it.
-            partitions = self._partitions.get(key[:-_PARTITION_BYTES]) or self._first_commit(key)
+            partitions = self._partitions.get(key[:_PARTITION_AT]) or self._first_commit(key)
             if partitions is not None:
-                partition = int.from_bytes(key[-_PARTITION_BYTES:], signed=True)
+                (partition,) = _read_partition(key, _PARTITION_AT)
                 partitions[partition] = value if is_usual(value) else read_offset(value)
                 return
         about = read_record_key(key)

@@ -44,7 +44,7 @@ _NO_METADATA: Final = b"\x01"
 _TOPIC_ID_FOLLOWS: Final = bytes((1, 0, 16))
 """One tagged field, the one with tag 0, in 16 bytes."""
 is_usual: Final = re.compile(
-    b"%b.{12}%b.{8}%b.{16}"
+    b"%b.{12}+%b.{8}+%b.{16}+"
     % (
         re.escape(OffsetCommitValue.VERSION_WRITTEN.to_bytes(2, "big")),
         re.escape(_NO_METADATA),

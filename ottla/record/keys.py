@@ -33,7 +33,7 @@ _NULL: Final = 0x01
 _SHORT: Final = 2 * KEY_BYTES_MAX
 """How the length of the longest such key is written."""
 _INT64_MIN: Final = -(2**63)
-_NUMBER: Final = rb"[\x80-\xff]*[\x00-\x7f]"
+_NUMBER: Final = rb"[\x80-\xff]*+."
 _START: Final = _NUMBER + rb"\x00" + _NUMBER + _NUMBER
 """Of a record: length, attributes, timestamp delta, offset delta."""
 _FIRST: Final = re.compile(_START + rb"([\x00-\x7f])", re.DOTALL)
@@ -175,7 +175,7 @@ def _alike(key_bytes: int, value_bytes: int) -> re.Pattern[bytes]:
     """Match a record without headers, with a key and a value of these lengths."""
     key_length, value_length = (re.escape(bytes([2 * size])) for size in (key_bytes, value_bytes))
     return re.compile(
-        b"%b%b(.{%d})%b(.{%d})\\x00" % (_START, key_length, key_bytes, value_length, value_bytes),
+        b"%b%b(.{%d}+)%b(.{%d}+)\\x00" % (_START, key_length, key_bytes, value_length, value_bytes),
         re.DOTALL,
     )
 

@@ -63,6 +63,8 @@ class Replayed(NamedTuple):
     """The contents of a log to its end."""
 
     record_count: int
+    live_count: int
+    """Of those, how many still hold."""
     transactions: OpenTransactions
     """Those that have not ended, of which nothing was replayed."""
 
@@ -76,13 +78,15 @@ async def replay_log(log: ReadableLog, machine: ShardMachine) -> Replayed:
     offset = log.start_offset
     while offset < log.end_offset:
         offset = await log.read(offset, contents)
+    live_count = 0
     for number, (key, value) in enumerate(contents.latest.items(), start=1):
         if key is not None and value is not None:
             machine.replay(key, value)
+            live_count += 1
         if number % GROUP_RECORDS_PER_TURN_MAX == 0:
             await asyncio.sleep(0)
     log.check_ours()
-    return Replayed(contents.record_count, contents.transactions)
+    return Replayed(contents.record_count, live_count, contents.transactions)
 
 
 class LogShortener:
@@ -94,9 +98,10 @@ class LogShortener:
         machine: ShardMachine,
         *,
         append: Callable[[Sequence[GroupRecord]], None],
+        live_count: int,
         records_min: int = GROUP_LOG_RECORDS_MIN,
     ) -> None:
-        """Shorten ``log``; ``append`` appends to it.
+        """Shorten ``log``, which needs ``live_count`` of its records now; ``append`` appends to it.
 
         A log of fewer than ``records_min`` records is left alone.
         """
@@ -105,6 +110,7 @@ class LogShortener:
         self._append = append
         self._records_min = records_min
         self._due_at_records = records_min
+        self._set_due(live_count)
 
     @property
     def is_due(self) -> bool:

@@ -142,13 +142,13 @@ class HostedShard(Generic[Machine]):
         backoff_ms = GROUP_LOG_RETRY_MIN_MS
         while self.log.is_ours:
             try:
-                machine = await self._load()
+                machine, live_count = await self._load()
             except OttlaError as error:
                 if self.log.is_ours:
                     emit(SHARD_NOT_LOADED, partition=self.log.topic_partition, reason=str(error))
             else:
                 began_ms = self._context.clock.now_ms()
-                self._begin(machine)
+                self._begin(machine, live_count)
                 await self._lead(machine)
                 if self._context.clock.now_ms() - began_ms > GROUP_LOG_RETRY_MAX_MS:
                     backoff_ms = GROUP_LOG_RETRY_MIN_MS
@@ -160,8 +160,8 @@ class HostedShard(Generic[Machine]):
         self._stop_machine(error)
         self._refusal = lambda: NotCoordinatorError(str(error))
 
-    async def _load(self) -> Machine:
-        """Read the log into a new machine, and wait until the log takes records."""
+    async def _load(self) -> tuple[Machine, int]:
+        """Return a new machine and the number of its records, once the log takes more."""
         self._refusal = self._still_reading
         async with self._context.may_read:
             began_ms = self._context.clock.now_ms()
@@ -182,7 +182,7 @@ class HostedShard(Generic[Machine]):
             self.log.check_ours()
             self._refusal = self._takes_no_records
             await asyncio.sleep(GROUP_LOG_WRITABLE_INTERVAL_MS / 1000)
-        return machine
+        return machine, replayed.live_count
 
     def _replay_open(self, machine: Machine, transactions: OpenTransactions) -> None:
         """Give a machine what was written in transactions that are open at the log's end."""
@@ -193,7 +193,7 @@ class HostedShard(Generic[Machine]):
         # By the clock before, which may have been ahead of this one for long.
         self._grace_until_ms = 0
 
-    def _begin(self, machine: Machine) -> None:
+    def _begin(self, machine: Machine, live_count: int) -> None:
         context = self._context
         self._machine = machine
         self._missed_tick = False
@@ -203,6 +203,7 @@ class HostedShard(Generic[Machine]):
             self.log,
             machine,
             append=partial(self._append_live, machine),
+            live_count=live_count,
             records_min=context.log_records_min,
         )
         if self._shortener.is_due:
