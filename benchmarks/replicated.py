@@ -19,6 +19,8 @@ from benchmarks.batches import ready_made_batch
 from benchmarks.grpc_streams import CHANNEL_OPTIONS
 from benchmarks.report import Figure
 from ottla.client import Admin, NewTopic, Producer
+from ottla.record.batch import RecordBatch, with_header
+from ottla.record.records import record_bytes
 from ottla.testing.cluster_processes import ClusterProcesses
 from ottla.v1 import log_pb2, log_pb2_grpc
 
@@ -26,6 +28,8 @@ PARTITIONS = 12
 REQUESTS = 750
 UNANSWERED_MAX = 16
 LATENCY_RECORDS = 2_000
+TURNS = 81
+REQUESTS_OF_A_TURN = 32
 
 
 def measure(directory: Path) -> list[Figure]:
@@ -60,7 +64,45 @@ def measure(directory: Path) -> list[Figure]:
     ]
 
 
+def measure_idempotence(directory: Path) -> list[Figure]:
+    """The same batches with and without sequence numbers, in many short turns."""
+    with ClusterProcesses(data_directory=directory / "idempotence") as cluster:
+        shares = uvloop.run(_idempotent_shares(cluster.bootstrap))
+    name = "ProduceStream, RF 3, idempotent"
+    return [Figure(name=name, unit="% of the speed without", rounds=shares[1:], goal=95)]
+
+
+async def _idempotent_shares(bootstrap: str) -> list[float]:
+    led = await _create(bootstrap, "turns")
+    plain = RecordBatch.at(_batch())
+    shares = []
+    for turn in range(TURNS):
+        headers = (
+            plain.header._replace(
+                producer_id=turn, producer_epoch=0, base_sequence=each * plain.header.record_count
+            )
+            for each in range(REQUESTS_OF_A_TURN)
+        )
+        kinds = {
+            "with": [bytes(with_header(each, record_bytes(plain)).view) for each in headers],
+            "without": [bytes(plain.view) for _ in range(REQUESTS_OF_A_TURN)],
+        }
+        order = sorted(kinds, reverse=turn % 2 == 0)
+        rates = {kind: await _rate(led, "turns", kinds[kind]) for kind in order}
+        shares.append(100 * rates["with"] / rates["without"])
+    return shares
+
+
+def _batch() -> bytes:
+    return ready_made_batch(batch_bytes=64 << 10, record_bytes=1_000)[0]
+
+
 async def _produce(bootstrap: str, topic: str) -> float:
+    return await _rate(await _create(bootstrap, topic), topic, [_batch()] * REQUESTS)
+
+
+async def _create(bootstrap: str, topic: str) -> dict[str, list[int]]:
+    """Create a topic; return its partitions by the address of their leader."""
     async with Admin(bootstrap_servers=bootstrap) as admin:
         await admin.create_topics([NewTopic(topic, partitions=PARTITIONS, replication_factor=3)])
         (description,) = await admin.describe_topics([topic])
@@ -68,17 +110,20 @@ async def _produce(bootstrap: str, topic: str) -> float:
             broker.broker_id: str(broker.address)
             for broker in (await admin.describe_cluster()).brokers
         }
-    batch, _ = ready_made_batch(batch_bytes=64 << 10, record_bytes=1_000)
     for address in brokers.values():
         await _wait_known(address, topic)
     led: dict[str, list[int]] = defaultdict(list)
     for partition in description.partitions:
         led[brokers[partition.leader]].append(partition.partition)
+    return led
+
+
+async def _rate(led: dict[str, list[int]], topic: str, batches: list[bytes]) -> float:
     started = time.perf_counter()
     await asyncio.gather(
-        *(_produce_to(address, topic, partitions, batch) for address, partitions in led.items())
+        *(_produce_to(address, topic, partitions, batches) for address, partitions in led.items())
     )
-    return PARTITIONS * REQUESTS * len(batch) / (time.perf_counter() - started) / 1e6
+    return PARTITIONS * sum(map(len, batches)) / (time.perf_counter() - started) / 1e6
 
 
 async def _wait_known(address: str, topic: str) -> None:
@@ -90,12 +135,14 @@ async def _wait_known(address: str, topic: str) -> None:
             await asyncio.sleep(0.01)
 
 
-async def _produce_to(address: str, topic: str, partitions: list[int], batch: bytes) -> None:
+async def _produce_to(
+    address: str, topic: str, partitions: list[int], batches: list[bytes]
+) -> None:
     """Send a broker, in each request, one batch for every partition that it leads."""
     window = asyncio.Semaphore(UNANSWERED_MAX)
 
     async def requests() -> AsyncIterator[log_pb2.ProduceRequest]:
-        for number in range(REQUESTS):
+        for number, batch in enumerate(batches):
             await window.acquire()
             yield log_pb2.ProduceRequest(
                 acks=-1,

@@ -51,6 +51,7 @@ QUESTIONS: dict[str, tuple[str, Callable[[Path], list[Figure]]]] = {
     "idle": ("Three brokers that have nothing to do", idle.measure),
     "compaction": ("Compaction", compaction.measure),
     "replicated": ("Three brokers, everything replicated", replicated.measure),
+    "idempotence": ("What idempotence costs the brokers", replicated.measure_idempotence),
     "coordinators": ("A coordinator is lost", coordinators.measure),
     "transactions": ("Transactions and idempotence", transactions.measure),
     "failover": ("A broker is lost", failover.measure),

@@ -11,9 +11,10 @@ import contextlib
 import os
 import sys
 import time
-from collections import defaultdict
+from collections import defaultdict, deque
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from itertools import product
 from pathlib import Path
 from typing import Final
 
@@ -35,9 +36,15 @@ TRANSACTIONS: Final = 200
 """Of one round."""
 ROUNDS: Final = 5
 
-PLAIN_RECORDS: Final = 3_000_000
-PLAIN_ROUNDS: Final = 3
-IDEMPOTENCE: Final = {"with": "true", "without": "false"}
+PLAIN_SECONDS: Final = 1.5
+PLAIN_ROUNDS: Final = 6
+PRODUCERS: Final = {
+    "idempotent": {"enable.idempotence": "true", "max.in.flight": "5"},
+    "not idempotent, one request in flight": {"max.in.flight": "1"},
+    "not idempotent, five in flight": {"max.in.flight": "5"},
+}
+"""With idempotence librdkafka has one request of a partition in flight, whatever is set (its pull
+request 4989). Each broker leads one partition, so brokers get the first two at the same depth."""
 
 Rounds = defaultdict[tuple[str, str], list[float]]
 """By system, and by what was measured."""
@@ -99,22 +106,23 @@ def _transaction_ms(producer: Producer) -> float:
 
 
 def _produce(systems: Mapping[str, str], program: Path, found: Rounds) -> None:
+    kinds = deque(PRODUCERS)
+    for bootstrap in systems.values():
+        _create_topic(bootstrap, "plain")
     for number in range(1 + PLAIN_ROUNDS):
-        for system, bootstrap in systems.items():
-            for kind, is_idempotent in IDEMPOTENCE.items():
-                topic = f"{kind}-{number}"
-                _create_topic(bootstrap, topic)
-                os.sync()
-                produced = Load(
-                    program=program,
-                    addresses=bootstrap,
-                    topic=topic,
-                    partitions=PARTITIONS,
-                    record_bytes=len(VALUE),
-                    settings=BULK | {"enable.idempotence": is_idempotent, "max.in.flight": "5"},
-                ).produce(records=PLAIN_RECORDS)
-                if number:
-                    found[system, kind].append(produced.records_per_s)
+        kinds.rotate()
+        for (system, bootstrap), kind in product(systems.items(), kinds):
+            os.sync()
+            produced = Load(
+                program=program,
+                addresses=bootstrap,
+                topic="plain",
+                partitions=PARTITIONS,
+                record_bytes=len(VALUE),
+                settings=BULK | PRODUCERS[kind],
+            ).produce(seconds=PLAIN_SECONDS)
+            if number:
+                found[system, kind].append(produced.records_per_s)
 
 
 def _figures(system: str, found: Rounds) -> Iterator[Figure]:
@@ -125,6 +133,6 @@ def _figures(system: str, found: Rounds) -> Iterator[Figure]:
     transaction = f"{system}: a transaction of {RECORDS} records in {PARTITIONS} partitions"
     yield figure(f"{transaction}, p50", "p50", "ms")
     yield figure("... p99", "p99", "ms")
-    if found[system, "with"]:
-        yield figure(f"{system}: 100-byte records, idempotent", "with", "records/s")
-        yield figure("... not idempotent", "without", "records/s")
+    for kind in PRODUCERS:
+        if found[system, kind]:
+            yield figure(f"{system}: 100-byte records, {kind}", kind, "records/s")
