@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import threading
-import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor, ThreadPoolExecutor
 from dataclasses import replace
@@ -428,10 +427,10 @@ class World:
 async def until(condition: Callable[[], object]) -> None:
     """Let the event loop turn until the condition holds."""
     # The test's own time-out is lost if it strikes in a callback of the event loop.
-    deadline_s = time.monotonic() + 120
+    deadline_s = asyncio.get_running_loop().time() + 120
     # There is nothing to wait for: what the conditions look at belongs to the code under test.
     while not condition():
-        assert time.monotonic() < deadline_s, "the condition never held"
+        assert asyncio.get_running_loop().time() < deadline_s, "the condition never held"
         await asyncio.sleep(0)
 
 

@@ -11,7 +11,7 @@ import shutil
 import signal
 import tempfile
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
@@ -44,8 +44,11 @@ _PORT = click.IntRange(min=0, max=PORT_MAX)
 def _as_count(context: click.Context, parameter: click.Parameter, value: str) -> int | None:
     if value == "auto":
         return None
-    count = click.INT.convert(value, parameter, context)
-    return int(click.IntRange(min=1, max=BROKERS_MAX).convert(count, parameter, context))
+    with suppress(ValueError):
+        if 1 <= int(value) <= BROKERS_MAX:
+            return int(value)
+    problem = f"{value} is not in the range from 1 to {BROKERS_MAX}, and not 'auto'"
+    raise click.BadParameter(problem, context, parameter)
 
 
 @click.command
