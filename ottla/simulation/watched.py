@@ -81,9 +81,9 @@ class WatchedPartition(Partition):
         segment_bytes = self.machine.settings.segment_bytes
         if self.topic_partition.topic in INTERNAL_TOPICS:
             segment_bytes = max(segment_bytes, COORDINATOR_SEGMENT_BYTES_MIN)
-        self.log.reconfigure(
-            replace(self.log.config, segment_bytes=segment_bytes, index_interval_bytes=256)
-        )
+        config = replace(self.log.config, segment_bytes=segment_bytes, index_interval_bytes=256)
+        # Compaction is not simulated: it has a process, and the checks compare logs byte by byte.
+        self.log.reconfigure(replace(config, compaction=None))
 
     # --- The leader ---
 
