@@ -49,8 +49,8 @@ demo-warehouse: $(WAREHOUSE) ## page views in an Iceberg table every hour; the w
 test: $(READY)       ## the test suite, real processes included; about five minutes on two cores
 	@$(PY) -m pytest -q -n 3 --dist loadscope -m "not faults and not containers and not upgrade and not streams and not browser and not monitoring" tests
 
-faults: $(READY)     ## brokers that are killed, hung, cut off, filled up, flooded; what takes long; JOBS=2
-	@$(PY) -m pytest -q $(if $(JOBS),-n $(JOBS) --dist loadfile) -m faults tests
+faults: $(READY)     ## brokers that are killed, hung, cut off, filled up, flooded; what takes long
+	@$(PY) -m pytest -q -m faults tests
 
 containers: $(READY) ## docker-compose.yml as it is, plain and with TLS; needs a container engine
 	@$(PY) -m pytest -q -rs -m containers tests
