@@ -148,21 +148,23 @@ class _RateLimit(logging.Filter):
             if self._passed[name] > DIAGNOSTICS_PER_EVENT_MAX:
                 self._suppressed[name] = self._suppressed.get(name, 0) + 1
                 return False
+            if about is not None:
+                self._remember((name, about), record.created)
             suppressed = self._suppressed.pop(name, 0)
         if suppressed:
             record.ottla_suppressed = suppressed
         return True
 
     def _is_known(self, trouble: Hashable, now_s: float) -> bool:
-        """Whether it was logged a short while ago; if not, it is now."""
+        """Whether it was logged a short while ago."""
         logged_s = self._troubles.get(trouble)
-        if logged_s is not None and 0 <= now_s - logged_s < DIAGNOSTICS_SILENCE_MS / 1000:
-            return True
+        return logged_s is not None and 0 <= now_s - logged_s < DIAGNOSTICS_SILENCE_MS / 1000
+
+    def _remember(self, trouble: Hashable, now_s: float) -> None:
         self._troubles.pop(trouble, None)
         self._troubles[trouble] = now_s
         if len(self._troubles) > DIAGNOSTICS_TROUBLES_MAX:
             self._troubles.popitem(last=False)
-        return False
 
 
 class _JsonFormatter(logging.Formatter):

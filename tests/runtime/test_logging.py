@@ -188,3 +188,12 @@ def test_broken_stream_does_not_reach_who_emits() -> None:
     stream.close()
 
     emit(STARTED)
+
+
+def test_cause_that_a_flood_kept_out_of_the_log_is_logged_once_afterwards(text: Lines) -> None:
+    flood = [(100.0, number) for number in range(DIAGNOSTICS_PER_EVENT_MAX)]
+    for second, about in [*flood, (100.0, "cause"), (101.0, "cause"), (102.0, "cause")]:
+        fields = {"ottla_event": STARTED, "created": second, "levelno": logging.INFO}
+        logging.getLogger("ottla").handle(logging.makeLogRecord(fields | {"ottla_about": about}))
+
+    assert len(text()) == DIAGNOSTICS_PER_EVENT_MAX + 1
