@@ -69,6 +69,14 @@ def event_of(record: ConsumerRecord) -> Event:
 
 async def read_orders(bootstrap: str, *, until_ms: int | None = None) -> Orders:
     """Build the state from the log: as it is now, or as it was at a time."""
+    # A commit is answered a moment before its records can be read as committed. So the ends are
+    # those of all that was written, and reading waits for their transactions.
+    async with Consumer(TOPIC, bootstrap_servers=bootstrap) as consumer:
+        partitions = consumer.assignment()
+        ends = await consumer.end_offsets(partitions)
+        if until_ms is not None:
+            later = await consumer.offsets_for_times(dict.fromkeys(partitions, until_ms))
+            ends |= {partition: found.offset for partition, found in later.items() if found}
     orders: Orders = {}
     async with Consumer(
         TOPIC,
@@ -76,11 +84,6 @@ async def read_orders(bootstrap: str, *, until_ms: int | None = None) -> Orders:
         auto_offset_reset="earliest",
         isolation_level="read_committed",
     ) as consumer:
-        partitions = consumer.assignment()
-        ends = await consumer.end_offsets(partitions)
-        if until_ms is not None:
-            later = await consumer.offsets_for_times(dict.fromkeys(partitions, until_ms))
-            ends |= {partition: found.offset for partition, found in later.items() if found}
         while any(consumer.positions().get(each, 0) < end for each, end in ends.items()):
             for partition, records in (await consumer.getmany(timeout_ms=100)).items():
                 for record in records:
