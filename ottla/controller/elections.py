@@ -148,7 +148,7 @@ def settled(
     if elected.clean:
         return after
     after = without_logs_of(after, holders - {after.leader})
-    return replace(after, unclean_epoch=after.leader_epoch)
+    return replace(after, unclean_epoch=after.leader_epoch, deleted_before=0)
 
 
 def without_logs_of(partition: PartitionImage, holders: AbstractSet[BrokerId]) -> PartitionImage:
@@ -178,7 +178,7 @@ def led_uncleanly(partition: PartitionImage, leader: BrokerId) -> PartitionImage
         partition_epoch=PartitionEpoch(partition.partition_epoch + 1),
         uncounted_holders=tuple(r for r in partition.uncounted_holders if r != leader),
     )
-    return replace(after, unclean_epoch=after.leader_epoch)
+    return replace(after, unclean_epoch=after.leader_epoch, deleted_before=0)
 
 
 def after_fencing(

@@ -14,6 +14,9 @@ neither whose copy is wrong, nor whether the copy that wins was in sync by the m
 later epoch does not count unless a holder has it: a leader since then may have committed older
 records that it lacks.
 
+A log that was not in sync may have missed a deletion. The election then notes where the sound
+holders begin (``deleted_before``), so that the deleted records do not come back with it.
+
 When enough have reported
 -------------------------
 * A holder is *complete*: closed in good order, or in sync since its broker registered. No other
@@ -181,18 +184,18 @@ def most_complete(partition: PartitionImage, reports: Reports) -> BrokerId | Non
     """Return who has the most complete log; ``None``: there is no report.
 
     Where a holder is sound, only a log that continues its own is better. Else a damaged one is
-    chosen only if there is no other. Of equal ones a holder, which has deleted what others may
-    still have, and then the first in the order of preference.
+    chosen only if there is no other. Of equal ones a sound holder, then any holder, and then the
+    first in the order of preference.
     """
     ends = _ends(reports)
     holders = {*partition.in_sync_replicas, *partition.eligible_leader_replicas}
+    sound = _sound_holders(partition, reports)
 
-    def completeness(replica: BrokerId) -> tuple[bool, _End, bool, int]:
+    def completeness(replica: BrokerId) -> tuple[bool, _End, bool, bool, int]:
         is_whole = reports[replica].condition is not LogCondition.DAMAGED
         preference = -partition.replicas.index(replica)
-        return is_whole, ends[replica], replica in holders, preference
+        return is_whole, ends[replica], replica in sound, replica in holders, preference
 
-    sound = _sound_holders(partition, reports)
     if not sound:
         return max(reports, key=completeness, default=None)
     reference = max(sound, key=completeness)
@@ -338,9 +341,15 @@ def _led_by_most_complete(
     }
     if all(reports[h].condition is not LogCondition.COMPLETE for h in holders & reports.keys()):
         partition = without_logs_of(partition, holders - reports.keys())
+    deleted_before = partition.deleted_before
+    if not in_sync <= holders:
+        starts = [reports[holder].start_offset for holder in _sound_holders(partition, reports)]
+        deleted_before = max([deleted_before, *starts])
     wanted = replace(
         partition,
         leader=best,
+        # Offsets beyond its end will be those of new records.
+        deleted_before=min(deleted_before, reports[best].end_offset),
         in_sync_replicas=tuple(r for r in partition.replicas if r in in_sync),
     )
     return settled(partition, wanted, available=available, rules=rules, lost=lost)

@@ -171,6 +171,7 @@ def partition_changed(
             removing_replicas=partition.removing_replicas,
             unclean_epoch=partition.unclean_epoch,
             uncounted_holders=partition.uncounted_holders,
+            deleted_before=partition.deleted_before,
         )
     )
 
@@ -311,6 +312,7 @@ def partition_in(record: pb.PartitionChanged) -> PartitionImage:
         removing_replicas=tuple(map(BrokerId, record.removing_replicas)),
         unclean_epoch=LeaderEpoch(record.unclean_epoch),
         uncounted_holders=tuple(map(BrokerId, record.uncounted_holders)),
+        deleted_before=record.deleted_before,
     )
 
 

@@ -332,6 +332,7 @@ class LogReport:
     condition: LogCondition
     waited_ms: int = 0
     """How long the broker has known that there is no leader."""
+    start_offset: int = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

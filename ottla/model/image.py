@@ -127,6 +127,9 @@ class PartitionImage:
     uncounted_holders: tuple[BrokerId, ...] = ()
     """Replicas that were in sync or eligible when a leader was elected without their logs. They may
     have committed records that it lacks, and keep what they truncate, until they are in sync."""
+    deleted_before: int = 0
+    """Records below were deleted, and a replica that an election took into the in-sync set missed
+    that. Whoever leads deletes them first."""
 
     def min_insync_needed(self, min_insync_replicas: int) -> int:
         """Return how many in-sync replicas commit a record, where the topic asks for so many.

@@ -33,6 +33,7 @@ class Invariants:
         """The newest that any broker has."""
         self._raft_leaders: dict[int, BrokerId] = {}
         self._entries: dict[MetadataOffset, int] = {}
+        self._wiped_incarnations: dict[BrokerId, bytes] = {}
 
     def ledger(self, topic_partition: TopicPartition) -> Ledger:
         """Return what is known of a partition."""
@@ -77,9 +78,15 @@ class Invariants:
         ledger.write_caching = topic.configs.get(WRITE_CACHING_KEY) == "true"
         if eligible and len(in_sync) >= needed:
             raise Violation("EligibleOnlyBelowMinIsr", f"{ledger.topic_partition}: {partition}")
+        if ledger.image is None:
+            ledger.lossy.update(filter(self._is_wiped_unnoticed, partition.replicas))
         if partition is not ledger.image:
             ledger.proposed.clear()
         ledger.image = partition
+
+    def _is_wiped_unnoticed(self, broker: BrokerId) -> bool:
+        known = self.image.brokers.get(broker)
+        return known is not None and self._wiped_incarnations.get(broker) == known.incarnation_id
 
     # --- Logs ---
 
@@ -106,6 +113,8 @@ class Invariants:
 
     def wiped(self, broker: BrokerId) -> None:
         """Expect nothing of a broker that got an empty disk, or lost what it had not synced."""
+        if broker in self.image.brokers:  # It may still be given new partitions.
+            self._wiped_incarnations[broker] = self.image.brokers[broker].incarnation_id
         for ledger in self.ledgers.values():
             ledger.lossy.add(broker)
 

@@ -454,3 +454,45 @@ def test_what_was_reported_of_partitions_without_a_leader_can_be_listed() -> Non
             condition=RECOVERED,
         ),
     )
+
+
+def elected_after_a_missed_deletion(condition: LogCondition, end: int) -> Cluster:
+    cluster = Cluster(min_insync_replicas=1)
+    cluster.fence(1, 2, 3)
+    cluster.begin_all()
+    cluster.report(1, cluster.held(end))
+    cluster.report(2, cluster.held(10))
+    cluster.report(3, replace(cluster.held(71, condition), start_offset=52))
+    return cluster
+
+
+@pytest.mark.parametrize("end", [71, 74])
+def test_replica_that_an_election_takes_in_is_told_of_the_deletion_it_missed(end: int) -> None:
+    partition = elected_after_a_missed_deletion(RECOVERED, end).partition("web")
+
+    assert 1 in partition.in_sync_replicas
+    assert partition.deleted_before == 52
+
+
+def test_suspect_copy_that_begins_late_deletes_nothing_from_the_elected_one() -> None:
+    partition = elected_after_a_missed_deletion(SUSPECT, 74).partition("web")
+
+    assert (partition.leader, partition.deleted_before) == (1, 0)
+
+
+def test_deletion_does_not_reach_offsets_that_a_shorter_leader_will_give_out_again() -> None:
+    cluster = elected_after_a_missed_deletion(RECOVERED, 74)
+    cluster.begin_all()
+    for broker in (1, 2, 3):
+        cluster.report(broker, cluster.held(10))
+
+    assert cluster.partition("web").deleted_before == 10
+
+
+def test_of_equal_holders_a_sound_one_leads() -> None:
+    cluster = Cluster(min_insync_replicas=3)
+    cluster.begin_all()
+    cluster.report(1, cluster.held(40, SUSPECT))
+    cluster.report(2, cluster.held(40))
+
+    assert cluster.report(3, cluster.held(40)) == 2

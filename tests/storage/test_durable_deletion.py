@@ -8,6 +8,7 @@ import pytest
 
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset, TopicPartition
+from ottla.model.log_condition import LogCondition
 from ottla.simulation.disk import SimulatedDisk
 from ottla.storage.directory.log_creation import NewLog
 from ottla.storage.directory.log_manager import LogManager
@@ -56,8 +57,21 @@ def test_records_deleted_on_request_do_not_come_back_after_a_crash(disk: Simulat
     assert started(disk).logs[WEB].log_start_offset == 3
 
 
+def test_deletion_before_the_first_checkpoint_makes_no_log_suspect(disk: SimulatedDisk) -> None:
+    manager = started(disk)
+    log = manager.create(WEB, TOPIC, CONFIG, wall_ms=WALL_MS)
+    append(log, 5)
+    log.flush()
+    log.delete_records_before(Offset(3))
+    manager.checkpoint_log_starts()
+    disk.crash()
+
+    assert started(disk).logs[WEB].recovery.condition is LogCondition.RECOVERED
+
+
 def test_log_starts_of_all_partitions_are_made_durable_with_one_file(disk: SimulatedDisk) -> None:
     manager = started(disk)
+    manager.checkpoint({})
     wanted = [NewLog(TopicPartition("many", number), TOPIC, CONFIG) for number in range(20)]
     for log in manager.create_all(wanted, wall_ms=WALL_MS):
         assert not isinstance(log, StorageError)

@@ -47,6 +47,7 @@ class DirectoryCheckpoints:
         self._files = [OffsetCheckpoint(file_system, directory / name) for name in names]
         self._found: dict[TopicPartition, PartitionOffsets] = {}
         self._durable: frozenset[TopicPartition] = frozenset()
+        self._is_blank = False
         self.whole = True
         """Whether all three files were there when they were read, and sound."""
         self.lost = False
@@ -86,6 +87,7 @@ class DirectoryCheckpoints:
                 self._found[partition] = self.found(partition)._replace(**{field: offset})
             if file is self._files[0]:
                 self._durable = frozenset(offsets)
+        self._is_blank = not any(present)
         self.whole = all(present) and not damaged
         self.lost = any(error.path == self._files[0].path for error in damaged)
         return damaged
@@ -133,6 +135,7 @@ class DirectoryCheckpoints:
         offsets = {partition: self.found(partition) for partition in kept} | dict(present)
         recovery_points, _, high_watermarks = self._files
         recovery_points.write({p: each.recovery_point for p, each in offsets.items()})
+        self._is_blank = False
         self.write_log_starts({p: each.log_start_offset for p, each in present.items()}, kept=kept)
         high_watermarks.write({p: each.high_watermark for p, each in offsets.items()})
 
@@ -145,6 +148,11 @@ class DirectoryCheckpoints:
         """
         starts = {partition: self.found(partition).log_start_offset for partition in kept}
         starts |= present
-        _, file, _ = self._files
+        recovery_points, file, high_watermarks = self._files
+        if self._is_blank:
+            # Beside this file alone, the next start would take the other two for lost.
+            recovery_points.write({})
+            high_watermarks.write({})
+            self._is_blank = False
         known = {partition: start for partition, start in starts.items() if start}
         file.write({_WRITTEN_BEFORE_REMOVALS: _ZERO, **known})
