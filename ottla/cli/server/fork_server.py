@@ -28,6 +28,8 @@ import socket
 import sys
 from typing import Any, Final, NamedTuple
 
+from ottla.cli.server.lean_imports import import_raft_alone
+
 DESCRIPTORS: Final = 4
 """Of one request: what to start, output, errors, line."""
 
@@ -151,6 +153,7 @@ def _die_with(parent: int) -> None:
 
 def _import_broker() -> None:
     """Import what a broker imports sooner or later."""
+    import_raft_alone()
     import ottla.cli.server.broker  # noqa: PLC0415 -- this process exists to do so once
     import ottla.cli.server.run_broker  # noqa: F401, PLC0415
     from ottla.wire.codec import request_class  # noqa: PLC0415

@@ -17,7 +17,7 @@ Rules
   that awaits a proposal finds its consequences in the metadata cache.
 * The first image that the observer gets has everything that was known to be committed when the
   engine was closed, or nearly: the journal notes it with its next change.
-* The engine ticks after each drained inbox and at least every ``TICK_INTERVAL_MS``. Whatever
+* The engine ticks after each drained inbox and, unless idle, every ``TICK_INTERVAL_MS``. Whatever
   comes wakes it at once; what came meanwhile shares the tick, and so the sync of the disk.
 * What waits of one peer is bounded: :meth:`RaftDriver.receive` refuses more, and the link ends.
 * A disk without room keeps the engine waiting; it writes and sends nothing then.
@@ -50,7 +50,7 @@ from ottla.runtime.worker import NOTHING, Nothing, Rounds, Worker, WorkerThread
 
 TICK_INTERVAL_MS: Final = 40
 """The engine's own bound, less than half a heartbeat; a proposal or a message does not wait for it.
-An idle tick costs some 200 us: at 20 ms it would be half of what an idle broker uses."""
+A tick costs some 200 us, so an idle engine sleeps until its next timer has run out."""
 
 
 ROOM_INTERVAL_MS: Final = 500
@@ -298,7 +298,8 @@ class RaftDriver:
                 # what the journal knows to be committed.
                 engine.tick()
                 self._observe(engine)
-                running = self._serve(engine, (yield TICK_INTERVAL_MS / 1000))
+                wait_ms = max(TICK_INTERVAL_MS, engine.idle_ms() + TICK_INTERVAL_MS / 2)
+                running = self._serve(engine, (yield wait_ms / 1000))
         finally:
             engine.close()
             self._observe(engine)

@@ -105,7 +105,10 @@ class Consensus(Protocol):
         """Answer ``APPLIED`` once everything committed before the call is applied here."""
 
     def tick(self) -> None:
-        """Let time pass: elections, appends, commits. Call at least every 40 ms."""
+        """Let time pass: elections, appends, commits. Call every 40 ms; see :meth:`idle_ms`."""
+
+    def idle_ms(self) -> float:
+        """Return for how long a tick has nothing to do, unless the node is given something."""
 
     def close(self) -> None:
         """Answer what is outstanding with ``UNKNOWN``, sync the journal and let go of the files."""

@@ -251,6 +251,13 @@ class HardenedSyncObj(SyncObj):  # type: ignore[misc]  # pysyncobj has no types
         index: int = self._SyncObj__raftLastApplied
         return index
 
+    def next_timer_ms(self) -> float:
+        """Return how long it is until a leader's heartbeat, or another's campaign."""
+        due_s: float = self._SyncObj__raftElectionDeadline
+        if self.role is Role.LEADER:
+            due_s = self._SyncObj__newAppendEntriesTime
+        return max(0, due_s * 1000 - self.now_ms())
+
     def tick_once(self) -> None:
         """Campaign if it is time, commit, apply, send, compact."""
         self.elections.campaign_if_due()

@@ -75,6 +75,9 @@ class Engine:
                 answered(Outcome.APPLIED, b"%d" % self.applied_index)
             self.waiting.clear()
 
+    def idle_ms(self) -> float:
+        return 0
+
     def close(self) -> None:
         self.closed = True
         if self.breaks_when_closed:
