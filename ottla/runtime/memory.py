@@ -45,6 +45,20 @@ def keep_freed_memory(library: object | None = None) -> bool:
     )
 
 
+_new_bytearray: Final = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.c_void_p, ctypes.c_ssize_t)(
+    ("PyByteArray_FromStringAndSize", ctypes.pythonapi)
+)
+
+
+def unfilled(size_bytes: int) -> bytearray:
+    """Return a buffer with whatever the memory held: nothing of it may be read before it is filled.
+
+    Zeroing what is about to be overwritten is 6 % of what a broker does for a large Produce.
+    """
+    buffer: bytearray = _new_bytearray(None, size_bytes)
+    return buffer
+
+
 _CONTROL_GROUPS: Final = Path("/sys/fs/cgroup")
 
 

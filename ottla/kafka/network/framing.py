@@ -23,6 +23,7 @@ from ottla.model.limits import (
     KAFKA_RECEIVE_BYTES,
     KAFKA_TRUSTED_REQUEST_BYTES_MAX,
 )
+from ottla.runtime.memory import unfilled
 from ottla.runtime.request_memory import Claim
 
 SIZE_BYTES: Final = 4
@@ -131,8 +132,8 @@ class FrameReader:
         """Use the memory that was waited for."""
         begun = self._buffer
         assert begun is not None
-        self._buffer = bytearray(self._next_capacity())
-        self._buffer[: self._filled] = memoryview(begun)[: self._filled]
+        self._buffer = unfilled(self._next_capacity())
+        memoryview(self._buffer)[: self._filled] = memoryview(begun)[: self._filled]
 
     def forget(self) -> None:
         """Nothing more will come."""

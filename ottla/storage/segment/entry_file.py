@@ -1,8 +1,8 @@
 """A file of entries of one size, in order: what every index is made of.
 
 Entries are written at the end and searched by bisection *in the file*. An index is not held in
-memory: a partition has two for each segment, together easily larger than the machine, while one
-search costs some ten small reads that the page cache answers. Only the newest
+memory: a partition has two for each segment, together easily larger than the machine. A search
+reads one block, and remembers the first entries of those that it passed. Beside these, the newest
 entries, up to ``TAIL_ENTRIES``, wait in memory to be written together: an index entry is due
 every few kilobytes of log and must not cost a system call each time.
 
@@ -27,7 +27,7 @@ TAIL_ENTRIES: Final = 512
 """Entries waiting in memory: at most 6 KiB of a time index for each partition."""
 
 _BLOCK_ENTRIES: Final = 512
-"""When a search has so few left, it reads them with one system call instead of nine."""
+"""Read with one system call."""
 
 Entry = tuple[int, ...]
 
@@ -42,7 +42,7 @@ class WouldWaitError(Exception):
 class EntryFile:
     """An append-only sequence of fixed-size entries, backed by the file at ``path``."""
 
-    __slots__ = ("_discarded", "_entry", "_file_system", "_opened", "_state", "path")
+    __slots__ = ("_discarded", "_entry", "_file_system", "_opened", "_probed", "_state", "path")
 
     def __init__(self, path: Path, entry: Struct, *, file_system: FileSystem) -> None:
         """Take the file as it is; one that is missing is an empty index and made when needed."""
@@ -52,6 +52,8 @@ class EntryFile:
         self._opened: dict[str, File] = {}
         self._state: tuple[int, bytearray] | None = None
         self._discarded = False
+        self._probed: dict[int, Entry] | None = None
+        """The first entries of blocks, as far as searches have read them."""
 
     def __len__(self) -> int:
         written, tail = self._loaded()
@@ -106,13 +108,19 @@ class EntryFile:
         self, key: Callable[[Entry], int], bound: int, *, cached_only: bool = False
     ) -> int:
         """Return how many entries have a ``key`` of at most ``bound``; keys must not decrease."""
-        low, high = 0, len(self)
-        while high - low > _BLOCK_ENTRIES:
-            middle = (low + high) // 2
-            if key(self.at(middle, cached_only=cached_only)) <= bound:
-                low = middle + 1
-            else:
-                high = middle
+        count = len(self)
+        low = 0
+        if count > _BLOCK_ENTRIES:
+            probed = self._probed = self._probed or {}
+
+            def first_key(start: int) -> int:
+                if start not in probed:
+                    probed[start] = self.at(start, cached_only=cached_only)
+                return key(probed[start])
+
+            starts = range(_BLOCK_ENTRIES, count, _BLOCK_ENTRIES)
+            low = bisect_right(starts, bound, key=first_key) * _BLOCK_ENTRIES
+        high = min(low + _BLOCK_ENTRIES, count)
         block, entry = self._read(low, high, cached_only=cached_only), self._entry
         positions = range(0, len(block), entry.size)
         return low + bisect_right(
@@ -157,10 +165,12 @@ class EntryFile:
             self._state = (count, bytearray())
         else:
             self._state = (written, tail[: (count - written) * self._entry.size])
+        self._probed = None
 
     def discard(self) -> None:
         """Empty the file, without touching the file until the next write."""
         self._state = (0, bytearray())
+        self._probed = None
         self._discarded = True
 
     def sync(self) -> None:
