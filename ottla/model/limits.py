@@ -41,6 +41,12 @@ FETCH_TURN_BYTES: Final = 4 * MIB
 """Read from the page cache for one response before others get their turn of the event loop: a
 millisecond or two."""
 
+READ_AHEAD_BYTES_MIN: Final = 256 * KIB
+READ_AHEAD_BYTES_MAX: Final = 32 * MIB
+READ_AHEAD_KEPT_MS: Final = 1_000
+"""Less than the first is not worth it; the second is for all consumers together. One that
+takes longer to ask again does not wait for the broker."""
+
 FETCH_TURN_PARTITIONS: Final = 250
 """The same for partitions that are looked at, whether they have something or not."""
 
@@ -507,6 +513,13 @@ usual reason, takes about as long."""
 FOLLOW_MESSAGE_BYTES_MAX: Final = 1 * MIB
 """Batches in one message to a follower, unless a single one is larger: it is copied on the event
 loop, and what is appended meanwhile waits for the next message."""
+
+RECENT_APPENDS_BYTES_MAX: Final = 32 * MIB
+"""Kept in memory for followers, of all partitions: what one producer may have under way."""
+
+LOST_LEADER_WAIT_MAX_MS: Final = 750
+"""After the link to a leader broke, requests for metadata wait this long at most for the next one.
+An election takes less, also where the controller died with it."""
 
 FOLLOW_TURN_BYTES_MIN: Final = 64 * KIB
 """Of one partition in one message if many have something to send: enough to read efficiently."""

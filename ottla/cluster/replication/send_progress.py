@@ -18,6 +18,7 @@ from typing import Final, cast
 
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.replication.divergence import divergence
+from ottla.cluster.replication.follow_response import Response
 from ottla.model.errors import InvalidRequestError, OffsetOutOfRangeError, OttlaError
 from ottla.model.ids import NO_OFFSET, LeaderEpoch, Offset
 from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, ORDINARY_REQUEST_BYTES
@@ -25,7 +26,7 @@ from ottla.replication.leader import FollowerFetched, IsrMember
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.segment.damage import DamagedLogError
 from ottla.storage.segment.reader import LogRead
-from ottla.v1.replication_pb2 import FollowedPartition, FollowPartition, FollowResponse
+from ottla.v1.replication_pb2 import FollowedPartition, FollowPartition
 from ottla.v1.types_pb2 import Error
 
 MESSAGE_CHARACTERS_MAX: Final = 500
@@ -245,7 +246,7 @@ class SendProgress:
 
     def _read_cached(self, max_bytes: int) -> LogRead | None:
         log = self.partition.log
-        return log.read(
+        return self.partition.take_recent(self._next_offset, max_bytes=max_bytes) or log.read(
             self._next_offset,
             max_bytes=max_bytes,
             end_offset=log.log_end_offset,
@@ -258,19 +259,19 @@ class SendProgress:
         log = self.partition.log
         return log.read(self._next_offset, max_bytes=max_bytes, end_offset=log.log_end_offset)
 
-    def put(self, response: FollowResponse, read: LogRead | None) -> None:
+    def put(self, response: Response, read: LogRead | None) -> None:
         """Add to ``response`` what was read, or the offsets alone."""
         partition = self.partition
         self._sent_high_watermark = partition.high_watermark
         self._sent_log_start = partition.log.log_start_offset
-        answer = response.partitions.add(
+        answer = FollowedPartition(
             handle=self.handle,
             generation=self.generation,
             high_watermark=self._sent_high_watermark,
             log_start_offset=self._sent_log_start,
         )
+        response.append((answer, b"" if read is None else read.records))
         if read is not None:
-            answer.records = bytes(read.records)
             if self._large is not None:
                 answer.rest_bytes = self._large.rest_bytes
                 if answer.rest_bytes:

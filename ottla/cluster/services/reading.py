@@ -31,6 +31,7 @@ from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.cluster.replication.divergence import divergence
 from ottla.cluster.services.aborted_records import without_aborted
+from ottla.cluster.services.read_ahead import ReadAhead
 from ottla.model.errors import (
     FencedLeaderEpochError,
     InvalidRequestError,
@@ -48,7 +49,6 @@ from ottla.model.limits import (
 )
 from ottla.runtime.files import Buffer
 from ottla.storage.log.leader_epochs import EpochEnd
-from ottla.storage.log.log import PartitionLog
 from ottla.storage.segment.damage import DamagedLogError
 from ottla.storage.segment.reader import LogRead
 from ottla.storage.segment.transaction_index import AbortedTransaction
@@ -78,6 +78,7 @@ class ConsumerReader:
         """
         self._partitions = partitions
         self._readers = readers
+        self._ahead = ReadAhead()
         self._replicas = replicas
 
     def committed_end(self, requested: PartitionToFetch) -> Offset:
@@ -128,10 +129,10 @@ class ConsumerReader:
             try:
                 if requested.read_committed:
                     read, aborted = await self._read_committed(
-                        log, offset, limits, last_stable_offset, requested
+                        partition, offset, limits, last_stable_offset, requested
                     )
                 else:
-                    read = await self._read_log(log, offset, limits, high_watermark)
+                    read = await self._read_log(partition, offset, limits, high_watermark)
             except DamagedLogError as error:
                 partition.damage_found(error)
                 raise
@@ -156,7 +157,7 @@ class ConsumerReader:
 
     async def _read_committed(
         self,
-        log: PartitionLog,
+        partition: Partition,
         offset: Offset,
         limits: ReadLimits,
         end_offset: Offset,
@@ -166,8 +167,9 @@ class ConsumerReader:
 
         If they are to be left out and nothing else is there, read on.
         """
+        log = partition.log
         while True:
-            read = await self._read_log(log, offset, limits, end_offset)
+            read = await self._read_log(partition, offset, limits, end_offset)
             if not read.records:
                 return read, ()
             end = Offset(read.next_offset)
@@ -186,19 +188,22 @@ class ConsumerReader:
             await asyncio.sleep(0)
 
     async def _read_log(
-        self, log: PartitionLog, offset: Offset, limits: ReadLimits, end_offset: Offset
+        self, partition: Partition, offset: Offset, limits: ReadLimits, end_offset: Offset
     ) -> LogRead:
         read_log = partial(
-            log.read,
+            partition.log.read,
             offset,
             max_bytes=limits.max_bytes,
             minimum_one=limits.minimum_one,
             end_offset=end_offset,
         )
-        read = read_log(cached_only=True)
+        read = self._ahead.take(partition, offset, max_bytes=limits.max_bytes, end=end_offset)
+        read = read or read_log(cached_only=True)
         if read is None:
             read = await asyncio.get_running_loop().run_in_executor(self._readers, read_log)
             assert read is not None, "a read that may wait does not give up"
+        else:
+            self._ahead.go_on(partition, read, max_bytes=limits.max_bytes, end=end_offset)
         return read
 
     def _find(self, requested: PartitionToFetch) -> Partition:

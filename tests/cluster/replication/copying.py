@@ -19,7 +19,7 @@ from ottla.config.addresses import Address
 from ottla.model.errors import BrokerNotAvailableError, OttlaError
 from ottla.model.ids import BrokerId, LeaderEpoch, MetadataOffset, Offset, PartitionEpoch, TopicId
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
-from ottla.v1.replication_pb2 import FollowRequest, FollowResponse
+from ottla.v1.replication_pb2 import FollowRequest
 from tests.cluster.world import ME, OTHER, SlowDisk, World, broker, partition, until
 
 ORDERS = TopicId(UUID(int=77))
@@ -32,7 +32,7 @@ class Pipe:
         self.requests: list[FollowRequest] = []
         """What was asked, in order."""
         self._requested: asyncio.Queue[FollowRequest | None] = asyncio.Queue()
-        self._answered: asyncio.Queue[FollowResponse | None] = asyncio.Queue()
+        self._answered: asyncio.Queue[bytes | None] = asyncio.Queue()
         self._reason: OttlaError = BrokerNotAvailableError("the far end closed the call")
         self.serving = asyncio.create_task(self._serve(streams))
 
@@ -48,8 +48,8 @@ class Pipe:
         while (request := await self._requested.get()) is not None:
             yield request
 
-    async def _hear(self, response: FollowResponse) -> None:
-        self._answered.put_nowait(FollowResponse.FromString(response.SerializeToString()))
+    async def _hear(self, response: bytes) -> None:
+        self._answered.put_nowait(response)
 
     async def write(self, request: FollowRequest) -> bool:
         if self.serving.done():
@@ -58,7 +58,7 @@ class Pipe:
         self._requested.put_nowait(request)
         return True
 
-    async def responses(self) -> AsyncIterator[FollowResponse]:
+    async def responses(self) -> AsyncIterator[bytes]:
         while (response := await self._answered.get()) is not None:
             yield response
         raise self._reason

@@ -95,9 +95,9 @@ class Follower:
         while (request := await self._requests.get()) is not None:
             yield request
 
-    async def _hear(self, response: FollowResponse) -> None:
+    async def _hear(self, response: bytes) -> None:
         await self.reads.wait()
-        self.messages.append(response)
+        self.messages.append(FollowResponse.FromString(response))
 
     # --- What it says ---
 

@@ -218,11 +218,11 @@ async def test_largest_batches_are_sent_in_pieces_among_the_records_of_others(
 ) -> None:
     await leading.put_orders(max_message_bytes="20000000")
     follower = await following(leading, 0, 1)
-    follower.say(credit_bytes=64 << 20)
     append(leading, bytes(12_000_000))
     await follower.heard(lambda: follower.of(0))
 
     append(leading, number=1)
+    follower.say(credit_bytes=64 << 20)
 
     await follower.heard(lambda: follower.of(0)[-1].rest_bytes == 0)
     pieces = follower.of(0)

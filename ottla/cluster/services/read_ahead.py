@@ -1,0 +1,95 @@
+"""Reads what a consumer that is behind will ask for next, while it takes in what it was sent.
+
+A consumer has one fetch under way. Without this, the broker reads and checks batches while the
+consumer waits, and then waits for the consumer. Only the page cache is read, one partition in each
+turn of the event loop: threads cost as much as they gain.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import TypeAlias
+
+from ottla.cluster.partitions.partition import Partition
+from ottla.model.errors import OttlaError
+from ottla.model.ids import Offset
+from ottla.model.limits import READ_AHEAD_BYTES_MAX, READ_AHEAD_BYTES_MIN, READ_AHEAD_KEPT_MS
+from ottla.storage.segment.reader import LogRead
+
+_Place: TypeAlias = tuple[Partition, int]
+
+
+@dataclass(slots=True)
+class _Wanted:
+    max_bytes: int
+    end: Offset
+    cuts: int
+    expiry: asyncio.TimerHandle
+    read: LogRead | None = None
+
+
+class ReadAhead:
+    """For all consumers of a broker. Used on the event loop."""
+
+    def __init__(
+        self, *, bytes_max: int = READ_AHEAD_BYTES_MAX, kept_ms: int = READ_AHEAD_KEPT_MS
+    ) -> None:
+        self._kept_ms = kept_ms
+        self._wanted: dict[_Place, _Wanted] = {}
+        self._unread: deque[_Place] = deque()
+        self.room_bytes = bytes_max
+
+    def go_on(self, partition: Partition, last: LogRead, *, max_bytes: int, end: Offset) -> None:
+        """Soon read what follows ``last``, if that was large and as much again is there."""
+        place = (partition, last.next_offset)
+        if (
+            not READ_AHEAD_BYTES_MIN <= len(last.records) <= max_bytes <= self.room_bytes
+            or end - last.next_offset < last.next_offset - last.base_offset
+            or place in self._wanted
+            or len(self._unread) >= READ_AHEAD_BYTES_MAX // READ_AHEAD_BYTES_MIN
+        ):
+            return
+        loop = asyncio.get_running_loop()
+        expiry = loop.call_later(self._kept_ms / 1000, self._forget, place)
+        self._wanted[place] = _Wanted(max_bytes, end, partition.log.cuts, expiry)
+        self.room_bytes -= max_bytes
+        if not self._unread:
+            loop.call_soon(loop.call_soon, self._read_one)  # The response is sent in between.
+        self._unread.append(place)
+
+    def take(
+        self, partition: Partition, offset: Offset, *, max_bytes: int, end: Offset
+    ) -> LogRead | None:
+        """Return what was read from ``offset`` if it fits; ``None``: the caller reads the log."""
+        if (partition, offset) not in self._wanted or max_bytes < READ_AHEAD_BYTES_MIN:
+            return None  # A response that is full leaves it for the next one.
+        wanted = self._forget((partition, offset))
+        read, log = wanted.read, partition.log
+        if read is None or log.cuts != wanted.cuts or offset < log.log_start_offset:
+            return None
+        return read if 0 < len(read.records) <= max_bytes and read.next_offset <= end else None
+
+    def _read_one(self) -> None:
+        partition, offset = place = self._unread.popleft()
+        if self._unread:
+            asyncio.get_running_loop().call_soon(self._read_one)
+        wanted = self._wanted.get(place)
+        is_served = partition.is_leader or (partition.is_follower and not partition.is_truncating)
+        if wanted is not None and is_served:
+            with suppress(OttlaError):  # The consumer's own read finds out, and reports it.
+                wanted.read = partition.log.read(
+                    Offset(offset),
+                    max_bytes=wanted.max_bytes,
+                    end_offset=wanted.end,
+                    minimum_one=False,
+                    cached_only=True,
+                )
+
+    def _forget(self, place: _Place) -> _Wanted:
+        wanted = self._wanted.pop(place)
+        wanted.expiry.cancel()
+        self.room_bytes += wanted.max_bytes
+        return wanted
