@@ -9,10 +9,7 @@ defaults of a new topic).
 
 from __future__ import annotations
 
-import subprocess
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
@@ -21,7 +18,7 @@ from benchmarks.load.tool import BULK, Load, build_for_kafka
 from benchmarks.processes import cpu_s
 from benchmarks.report import Figure, rounds
 from compat.installation import NotAvailableError
-from ottla.testing.broker_process import BrokerProcess, free_port
+from ottla.testing.broker_process import BrokerProcess
 
 PARTITIONS: Final = 4
 RECORDS: Final = 4_000_000
@@ -52,7 +49,7 @@ def measure(directory: Path) -> list[Figure]:
             consumed.append(_rate(client, "consume", address, topic))
             produce_cpu.append((between_s - began_s) * 1e3 / MEGABYTES)
             consume_cpu.append((cpu_s([broker.pid]) - between_s) * 1e3 / MEGABYTES)
-    with _sink() as address:
+    with kafka_sink.running(PARTITIONS, RECORD_BYTES) as address:
         sunk = rounds(lambda: _rate(client, "produce", address, "sink"), count=ROUNDS)
         given = rounds(lambda: _rate(client, "consume", address, "sink"), count=ROUNDS)
     return [
@@ -81,22 +78,3 @@ def _rate(client: Path, action: str, address: str, topic: str) -> float:
     )
     move = load.produce if action == "produce" else load.consume
     return move(records=RECORDS).records_per_s
-
-
-@contextmanager
-def _sink() -> Iterator[str]:
-    """Run the broker that does nothing; give its address."""
-    port = free_port()
-    command = [
-        sys.executable,
-        "-m",
-        kafka_sink.__name__,
-        *map(str, (port, PARTITIONS, RECORD_BYTES)),
-    ]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
-        try:
-            assert process.stdout is not None
-            assert process.stdout.readline().strip() == kafka_sink.READY
-            yield f"127.0.0.1:{port}"
-        finally:
-            process.terminate()

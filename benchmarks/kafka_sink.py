@@ -10,8 +10,10 @@ sockets and this little Python, which is what is left if a real broker costs not
 from __future__ import annotations
 
 import asyncio
+import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from struct import Struct
 from typing import Any, Final, cast
 from uuid import UUID
@@ -20,6 +22,7 @@ import uvloop
 
 from benchmarks.batches import ready_made_batch
 from ottla.record.batch import restamp_in_place
+from ottla.testing.broker_process import free_port
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.codec import read_request
 from ottla.wire.frames import read_request_header, write_response_frame
@@ -215,6 +218,20 @@ async def serve(port: int, partitions: int, record_bytes: int) -> None:
     server = await loop.create_server(lambda: Sink(port, partitions, batch), "127.0.0.1", port)
     print(READY, flush=True)
     await server.serve_forever()
+
+
+@contextmanager
+def running(partitions: int, record_bytes: int) -> Iterator[str]:
+    """Run it in a process of its own; give its address."""
+    port = free_port()
+    command = [sys.executable, "-m", __name__, *map(str, (port, partitions, record_bytes))]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            assert process.stdout is not None
+            assert process.stdout.readline().strip() == READY
+            yield f"127.0.0.1:{port}"
+        finally:
+            process.terminate()
 
 
 if __name__ == "__main__":

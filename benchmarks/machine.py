@@ -9,6 +9,8 @@ import statistics
 import tempfile
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from pathlib import Path
 
 from benchmarks.report import Figure
@@ -45,7 +47,7 @@ def limits(directory: Path) -> list[Figure]:
         Figure(
             name="write() of 64 KiB + fdatasync()",
             unit="ms (median)",
-            rounds=[_synced_write(directory) for _ in range(3)],
+            rounds=[statistics.median(sync_times_ms(directory, BATCH_BYTES)) for _ in range(3)],
             lower_is_better=True,
         ),
     ]
@@ -93,13 +95,35 @@ def page_cache_write(directory: Path, total_bytes: int = 256 * MIB) -> float:
         return total_bytes / (time.perf_counter() - started) / 1e6
 
 
-def _synced_write(directory: Path) -> float:
-    chunk = os.urandom(BATCH_BYTES)
+def sync_times_ms(directory: Path, size_bytes: int, *, count: int = 200) -> list[float]:
+    """How long each append with its sync takes, the shortest first."""
+    chunk = os.urandom(size_bytes)
     taken: list[float] = []
     with tempfile.NamedTemporaryFile(dir=directory) as file:
-        for _ in range(200):
+        for _ in range(count):
             started = time.perf_counter()
             os.write(file.fileno(), chunk)
             os.fdatasync(file.fileno())
             taken.append((time.perf_counter() - started) * 1e3)
-    return statistics.median(taken)
+    return sorted(taken)
+
+
+def synced_mb_s(directory: Path, *, seconds: float, files: int = 4) -> float:
+    """What the disk takes from threads that each append 8 MiB to a file, sync it, and go on."""
+    chunk = os.urandom(8 * MIB)
+
+    def write(descriptor: int) -> int:
+        written = 0
+        while not written or time.perf_counter() - started < seconds:
+            written += os.write(descriptor, chunk)
+            os.fdatasync(descriptor)
+            # Or finding new pages for the cache is measured, too.
+            os.posix_fadvise(descriptor, 0, 0, os.POSIX_FADV_DONTNEED)
+        return written
+
+    with ExitStack() as stack, ThreadPoolExecutor(files) as threads:
+        opened = [stack.enter_context(tempfile.TemporaryFile(dir=directory)) for _ in range(files)]
+        os.sync()
+        started = time.perf_counter()
+        total_bytes = sum(threads.map(write, (file.fileno() for file in opened)))
+        return total_bytes / (time.perf_counter() - started) / 1e6

@@ -133,7 +133,12 @@ class Bench:
                 return
 
     def quiet_meter(self, system: System) -> Meter:
-        """Wait, for a short time at most, until no broker is busy; then begin to count."""
+        """Begin to count when it is quiet."""
+        self.wait_for_quiet()
+        return Meter(system)
+
+    def wait_for_quiet(self) -> None:
+        """Wait, for a short time at most, until no broker is busy."""
         os.sync()
         pids = [pid for each in self._running for pid in each.pids]
         for _ in range(int(10 * self.scale)):
@@ -142,7 +147,6 @@ class Bench:
             if processes.cpu_s(pids) - before_s < 0.04:
                 break
         os.sync()
-        return Meter(system)
 
     def record(
         self,
@@ -163,8 +167,7 @@ class Bench:
             machine=machine.describe(),
         )
         self.results.add(self.scenario, found)
-        shown = ", ".join(f"{name} {value:,.2f}" for name, value in figures.items())
-        say(f"  {work}, {system.name}: {shown}" + "".join(f" † {each}" for each in doubts))
+        say(f"  {found}")
 
 
 def say(text: str) -> None:

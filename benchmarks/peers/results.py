@@ -16,6 +16,7 @@ OTTLA: Final = "Ottla"
 KAFKA: Final = "Apache Kafka"
 NATS: Final = "NATS JetStream"
 SYSTEMS: Final = (OTTLA, KAFKA, NATS)
+LIMIT: Final = "the machine's limit"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,6 +32,10 @@ class Round:
     """Why it cannot be trusted."""
     version: str = ""
     machine: str = ""
+
+    def __str__(self) -> str:
+        shown = ", ".join(f"{name} {value:,.2f}" for name, value in self.figures.items())
+        return " † ".join((f"{self.work}, {self.system}: {shown}", *self.doubts))
 
 
 @dataclass(slots=True)

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from benchmarks.peers.results import KAFKA, OTTLA, SYSTEMS, Round, counted
+from benchmarks.peers.results import KAFKA, LIMIT, OTTLA, SYSTEMS, Round, counted
 from benchmarks.systems.kafka_protocol import RULES
 
 SIZES: Final = {100: "100 B", 1_000: "1 KB", 10_000: "10 KB"}
@@ -79,8 +79,8 @@ SECTIONS: Final[Mapping[str, Sequence[Row]]] = {
 def table(rounds: Sequence[Round], *, with_goals: bool) -> str:
     """Return Markdown, with the rows and columns that there are rounds of."""
     versions = {each.system: each.version for each in rounds}
-    systems = [system for system in SYSTEMS if system in versions]
-    head = ["", *(f"{system} {versions[system]}" for system in systems), "Ottla / Kafka"]
+    systems = [system for system in (*SYSTEMS, LIMIT) if system in versions]
+    head = ["", *(f"{system} {versions[system]}".strip() for system in systems), "Ottla / Kafka"]
     head += ["goal"] * with_goals
     lines = [head, ["---", *["--:"] * (len(head) - 1)]]
     for title, rows in SECTIONS.items():
@@ -103,9 +103,9 @@ def _cells(row: Row, rounds: Sequence[Round], systems: Sequence[str]) -> list[st
     cells, medians, marks = [row.title], {}, {}
     for system in systems:
         # The others never sync, so they have one figure for both.
-        work = row.work if system == OTTLA else row.work.replace("cached", "produce")
+        work = row.work if system in (OTTLA, LIMIT) else row.work.replace("cached", "produce")
         found = counted(rounds, work, system)
-        if not found:
+        if not found or row.figure not in found[0].figures:
             cells.append("")
             continue
         values = [each.figures[row.figure] for each in found]

@@ -7,6 +7,7 @@ from functools import partial
 from typing import Final
 
 from benchmarks.load.tool import BULK, Moved
+from benchmarks.peers import limits
 from benchmarks.peers.bench import Bench, Meter
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
 from benchmarks.systems.ottla_brokers import Ottla
@@ -50,6 +51,14 @@ def _compare(bench: Bench, systems: Sequence[System], sizes: Sequence[int]) -> N
         for system, configs in bench.turns(entrants):
             with bench.attempt(system.name):
                 _round(bench, system, size, configs)
+                if isinstance(system, Ottla) and not (configs or system.security):
+                    limits.of_throughput(
+                        bench,
+                        record_bytes=size,
+                        partitions=PARTITIONS,
+                        replicas=system.size,
+                        seconds=SECONDS * bench.scale,
+                    )
 
 
 def _warm_up(bench: Bench, system: System) -> None:
