@@ -192,7 +192,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             pause_max_ms=(20, 60),
         ),
         found_by=frozenset({"AcknowledgedIsDurable", "LeaderCompleteness"}),
-        first_seed=15,
+        first_seed=20,
         seeds_max=40,
     ),
     "forgotten-vote": PlantedFault(
@@ -268,6 +268,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             weights=_WRONG_FILES,
         ),
         found_by=frozenset({"LeaderCompleteness"}),
+        first_seed=15,
         seeds_max=80,
     ),
     "copies-believed": PlantedFault(
@@ -280,6 +281,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             pause_max_ms=(1_000, 2_000),
         ),
         found_by=frozenset({"MetadataLogMatching", "ElectionSafety", "BrokerKeepsRunning"}),
+        first_seed=25,
         seeds_max=80,
     ),
     "aborted-reads": PlantedFault(
@@ -312,7 +314,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             interval_ms=(300, 500),
         ),
         found_by=frozenset({"NoLostWrite", "CommittedOffsetIsKept"}),
-        first_seed=36,
+        first_seed=88,
         seeds_max=40,
     ),
     "torn-transaction": PlantedFault(
@@ -344,6 +346,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         what="a producer that has a successor may go on",
         profile=replace(_TRANSACTIONS, machinery=Machinery(transactions=FencesNobody)),
         found_by=frozenset({"FencedWritesNothing"}),
+        first_seed=2,
     ),
     "processed-twice": PlantedFault(
         what="offsets that are committed in a transaction do not count",

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import os
 import random
 import socket
 import sys
@@ -57,7 +58,12 @@ class HeldPort:
 
 
 def _take() -> tuple[socket.socket, int]:
-    start = random.randrange(len(_PORTS))  # noqa: S311 -- so that few look at the same
+    # Each worker of pytest-xdist begins in a part of its own: a port that another one has released
+    # may still be meant for a broker.
+    share = len(_PORTS) // int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
+    worker = os.environ.get("PYTEST_XDIST_WORKER", "").removeprefix("gw")
+    first = share * int(worker) if worker.isdecimal() else 0
+    start = (first + random.randrange(share)) % len(_PORTS)  # noqa: S311 -- few look at the same
     for port in chain(_PORTS[start:], _PORTS[:start]):
         holder = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
         with contextlib.suppress(OSError):

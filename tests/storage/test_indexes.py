@@ -46,6 +46,23 @@ def test_entries_wait_in_memory_until_they_are_spilled(disk: SimulatedDisk) -> N
     assert len(entries) == 2
 
 
+@pytest.mark.parametrize("kept", [0, 512, 700])
+def test_search_of_a_large_file_knows_nothing_of_entries_that_were_cut(disk, kept) -> None:
+    entries = pairs(disk)
+    keys = []
+    for step in (10, 20):
+        entries.keep(len(keys))
+        for number in range(len(keys), 2_049):
+            keys.append(number * step)
+            entries.append(number * step, number)
+        entries.spill()
+
+        counts = [entries.count_at_most(lambda entry: entry[0], key) for key in (-1, *keys)]
+
+        assert counts == list(range(2_050))
+        del keys[kept:]
+
+
 @pytest.mark.parametrize("spilled", [0, 3, 7, 10])
 def test_search_finds_entries_wherever_they_are(disk: SimulatedDisk, spilled: int) -> None:
     entries = pairs(disk)

@@ -40,6 +40,7 @@ class HeldLog:
     @property
     def log(self):
         return SimpleNamespace(
+            log_start_offset=3,
             log_end_offset=self.end,
             leader_epochs=SimpleNamespace(latest=EpochStart(LeaderEpoch(3), 0)),
             recovery=SimpleNamespace(clean=self.clean, condition=self.condition),
@@ -196,3 +197,9 @@ async def test_report_is_repeated_until_the_metadata_log_says_who_leads() -> Non
     running.cancel()
 
     assert [request.logs[0].end_offset for request in controller.requests] == [40, 40]
+
+
+def test_report_says_where_the_log_begins() -> None:
+    (report,) = due(Hosted({WEB: HeldLog()}, leaderless={WEB}), image_of(leader=NO_BROKER))
+
+    assert report.start_offset == 3

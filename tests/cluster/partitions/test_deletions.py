@@ -77,3 +77,9 @@ async def test_asking_again_waits_again(pair: Pair) -> None:
     pair.two.connected.set()
 
     assert await deleting == [2]
+
+
+async def test_new_leader_makes_up_for_the_deletion_that_its_election_names(pair: Pair) -> None:
+    await pair.change(leader=pair.two.broker_id, deleted_before=2)
+
+    assert pair.two.partition("orders").log.log_start_offset == 2
