@@ -51,7 +51,7 @@ from ottla.model.administration import (
 )
 from ottla.model.errors import OttlaError, Result, UnknownTopicIdError
 from ottla.model.ids import BrokerId, TopicId, TopicPartition
-from ottla.model.image import ClusterImage, TopicImage
+from ottla.model.image import BrokerImage, ClusterImage, TopicImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
 from ottla.security.access import AccessRules
 
@@ -263,6 +263,9 @@ class AuthorizedClusterService:
             self._seen(names), allow_auto_creation=allow_auto_creation and self._may_create(names)
         )
         return self._with_refused(names, found) if names else visible(self._authorizer, (), found)
+
+    def just_fenced(self) -> Sequence[BrokerImage]:
+        return self._inner.just_fenced()
 
     async def find_topics(
         self, names: Sequence[str], *, allow_auto_creation: bool

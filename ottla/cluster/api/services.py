@@ -43,7 +43,7 @@ from ottla.model.ids import (
     TopicId,
     TopicPartition,
 )
-from ottla.model.image import ClusterImage, PartitionImage, TopicImage
+from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
 from ottla.record.batch import RecordBatch, TimestampType
 from ottla.runtime.files import Buffer
@@ -416,6 +416,9 @@ class ClusterService(Protocol):
         self, names: Sequence[str], *, allow_auto_creation: bool
     ) -> list[tuple[str, Result[TopicDescription]]]:
         """Describe the topics named, creating them if that is asked for and allowed; or all."""
+
+    def just_fenced(self) -> Sequence[BrokerImage]:
+        """Return the brokers that served until a moment ago."""
 
     async def find_topics(
         self, names: Sequence[str], *, allow_auto_creation: bool

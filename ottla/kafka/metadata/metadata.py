@@ -20,7 +20,7 @@ from ottla.kafka.authorized_operations import (
 )
 from ottla.kafka.data.current_leaders import AddressOf
 from ottla.kafka.handling import Api, RequestContext
-from ottla.kafka.metadata.reachable_brokers import ReachableBrokers
+from ottla.kafka.metadata.reachable_brokers import ReachableBroker, ReachableBrokers
 from ottla.kafka.metadata.topic_partitions import TopicPartitions
 from ottla.model.acls import CLUSTER, Resource, ResourceType
 from ottla.model.errors import (
@@ -73,6 +73,13 @@ class MetadataHandler:
             refusal = error
         image = self._cluster.image
         reachable = ReachableBrokers(image, context.connection, self._address_of)
+        listed = list(reachable)
+        # For clients of topics (ottla.cluster.services.failover); tools see only who serves.
+        listed += (
+            ReachableBroker(fenced, address)
+            for fenced in (self._cluster.just_fenced() if request.topics else ())
+            if (address := self._address_of(fenced, context.connection)) is not None
+        )
         response = MetadataResponse(
             brokers=[
                 MetadataResponseBroker(
@@ -81,7 +88,7 @@ class MetadataHandler:
                     port=address.port,
                     rack=broker.rack or None,
                 )
-                for broker, address in reachable
+                for broker, address in listed
             ],
             cluster_id=image.cluster_id or None,
             controller_id=reachable.controller_id,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
-from dataclasses import replace
 
 import pytest
 
@@ -30,7 +29,6 @@ from tests.cluster.controller.control_plane import (
     control_plane,
     create,
 )
-from tests.cluster.replication.following import turns
 
 PARTITIONS = 2
 
@@ -41,7 +39,6 @@ class World:
     def __init__(self, plane: ControlPlane, *, auto_create: bool = True) -> None:
         self.plane = plane
         self.hosted = Hosted()
-        self.lost_leaders = {}
         self.service = BrokerClusterService(
             plane.metadata,
             BrokerTopicsService(plane.driver, plane.metadata, self.hosted),
@@ -50,7 +47,6 @@ class World:
             version="1.2.3",
             wall_ms=lambda: 1_700_000_000_000,
             auto_create_topics=auto_create,
-            lost_leaders=lambda: self.lost_leaders,
         )
 
     async def metadata(self, *names: str, create: bool = True) -> dict[str, str]:
@@ -231,35 +227,3 @@ async def test_partitions_without_a_leader_are_offline_on_every_broker(world: Wo
     world.hosted.offline[TopicPartition("web", 1)] = StorageError("damaged")
 
     assert world.service.offline_partitions() == 1
-
-
-# --- A leader that has just died ---
-
-
-async def asking_after_loss_of(world: World, broker: int, *, ago_s: float = 0) -> asyncio.Task:
-    world.lost_leaders[broker] = asyncio.get_running_loop().time() - ago_s
-    asking = asyncio.create_task(world.service.find_topics(["web"], allow_auto_creation=False))
-    await turns()
-    return asking
-
-
-async def test_client_that_asks_during_an_election_is_named_the_new_leader(world: World) -> None:
-    asking = await asking_after_loss_of(world, ME)
-    image = world.service.image
-    parts = tuple(replace(part, leader=9) for part in image.topics["web"].partitions)
-    elected = replace(image.topics["web"], partitions=parts)
-
-    world.plane.metadata.publish(replace(image, topics={"web": elected}))
-
-    assert await asking == [("web", elected)]
-
-
-async def test_leader_that_is_not_replaced_is_named_after_all(world: World) -> None:
-    asking = await asking_after_loss_of(world, ME, ago_s=0.7)
-
-    assert await asking == [("web", world.service.image.topics["web"])]
-
-
-@pytest.mark.parametrize(("broker", "ago_s"), [(ME, 1), (9, 0)])
-async def test_old_loss_or_that_of_another_broker_holds_nobody_up(world, broker, ago_s) -> None:
-    assert (await asking_after_loss_of(world, broker, ago_s=ago_s)).done()

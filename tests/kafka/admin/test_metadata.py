@@ -44,6 +44,16 @@ async def test_fenced_broker_is_left_out(kafka_server: AdminServer) -> None:
     assert [b.node_id for b in (await kafka_server.metadata()).brokers] == [1, 3]
 
 
+async def test_client_of_a_topic_is_still_listed_a_broker_that_was_just_fenced(
+    kafka_server,
+) -> None:
+    await kafka_server.create("web")
+    kafka_server.plane.fence(2)
+    kafka_server.plane.publish()
+
+    assert {b.node_id for b in (await kafka_server.metadata("web")).brokers} == {1, 2, 3}
+
+
 async def test_controller_that_cannot_be_reached_is_another_broker(
     kafka_server: AdminServer,
 ) -> None:
