@@ -1,6 +1,6 @@
 """What the machine allows at the same work, measured between the rounds of the systems.
 
-No broker is faster than the load tool is with one that does nothing. None that syncs before it
+The load tool is about as fast as it gets with a broker that does nothing. None that syncs before it
 acknowledges writes more than the disk takes, or answers sooner than one sync.
 """
 
