@@ -72,7 +72,7 @@ from ottla.model.ids import (
     TopicId,
     TopicPartition,
 )
-from ottla.model.image import BrokerImage, ClusterImage, TopicImage
+from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.log_condition import LogCondition
 from ottla.record.batch import restamp_in_place, split_batches
 from ottla.storage.log.leader_epochs import EpochEnd
@@ -456,9 +456,6 @@ class EmptyCluster:
     ) -> list[tuple[str, Result[TopicDescription]]]:
         del allow_auto_creation
         return [(name, UnknownTopicOrPartitionError(f"no topic {name}")) for name in names]
-
-    def just_fenced(self) -> Sequence[BrokerImage]:
-        return ()
 
     async def find_topics(
         self, names: Sequence[str], *, allow_auto_creation: bool
