@@ -9,8 +9,6 @@ import statistics
 import tempfile
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
 from pathlib import Path
 
 from benchmarks.report import Figure
@@ -106,24 +104,3 @@ def sync_times_ms(directory: Path, size_bytes: int, *, count: int = 200) -> list
             os.fdatasync(file.fileno())
             taken.append((time.perf_counter() - started) * 1e3)
     return sorted(taken)
-
-
-def synced_mb_s(directory: Path, *, seconds: float, files: int = 4) -> float:
-    """What the disk takes from threads that each append 8 MiB to a file, sync it, and go on."""
-    chunk = os.urandom(8 * MIB)
-
-    def write(descriptor: int) -> int:
-        written = 0
-        while not written or time.perf_counter() - started < seconds:
-            written += os.write(descriptor, chunk)
-            os.fdatasync(descriptor)
-            # Or finding new pages for the cache is measured, too.
-            os.posix_fadvise(descriptor, 0, 0, os.POSIX_FADV_DONTNEED)
-        return written
-
-    with ExitStack() as stack, ThreadPoolExecutor(files) as threads:
-        opened = [stack.enter_context(tempfile.TemporaryFile(dir=directory)) for _ in range(files)]
-        os.sync()
-        started = time.perf_counter()
-        total_bytes = sum(threads.map(write, (file.fileno() for file in opened)))
-        return total_bytes / (time.perf_counter() - started) / 1e6

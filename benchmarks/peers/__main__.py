@@ -2,7 +2,7 @@
 
 make bench-peers                        # everything
 make bench-peers ONLY=secure ROUNDS=5   # some scenarios again; the results of the others stay
-make bench-peers SYSTEMS=ottla,kafka    # some systems
+make bench-peers SYSTEMS=ottla,kafka    # some of ottla, kafka, nats, limit
 make bench-peers WARM=90 SCALE=3        # a longer warm-up at most, in seconds; longer rounds
 make bench-peers ROUNDS=0 DOCS=1        # install, measure nothing; kept results into the manual
 make bench-peers QUICK=1                # whether it works, with Ottla; the figures mean nothing
@@ -26,6 +26,7 @@ from benchmarks.peers import authorization, failover, latency, page, plots, star
 from benchmarks.peers.bench import Bench, say
 from benchmarks.peers.results import Results
 from benchmarks.systems.apache_kafka import ApacheKafka
+from benchmarks.systems.bare_brokers import BareBrokers
 from benchmarks.systems.jetstream import JetStream
 from benchmarks.systems.ottla_brokers import Ottla
 from compat.installation import ROOT, NotAvailableError
@@ -39,12 +40,12 @@ SCENARIOS: Final = {
     "failover": failover.measure,
     "start": start.measure,
 }
-KINDS: Final = {"ottla": Ottla, "kafka": ApacheKafka, "nats": JetStream}
+KINDS: Final = {"ottla": Ottla, "kafka": ApacheKafka, "nats": JetStream, "limit": BareBrokers}
 MANUAL: Final = ROOT / "docs" / "benchmarks.md"
 
 _BUILD: Final = ROOT / "build"
 _FULL: Final = {"rounds": 3, "scale": 1.0, "warm": 40.0, "systems": list(KINDS)}
-_QUICK: Final = {"rounds": 1, "scale": 0.08, "warm": 0.0, "systems": ["ottla"]}
+_QUICK: Final = {"rounds": 1, "scale": 0.08, "warm": 0.0, "systems": ["ottla", "limit"]}
 
 
 def main() -> int:

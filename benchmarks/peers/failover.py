@@ -25,7 +25,7 @@ _EAGER: Final = AT_ONCE | {
 
 def measure(bench: Bench) -> None:
     """Before a round, the victim of the last one is started again."""
-    for system in bench.turns(bench.systems(3)):
+    for system in bench.turns([each for each in bench.systems(3) if each.is_product]):
         with bench.attempt(system.name):
             system.start()
             with system.topic() as load:

@@ -11,7 +11,6 @@ from functools import partial
 from typing import Final
 
 from benchmarks.load.tool import AT_ONCE, Load
-from benchmarks.peers import limits
 from benchmarks.peers.bench import Bench
 from benchmarks.report import percentile
 from benchmarks.systems.system import System
@@ -32,8 +31,6 @@ def measure(bench: Bench) -> None:
             with bench.attempt(system.name):
                 loads[system] = topics.enter_context(system.topic())
                 bench.warm_up(system, partial(_warm_up, loads[system], bench.scale))
-        for _ in range(bench.rounds):
-            limits.of_latency(bench, "one-by-one")
         for action, (seconds, rate, settings) in _WORKS.items():
             for system in bench.turns(list(loads)):
                 with bench.attempt(system.name):

@@ -20,9 +20,8 @@ a warm-up, and share the cores with one load tool: librdkafka with `acks=all`, o
 stream for each partition. Ottla syncs before it acknowledges; the others, by default, do not.
 Latency at a fixed rate counts from when a record was due. End to end, clients gather records as
 they do by default: librdkafka for 5 ms. CPU for a megabyte is without the JVM's compilers.
-The machine's limit is what the load tool reaches with a broker that does nothing, or what the disk
-takes with syncs if that is less; for latency it is one sync. The disk binds only Ottla, and
-`sendfile` can pass the broker that does nothing, which still copies to its socket.
+The machine's limit is a program that takes turns with them and does only what no broker can leave
+out: it receives a batch, passes it on by plain TCP, writes and syncs it, and reads with `sendfile`.
 """
 _MARKS: Final = f"""\
 † Rounds are left out in which other processes, or the JVM's compilers, took more than

@@ -12,7 +12,7 @@ from benchmarks.peers.bench import Bench, Meter
 def measure(bench: Bench) -> None:
     """One system at a time. Formatting the logs of Apache Kafka does not count."""
     bench.stop()
-    for kind in bench.turns(bench.kinds):
+    for kind in bench.turns([each for each in bench.kinds if each.is_product]):
         system = kind(bench.directory, 3)
         meter = Meter(system)
         with bench.attempt(kind.name), system:

@@ -7,10 +7,8 @@ from functools import partial
 from typing import Final
 
 from benchmarks.load.tool import BULK, Moved
-from benchmarks.peers import limits
 from benchmarks.peers.bench import Bench, Meter
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
-from benchmarks.systems.ottla_brokers import Ottla
 from benchmarks.systems.system import System
 
 PARTITIONS: Final = 4
@@ -45,20 +43,12 @@ def _compare(bench: Bench, systems: Sequence[System], sizes: Sequence[int]) -> N
         with bench.attempt(system.name):
             _warm_up(bench, system)
         entrants.append((system, {}))
-        if isinstance(system, Ottla) and system.size > 1:
+        if system.syncs and system.size > 1:
             entrants.append((system, {"write.caching": "true"}))
     for size in sizes:
         for system, configs in bench.turns(entrants):
             with bench.attempt(system.name):
                 _round(bench, system, size, configs)
-                if isinstance(system, Ottla) and not (configs or system.security):
-                    limits.of_throughput(
-                        bench,
-                        record_bytes=size,
-                        partitions=PARTITIONS,
-                        replicas=system.size,
-                        seconds=SECONDS * bench.scale,
-                    )
 
 
 def _warm_up(bench: Bench, system: System) -> None:

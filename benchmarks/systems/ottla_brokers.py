@@ -15,6 +15,7 @@ class Ottla(KafkaProtocolSystem):
 
     name = "Ottla"
     version = metadata.version("ottla")
+    syncs = True
 
     def _command(self, broker: int) -> Sequence[str]:
         return [sys.executable, "-m", "ottla", *self._arguments(broker)]

@@ -27,6 +27,10 @@ class System(ABC):
 
     name: ClassVar[str]
     version: ClassVar[str]
+    is_product: ClassVar[bool] = True
+    """Whether its start and its fail-over mean anything."""
+    syncs: ClassVar[bool] = False
+    """Whether it acknowledges only what is synced, unless a topic has ``write.caching``."""
 
     def __init__(self, directory: Path, size: int) -> None:
         """Install what is missing, or raise :exc:`~compat.installation.NotAvailableError`."""
