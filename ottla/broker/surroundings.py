@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import time
 from collections.abc import Callable
 from concurrent.futures import Executor, ThreadPoolExecutor
 from dataclasses import dataclass, field
@@ -19,6 +20,7 @@ from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.controller.raft.engine import RaftEngine
 from ottla.coordinator.shard import GroupShard
 from ottla.coordinator.transactions.shard import TransactionShard
+from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.runtime.clock import Clock
 from ottla.runtime.files import FileSystem
 from ottla.runtime.worker import Worker, WorkerThread
@@ -54,6 +56,11 @@ class Surroundings:
     """Starts so many threads for single pieces of work."""
     sync_threads: int = SYNC_THREADS
     """Logs that are synced at the same time; more than one takes threads of the machine."""
+    syncs_on_loop: bool = True
+    """Whether the event loop may sync a lone append itself."""
+    stopwatch: Callable[[], float] = time.perf_counter
+    """Times syncs, in seconds."""
+    restart_point_bytes: int = RESTART_POINT_BYTES
     compactions: Callable[[], DoesCompactions] = CompactionProcess
     """Makes what compacts logs."""
     engine: Callable[..., RaftEngine] = RaftEngine

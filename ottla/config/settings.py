@@ -468,8 +468,8 @@ _OWN_ROWS: Final = (
         section=Section.STORAGE,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="ms"),
         default="60000",
-        documentation="How often the recovery points are written down. Recovery after a crash "
-        "reads the segments past them, so less means a faster start.",
+        documentation="How often the recovery points are written down, and after every 512 MiB. "
+        "Recovery after a crash reads what lies past them.",
     ),
     BrokerSetting(
         key="producer.id.expiration.ms",

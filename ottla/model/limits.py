@@ -242,6 +242,14 @@ DISK_RESERVE_SHARE: Final = 10
 """The reserve is at most one part in so many of the disk, whatever ``log.disk.reserve.bytes`` says:
 a small disk is there for records, too."""
 
+CHECKPOINT_BYTES: Final = 512 * MIB
+"""Written to all logs of a directory before checkpoints are, however soon: a start after a crash
+reads it again, in a second or so."""
+
+RESTART_POINT_BYTES: Final = 4 * MIB
+"""Written to one log before a checkpoint gives it a new restart point, which costs about as much
+as scanning a tenth of that."""
+
 DISK_PROBE_BYTES: Final = 1 * MIB
 """Written, synced and removed to see whether a full disk has room: a quota does not show in what
 is free."""
@@ -510,7 +518,7 @@ ISR_RETRY_BACKOFF_MS: Final = 200
 """Before a refused change of an in-sync set is proposed again. A broker that is being unfenced, a
 usual reason, takes about as long."""
 
-FOLLOW_MESSAGE_BYTES_MAX: Final = 1 * MIB
+FOLLOW_MESSAGE_BYTES_MAX: Final = 4 * MIB
 """Batches in one message to a follower, unless a single one is larger: it is copied on the event
 loop, and what is appended meanwhile waits for the next message."""
 
@@ -520,6 +528,10 @@ RECENT_APPENDS_BYTES_MAX: Final = 32 * MIB
 LOST_LEADER_WAIT_MAX_MS: Final = 750
 """After the link to a leader broke, requests for metadata wait this long at most for the next one.
 An election takes less, also where the controller died with it."""
+
+FOLLOWER_CACHED_BYTES: Final = 8 * MIB
+"""Of each log, the newest that a follower keeps in the page cache: what live consumers will ask
+for if it is elected. It gives back older ones whenever half as much has been added."""
 
 FOLLOW_TURN_BYTES_MIN: Final = 64 * KIB
 """Of one partition in one message if many have something to send: enough to read efficiently."""

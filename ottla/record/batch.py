@@ -62,6 +62,7 @@ _OUTLINE: Final = Struct(">qi4xbI2xi")
 _BASE_OFFSET: Final = Struct(">q")
 _LEADER_EPOCH: Final = Struct(">i")
 _LEADER_EPOCH_POSITION: Final = 12
+_CODECS: Final = tuple(sorted(Codec))
 
 
 class TimestampType(IntEnum):
@@ -112,7 +113,7 @@ class BatchHeader(NamedTuple):
                 f"the batch at offset {self.base_offset} names codec {number}; "
                 f"known are 0 to {Codec.ZSTD:d} (none, gzip, snappy, lz4, zstd)"
             )
-        return Codec(number)
+        return _CODECS[number]
 
     @property
     def timestamp_type(self) -> TimestampType:

@@ -58,6 +58,12 @@ class File(Protocol):
     def read_cached(self, position: int, size: int) -> bytes | None:
         """Like :meth:`read_at`, but ``None`` where that would have to wait for the disk."""
 
+    def drop_cached(self, end: int) -> None:
+        """Advise that what lies before ``end`` need not stay in the page cache; never raises.
+
+        What is not on the disk yet stays, but may begin to be written.
+        """
+
     def sync(self) -> None:
         """Return once everything appended so far, and the size, survive a crash (fdatasync)."""
 

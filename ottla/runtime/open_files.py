@@ -132,6 +132,11 @@ class OpenFile:
         with self._all.holding(self) as held:
             return held.read_cached(position, size)
 
+    def drop_cached(self, end: int) -> None:
+        inner = self.inner
+        if inner is not None:
+            inner.drop_cached(end)
+
     def sync(self) -> None:
         with self._all.holding(self) as held:
             if self.failure is not None:

@@ -57,6 +57,9 @@ class PatientFile:
     def read_cached(self, position: int, size: int) -> bytes | None:
         return _until_done(lambda: self._file.read_cached(position, size), self._wait)
 
+    def drop_cached(self, end: int) -> None:
+        self._file.drop_cached(end)
+
     def sync(self) -> None:
         def sync() -> None:
             with syncing():

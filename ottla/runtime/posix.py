@@ -25,6 +25,7 @@ import struct
 import sys
 import threading
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeAlias
 
@@ -137,6 +138,16 @@ class PosixFile:
             return _read(descriptor, position, size) if position >= recent else None
         finally:
             self._give_back()
+
+    def drop_cached(self, end: int) -> None:
+        with suppress(OSError, ValueError):
+            descriptor = self._borrow()
+            try:
+                if end > 0 and hasattr(os, "posix_fadvise"):  # 0 would mean all of the file
+                    self._appended_from = max(self._appended_from, end)
+                    os.posix_fadvise(descriptor, 0, end, os.POSIX_FADV_DONTNEED)
+            finally:
+                self._give_back()
 
     def sync(self) -> None:
         descriptor = self._borrow()

@@ -97,9 +97,12 @@ class SimulatedFile:
         assert position >= 0, position
         assert size >= 0, size
         self._check_open()
-        if self._node.cold:
+        if self._node.cold or position < self._node.dropped_to:
             return None
         return self._disk.read_node(self._path, self._node, position, size)
+
+    def drop_cached(self, end: int) -> None:
+        self._node.dropped_to = max(self._node.dropped_to, min(end, self._node.stable))
 
     def sync(self) -> None:
         self._check_open()
@@ -307,6 +310,7 @@ class SimulatedDisk:
             self._refuse_after_crash()
             self._raise_fault("read", path)
             node.cold = False
+            node.dropped_to = min(node.dropped_to, position)
             return bytes(node.content[position : position + size])
 
     def sync(self, path: Path, node: FileNode) -> None:

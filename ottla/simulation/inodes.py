@@ -35,6 +35,8 @@ class FileNode:
         """How many of its first bytes are sure to survive."""
         self.cold = False
         """Whether its bytes are not in the page cache."""
+        self.dropped_to = 0
+        """The bytes before it are not, in any case."""
         self._cut_off: list[_CutOff] = []
 
     def sync_to(self, size: int) -> None:

@@ -17,6 +17,7 @@ from ottla.controller.raft.settings import RaftSettings
 from ottla.coordinator.shard import GroupShard
 from ottla.coordinator.transactions.shard import TransactionShard
 from ottla.model.ids import BrokerId, TopicPartition
+from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.replication.follower import PartitionFollower
 from ottla.replication.leader import PartitionLeader
 from ottla.simulation import wrong_files
@@ -38,6 +39,8 @@ class ClusterSettings:
     session_timeout_ms: int
     replica_lag_time_max_ms: int
     segment_bytes: int
+    syncs_on_loop: bool = False
+    restart_point_bytes: int = RESTART_POINT_BYTES
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -22,6 +22,7 @@ from ottla.controller.raft.settings import RaftSettings
 from ottla.controller.requests import CreatedTopic, CreateTopics, NewTopic
 from ottla.model.errors import OttlaError, RetriableError, TopicAlreadyExistsError
 from ottla.model.ids import BrokerId, TopicPartition
+from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.replication.leader import ACKS_ALL
 from ottla.simulation.clients import (
     Load,
@@ -122,6 +123,8 @@ class Scenario:
             session_timeout_ms=world.between(1_000, 2_500),
             replica_lag_time_max_ms=world.between(*profile.lag_time_max_ms),
             segment_bytes=world.random.choice((1_024, 4_096, 1 << 20)),
+            syncs_on_loop=seed % 4 == 0,  # seldom: threads make more races
+            restart_point_bytes=1 if seed % 3 == 0 else RESTART_POINT_BYTES,
         )
         self.machines = [
             BrokerMachine(

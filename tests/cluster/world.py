@@ -261,11 +261,10 @@ class World:
             replicas=self.replicas,
             logs=self.logs,
             directory=self.directory,
+            flusher=self.flusher,
             clock=self.clock,
             log_thread=self.log_thread,
-            intervals=Intervals(
-                retention_check_ms=1_000, checkpoint_ms=60_000, producer_expiry_ms=600_000
-            ),
+            intervals=Intervals(retention_check_ms=1_000, checkpoint_ms=60_000),
         )
         self._serve()
         self._tasks: list[asyncio.Task[None]] = []

@@ -184,6 +184,11 @@ class SendProgress:
     # --- What is to be sent ---
 
     @property
+    def is_unacknowledged(self) -> bool:
+        """Whether whole batches were sent that the follower has not acknowledged."""
+        return self._acknowledged < self._next_offset
+
+    @property
     def has_more(self) -> bool:
         """Whether the log has records that were not sent."""
         return self.partition.log.log_end_offset > self._next_offset

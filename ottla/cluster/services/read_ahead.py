@@ -1,14 +1,19 @@
 """Reads what a consumer that is behind will ask for next, while it takes in what it was sent.
 
 A consumer has one fetch under way. Without this, the broker reads and checks batches while the
-consumer waits, and then waits for the consumer. Only the page cache is read, one partition in each
-turn of the event loop: threads cost as much as they gain.
+consumer waits, and then waits for the consumer. The page cache is read on the event loop, one
+partition in each turn: threads cost as much as they gain.
+
+A consumer that had to wait for the disk stays with the threads until it has caught up. Its next
+records are mostly in the cache, for the kernel reads ahead, too; but whoever reads them also finds
+pages for those after them, which would hold up every producer for milliseconds.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections import deque
+from concurrent.futures import Executor
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import TypeAlias
@@ -17,6 +22,7 @@ from ottla.cluster.partitions.partition import Partition
 from ottla.model.errors import OttlaError
 from ottla.model.ids import Offset
 from ottla.model.limits import READ_AHEAD_BYTES_MAX, READ_AHEAD_BYTES_MIN, READ_AHEAD_KEPT_MS
+from ottla.runtime.futures import may_go_unretrieved
 from ottla.storage.segment.reader import LogRead
 
 _Place: TypeAlias = tuple[Partition, int]
@@ -29,6 +35,7 @@ class _Wanted:
     cuts: int
     expiry: asyncio.TimerHandle
     read: LogRead | None = None
+    on_thread: asyncio.Future[None] | None = None
 
 
 class ReadAhead:
@@ -42,8 +49,19 @@ class ReadAhead:
         self._unread: deque[_Place] = deque()
         self.room_bytes = bytes_max
 
-    def go_on(self, partition: Partition, last: LogRead, *, max_bytes: int, end: Offset) -> None:
-        """Soon read what follows ``last``, if that was large and as much again is there."""
+    def go_on(
+        self,
+        partition: Partition,
+        last: LogRead,
+        *,
+        max_bytes: int,
+        end: Offset,
+        threads: Executor | None = None,
+    ) -> None:
+        """Soon read what follows ``last``, if that was large and as much again is there.
+
+        With ``threads``, on one of them, and from the disk if need be.
+        """
         place = (partition, last.next_offset)
         if (
             not READ_AHEAD_BYTES_MIN <= len(last.records) <= max_bytes <= self.room_bytes
@@ -54,11 +72,20 @@ class ReadAhead:
             return
         loop = asyncio.get_running_loop()
         expiry = loop.call_later(self._kept_ms / 1000, self._forget, place)
-        self._wanted[place] = _Wanted(max_bytes, end, partition.log.cuts, expiry)
+        self._wanted[place] = wanted = _Wanted(max_bytes, end, partition.log.cuts, expiry)
         self.room_bytes -= max_bytes
+        if threads is not None:
+            reading = loop.run_in_executor(threads, _read, place, wanted)
+            wanted.on_thread = may_go_unretrieved(reading)
+            return
         if not self._unread:
             loop.call_soon(loop.call_soon, self._read_one)  # The response is sent in between.
         self._unread.append(place)
+
+    def on_thread(self, partition: Partition, offset: Offset) -> asyncio.Future[None] | None:
+        """Return what to wait for before :meth:`take`, if a thread reads from ``offset``."""
+        wanted = self._wanted.get((partition, offset))
+        return None if wanted is None else wanted.on_thread
 
     def take(
         self, partition: Partition, offset: Offset, *, max_bytes: int, end: Offset
@@ -73,23 +100,30 @@ class ReadAhead:
         return read if 0 < len(read.records) <= max_bytes and read.next_offset <= end else None
 
     def _read_one(self) -> None:
-        partition, offset = place = self._unread.popleft()
+        place = self._unread.popleft()
         if self._unread:
             asyncio.get_running_loop().call_soon(self._read_one)
         wanted = self._wanted.get(place)
-        is_served = partition.is_leader or (partition.is_follower and not partition.is_truncating)
-        if wanted is not None and is_served:
-            with suppress(OttlaError):  # The consumer's own read finds out, and reports it.
-                wanted.read = partition.log.read(
-                    Offset(offset),
-                    max_bytes=wanted.max_bytes,
-                    end_offset=wanted.end,
-                    minimum_one=False,
-                    cached_only=True,
-                )
+        if wanted is not None:
+            _read(place, wanted, cached_only=True)
 
     def _forget(self, place: _Place) -> _Wanted:
         wanted = self._wanted.pop(place)
         wanted.expiry.cancel()
+        if wanted.on_thread is not None:
+            wanted.on_thread.cancel()
         self.room_bytes += wanted.max_bytes
         return wanted
+
+
+def _read(place: _Place, wanted: _Wanted, *, cached_only: bool = False) -> None:
+    partition, offset = place
+    if partition.is_leader or (partition.is_follower and not partition.is_truncating):
+        with suppress(OttlaError):  # The consumer's own read finds out, and reports it.
+            wanted.read = partition.log.read(
+                Offset(offset),
+                max_bytes=wanted.max_bytes,
+                end_offset=wanted.end,
+                minimum_one=False,
+                cached_only=cached_only,
+            )

@@ -197,13 +197,20 @@ class ConsumerReader:
             minimum_one=limits.minimum_one,
             end_offset=end_offset,
         )
+        threads = None
+        if (reading := self._ahead.on_thread(partition, offset)) is not None:
+            threads = self._readers
+            if not reading.done():
+                await asyncio.wait((reading,))
         read = self._ahead.take(partition, offset, max_bytes=limits.max_bytes, end=end_offset)
         read = read or read_log(cached_only=True)
         if read is None:
-            read = await asyncio.get_running_loop().run_in_executor(self._readers, read_log)
+            threads = self._readers
+            read = await asyncio.get_running_loop().run_in_executor(threads, read_log)
             assert read is not None, "a read that may wait does not give up"
-        else:
-            self._ahead.go_on(partition, read, max_bytes=limits.max_bytes, end=end_offset)
+        self._ahead.go_on(
+            partition, read, max_bytes=limits.max_bytes, end=end_offset, threads=threads
+        )
         return read
 
     def _find(self, requested: PartitionToFetch) -> Partition:
@@ -223,6 +230,8 @@ class ConsumerReader:
             partition = self._partitions.partitions.get(requested.topic_partition)
             if not requested.from_follower or partition is None or not partition.is_follower:
                 raise
+            assert partition.following is not None, partition
+            partition.following.is_read = True
             return partition
 
 

@@ -13,7 +13,7 @@ class RaftSettings:
 
     # --- Behaviour ---
 
-    heartbeat_interval_ms: int = 100
+    heartbeat_interval_ms: int = 250
     """How often an idle leader sends heartbeats."""
 
     election_timeout_min_ms: int = 1_000

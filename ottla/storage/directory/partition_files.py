@@ -9,6 +9,7 @@ whole name, not by how it ends:
     partition.metadata  leader-epoch-checkpoint                           of the log
     log-cut-checkpoint  log-loss-checkpoint                               of the log, mostly absent
     log-compaction-checkpoint  log-compaction-keys                        likewise
+    log-restart-checkpoint                                                of a log that is not small
     00000000000000000000.log.cleaned  .log.swap                           of a compaction
     leader-epoch-checkpoint.tmp                                           interrupted in the making
 """
@@ -32,6 +33,7 @@ from ottla.storage.format import (
 from ottla.storage.log.compaction_note import FILE_NAME as COMPACTION_FILE
 from ottla.storage.log.leader_epochs import FILE_NAME as EPOCHS_FILE
 from ottla.storage.log.loss_mark import FILE_NAME as LOSS_MARK_FILE
+from ottla.storage.log.restart_point import FILE_NAME as RESTART_POINT_FILE
 from ottla.storage.log.truncation_note import FILE_NAME as CUT_MARK_FILE
 
 TEMPORARY_SUFFIX: Final = ".tmp"
@@ -45,6 +47,7 @@ FILES_OF_LOGS: Final = frozenset(
         LOSS_MARK_FILE,
         COMPACTION_FILE,
         KEY_HASHES_FILE,
+        RESTART_POINT_FILE,
     }
 )
 """The files that a log has once, each replaced as a whole."""

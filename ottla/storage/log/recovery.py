@@ -10,7 +10,8 @@ A log that ends before has lost records, however sound the rest is. One that goe
 of that stop, and is recovered.
 
 After any other stop, the checkpoint names a *recovery point*, below which everything had been
-synced. The segments that end there or later are scanned: every batch, with its checksum.
+synced. The segments that end there or later are scanned: every batch, with its checksum, from
+the restart point on if there is one (:mod:`ottla.storage.log.restart_point`).
 
     recovery point              v
     [ segment 0 ][ segment 40 ......... ][ segment 80 ..... x??????? ]
@@ -30,7 +31,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
@@ -53,6 +54,7 @@ from ottla.storage.log.producer_replay import rebuild_transaction_index, replay
 from ottla.storage.log.producer_snapshots import ProducerSnapshots
 from ottla.storage.log.producer_state import ProducerStates
 from ottla.storage.log.removal import unlink
+from ottla.storage.log.restart_point import RestartPoint, cut_indexes, read_restart_point
 from ottla.storage.log.salvage import Loss
 from ottla.storage.log.segment_recovery import (
     enter_epoch,
@@ -69,7 +71,7 @@ from ottla.storage.log.truncation_note import (
 from ottla.storage.log_config import INT64_MAX, LogConfig
 from ottla.storage.segment.batch_scan import BatchScan
 from ottla.storage.segment.damage import Damage, DamagedLogError
-from ottla.storage.segment.segment import Segment, Segments
+from ottla.storage.segment.segment import Extent, Segment, Segments
 from ottla.storage.troubles import storage_error
 
 
@@ -179,6 +181,7 @@ class _Recovery:
         self._snapshots = ProducerSnapshots(self._directory, (), file_system=self._file_system)
         self._snapshots_written: list[Path] = []
         self._scans: list[BatchScan] = []
+        self._restart_point: RestartPoint | None = None
         self._cut: TailTruncation | None = None
         self._removed: tuple[str, ...] = ()
         self._deleted: tuple[Path, ...] = ()
@@ -199,11 +202,12 @@ class _Recovery:
 
     def report(self) -> RecoveryReport:
         """Say what it took."""
+        skipped_bytes = 0 if self._restart_point is None else self._restart_point.position
         return RecoveryReport(
             clean=self._clean,
             condition=self._condition(),
             segments_scanned=len(self._scans),
-            bytes_scanned=sum(scan.position for scan in self._scans),
+            bytes_scanned=sum(scan.position for scan in self._scans) - skipped_bytes,
             cut=self._cut,
             removed=self._removed,
             deleted=self._deleted,
@@ -271,7 +275,7 @@ class _Recovery:
             DamagedLogError: it ends before.
         """
         active = self._segments[-1]
-        active.adopt_tail()
+        active.adopt_tail(active.log.size)
         end_offset, size = active.extent
         self._refuse_if_durable(active.log.path, size, end_offset, "the log ends there")
         return end_offset == max(self._recovery_point, self._segments[0].base_offset)
@@ -294,19 +298,41 @@ class _Recovery:
         for segment in trusted:
             segment.synced = True
         self._refuse_if_emptied(trusted)
-        scan_start = self._segments[first].base_offset
-        self._derive(trusted, end_offset=scan_start)
+        start = Extent(self._segments[first].base_offset, 0)
+        # After a clean stop, which has proved to be none, the indexes are open already.
+        if not self._opening.clean and self._restart_in(first):
+            start = self._segments[first].extent
+            trusted = self._segments[: first + 1]
+        self._derive(trusted, end_offset=start.next_offset)
         if self._opening.start_is_durable and self._mark is None and not self._deleted:
             self._refuse_if_beheaded()
         # Later ones may be of records that were cut off since.
-        self._snapshots.remove_above(scan_start)
+        self._snapshots.remove_above(start.next_offset)
         for index in range(first, len(self._segments)):
             scan = scan_segment(
-                self._segments[index], leader_epochs=self._epochs, producers=self._producers
+                self._segments[index], start, leader_epochs=self._epochs, producers=self._producers
             )
             self._scans.append(scan)
             if not self._accept(index, scan):
                 return
+            start = Extent(self._segments[index].extent.next_offset, 0)
+
+    def _restart_in(self, index: int) -> bool:
+        """Take a segment as it is up to the restart point; return whether it has one."""
+        segment = self._segments[index]
+        point = read_restart_point(self._directory, file_system=self._file_system)
+        if (
+            point is None
+            or point.base_offset != segment.base_offset
+            or point.offset > self._recovery_point
+        ):
+            return False
+        cut_indexes(self._directory, point, file_system=self._file_system)
+        with suppress(DamagedLogError):  # the scan says where
+            segment.adopt_tail(point.position)
+            if segment.extent.next_offset == point.offset:
+                self._restart_point = point
+        return self._restart_point is not None
 
     def _derive(self, trusted: Sequence[Segment], *, end_offset: int) -> None:
         """Find leader epochs and producers as of ``end_offset``, which ends ``trusted``."""
@@ -488,6 +514,7 @@ class _Recovery:
             durability=durability,
             start_offset=start_offset,
             end_offset=end_offset,
+            restart_point=self._restart_point,
         )
 
     def _begin_anew(self, offset: int) -> None:

@@ -32,18 +32,19 @@ _LEADER_CHANGES_COMPARED: Final = 4
 
 
 def scan_segment(
-    segment: Segment, *, leader_epochs: LeaderEpochs, producers: ProducerStates
+    segment: Segment, start: Extent, *, leader_epochs: LeaderEpochs, producers: ProducerStates
 ) -> BatchScan:
     """Read every batch up to the first that is not sound, and derive everything from them.
 
-    The segment goes as far as the sound batches do. Returns the scan, which has the reason of its
-    end.
+    Everything is known of what lies before ``start``. The segment goes as far as the sound batches
+    do. Returns the scan, which has the reason of its end.
 
     Raises:
         StorageError: a control batch with the right checksum holds no transaction marker.
     """
-    segment.begin()
-    scan = BatchScan(segment.log, next_offset=segment.base_offset)
+    if not start.size_bytes:
+        segment.begin()
+    scan = BatchScan(segment.log, next_offset=start.next_offset, position=start.size_bytes)
     for position, batch in scan:
         header = batch.header
         span = Span(header.last_offset, header.size_bytes, header.newest_record_ms)

@@ -7,16 +7,26 @@ changed last when the log grows, and first when it is cut.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import closing, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 from ottla.model.errors import PassingStorageError, StorageError
 from ottla.model.ids import TopicPartition
 from ottla.runtime.files import FileSystem
+from ottla.storage.format import LOG_SUFFIX
 from ottla.storage.log.durability import Durability
 from ottla.storage.log.leader_epochs import LeaderEpochs
 from ottla.storage.log.producer_snapshots import ProducerSnapshots
 from ottla.storage.log.producer_state import ProducerStates
+from ottla.storage.log.restart_point import (
+    INDEX_SUFFIXES,
+    SNAPSHOT_SUFFIXES,
+    Prefix,
+    RestartPoint,
+    with_checksums,
+    write_restart_point,
+)
 from ottla.storage.log_config import LogConfig
 from ottla.storage.segment.segment import Segment, Segments
 from ottla.storage.troubles import storage_error
@@ -51,6 +61,8 @@ class LogState:
     """Exclusive: the offset of the next record."""
     cuts: int = 0
     """How often its end was cut off. What was known of its records may be wrong since."""
+    restart_point: RestartPoint | None = None
+    """The last one that was written down, unless the log was cut since."""
     swap: Swap | None = None
     """What compaction is about to replace."""
     failure: StorageError | None = None
@@ -111,6 +123,47 @@ class LogState:
         self._write_snapshot()
         self.segments.add(self.new_segment(self.end_offset, now_ms=now_ms))
         self.durability.forget_truncation()
+
+    def begin_restart_point(self) -> RestartPoint:
+        """Write what recovery needs to begin at the log's end; return it without checksums.
+
+        Does not sync.
+
+        Raises:
+            OSError: trying again is possible.
+        """
+        active = self.segments.active
+        active.indexes.finish()
+        active.transactions.finish()
+        self.snapshots.write(self.end_offset, self.producers)
+        self.snapshots.remove_all_but({segment.base_offset for segment in self.segments})
+        point = RestartPoint(active.base_offset, self.end_offset, {})
+        files = {LOG_SUFFIX: Prefix(active.extent.size_bytes)}
+        for suffix in (*INDEX_SUFFIXES, *SNAPSHOT_SUFFIXES):
+            path = point.path(self.directory, suffix)
+            files[suffix] = Prefix()
+            if self.file_system.exists(path):
+                with closing(self.file_system.open(path)) as file:
+                    files[suffix] = Prefix(file.size)
+        return point._replace(files=files)
+
+    def finish_restart_point(self, point: RestartPoint, *, cuts: int) -> None:
+        """Write the note, if the log has had no more ``cuts`` since. On the thread that cuts.
+
+        Waits for the disk. If it fails, recovery reads more; what else it means, appends find out.
+        """
+        if cuts != self.cuts:
+            return
+        earlier = self.restart_point
+        if earlier is not None and earlier.base_offset != point.base_offset:
+            earlier = None
+        self.restart_point = None
+        with suppress(OSError, ValueError):
+            point = with_checksums(
+                point, self.directory, file_system=self.file_system, earlier=earlier
+            )
+            write_restart_point(self.directory, point, file_system=self.file_system)
+            self.restart_point = point
 
     def finish(self) -> None:
         """Make the log and all that belongs to it durable: opening it again recovers nothing.

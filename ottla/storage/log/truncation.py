@@ -140,6 +140,7 @@ def _note_truncation(state: LogState, *, end_offset: int, believed_end: int) -> 
         log_start_offset_before=state.start_offset,
     )
     state.cuts += 1
+    state.restart_point = None
     try:
         remove_compacted_to(state.directory, file_system=state.file_system)
         state.durability.before_truncation(mark)

@@ -144,18 +144,18 @@ class Segment:
         """Take the log as it is, up to ``next_offset``: the segment is closed."""
         self.extent = Extent(next_offset, self.log.size)
 
-    def adopt_tail(self) -> None:
-        """Take the log as it is and find its end: the segment was written to until a clean stop.
+    def adopt_tail(self, size_bytes: int) -> None:
+        """Take so much of the log as it is and find its end: the indexes were finished there.
 
         Reads what follows the last index entry only, unless the indexes are wrong.
 
         Raises:
             DamagedLogError: the log does not end with a whole batch.
         """
-        self.extent = Extent(self.base_offset, self.log.size)
+        self.extent = Extent(self.base_offset, size_bytes)
         next_offset = self._catch_up()
-        self.extent = Extent(next_offset, self.log.size)
-        self.positions.note(next_offset, self.log.size)
+        self.extent = Extent(next_offset, size_bytes)
+        self.positions.note(next_offset, size_bytes)
 
     def checked_indexes(self, *, cached_only: bool = False) -> SegmentIndexes:
         """Return the indexes, having looked at them once and rebuilt them if they are unsound.

@@ -9,6 +9,7 @@ import pytest
 
 from ottla.model.errors import DiskFullError
 from ottla.model.ids import TopicPartition
+from ottla.model.limits import CHECKPOINT_BYTES, RESTART_POINT_BYTES
 from ottla.storage.directory.checkpoints import RECOVERY_POINT_FILE, OffsetCheckpoint
 from tests.cluster.world import DIRECTORY, World, batch, until
 
@@ -183,3 +184,26 @@ async def test_flush_that_had_no_room_is_done_again_for_who_waits(world: World) 
     await until_there_is_room(world)
 
     assert not isinstance(await waiting, Exception)
+
+
+async def test_checkpoint_gives_a_restart_point_to_logs_that_have_grown(world: World) -> None:
+    await world.appended(batch())
+    await world.create_topic("large", partitions=1)
+    for _ in range(1 + RESTART_POINT_BYTES // len(LARGE)):
+        await world.appended(LARGE, name="large")
+
+    world.clock.passed_ms += 60_000
+    await world.maintenance.run_due()
+
+    assert world.partition("large").log.bytes_since_restart_point == 0
+    assert world.partition().log.bytes_since_restart_point > 0
+
+
+async def test_checkpoint_does_not_wait_for_its_time_when_much_was_written(world: World) -> None:
+    await world.appended(batch())
+    world.directory.check_writable(CHECKPOINT_BYTES)
+
+    await world.maintenance.run_due()
+
+    written = OffsetCheckpoint(world.disk, DIRECTORY / RECOVERY_POINT_FILE).read()
+    assert written[TopicPartition("web", 0)] == 1

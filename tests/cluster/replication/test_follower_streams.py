@@ -129,7 +129,7 @@ async def test_what_is_appended_while_a_message_is_sent_is_in_the_next_one(
 
 async def test_no_more_is_sent_than_the_follower_has_room_for(leading: Leading) -> None:
     follower = await following(leading, 0)
-    for _ in range(40):
+    for _ in range(80):
         leading.begin(("orders", 0, batch(bytes(100_000))), acks=1)
 
     def sent_bytes() -> int:
@@ -138,9 +138,9 @@ async def test_no_more_is_sent_than_the_follower_has_room_for(leading: Leading) 
     await follower.heard(lambda: sent_bytes() >= CREDIT_BYTES)
     await turns()
 
-    assert sent_bytes() < 2 * CREDIT_BYTES + 200_000
-    follower.say(credit_bytes=4 * CREDIT_BYTES)
-    await follower.has(40)
+    assert sent_bytes() <= CREDIT_BYTES + FOLLOW_MESSAGE_BYTES_MAX
+    follower.say(credit_bytes=8 * CREDIT_BYTES)
+    await follower.has(80)
 
 
 async def test_messages_are_filled_with_batches_larger_than_a_turn(leading: Leading) -> None:
@@ -392,7 +392,7 @@ async def test_log_start_that_retention_has_raised_is_sent_with_the_next_heartbe
 # --- What followers say later ---
 
 
-@pytest.mark.parametrize("written", [0, 40])
+@pytest.mark.parametrize("written", [0, 80])
 async def test_acknowledgement_of_what_was_not_sent_is_refused(
     leading: Leading, written: int
 ) -> None:
@@ -401,7 +401,7 @@ async def test_acknowledgement_of_what_was_not_sent_is_refused(
         append(leading, bytes(100_000))
     await turns()
 
-    follower.acknowledge(40)
+    follower.acknowledge(80)
 
     assert isinstance(await follower.refused(), OffsetOutOfRangeError)
 

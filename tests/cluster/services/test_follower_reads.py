@@ -239,3 +239,13 @@ async def test_leader_serves_a_reader_that_takes_it_for_a_follower(world: Readin
     await world.commit()
 
     assert isinstance(await world.read(from_follower=True), PartitionFetched)
+
+
+async def test_follower_knows_once_a_consumer_has_read_from_it(world: Reading) -> None:
+    await world.follow()
+    following = world.partition("orders").following
+    before = following.is_read
+
+    await world.read(from_follower=True)
+
+    assert (before, following.is_read) == (False, True)

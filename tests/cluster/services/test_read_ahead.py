@@ -2,7 +2,9 @@
 
 import pytest
 
+from ottla.cluster.api.services import PartitionToFetch
 from ottla.cluster.services.read_ahead import ReadAhead
+from ottla.cluster.services.reading import ConsumerReader, ReadLimits
 from tests.cluster.replication.following import turns
 from tests.cluster.world import batch, until
 
@@ -80,3 +82,27 @@ async def test_what_nobody_asks_for_gives_its_memory_back(partition):
     await until(lambda: ahead.room_bytes == ROOM)
 
     assert ahead.take(partition, 2, max_bytes=ROOM, end=END) is None
+
+
+async def test_thread_reads_ahead_from_the_disk(world, partition):
+    ahead, first = ReadAhead(kept_ms=60_000), read(partition, 0)
+    world.disk.make_cold(partition.log.directory / f"{0:020d}.log")
+
+    ahead.go_on(partition, first, max_bytes=ROOM, end=END, threads=world.readers)
+    await ahead.on_thread(partition, 2)
+
+    assert ahead.take(partition, 2, max_bytes=ROOM, end=END) == read(partition, 2)
+
+
+@pytest.mark.parametrize("is_cold", [False, True])
+async def test_consumer_stays_with_the_threads_once_it_has_waited_for_the_disk(
+    world, partition, is_cold
+):
+    reader = ConsumerReader(world.replicas, readers=world.readers)
+    requested = PartitionToFetch(partition.topic_partition, 0)
+    if is_cold:
+        world.disk.make_cold(partition.log.directory / f"{0:020d}.log")
+    for offset in (0, 1):
+        await reader.read(requested, offset, ReadLimits(ROOM // 2, minimum_one=True))
+
+    assert (reader._ahead.on_thread(partition, 2) is not None) == is_cold

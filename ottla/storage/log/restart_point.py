@@ -1,0 +1,137 @@
+"""A place in the active segment from which recovery may scan, instead of from its beginning.
+
+Recovery derives indexes and producers from the batches that it scans, so without more it has to
+read up to ``segment.bytes`` of every log. At a *restart point* the log writes down all of that, as
+for a clean stop, and goes on. A note names the files as they were then, by size and CRC-32C:
+
+    0 4711 9c3f...         base offset of the segment, offset of the point, checksum of the note
+    .log 5242880 1a2b...   of the log only the last bytes are in the checksum
+    .index 10232 77d0...
+    ...
+
+Nothing of this is synced. The note counts only if every file still begins as it says, and the point
+is not beyond the recovery point. So one that is torn, or older than a truncation, means more to
+read and nothing else. The file is in the format of Kafka's checkpoints; Kafka ignores it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import closing
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from crc32c import crc32c
+
+from ottla.runtime.files import FileSystem
+from ottla.storage.format import (
+    LOG_SUFFIX,
+    OFFSET_INDEX_SUFFIX,
+    PRODUCERS_SUFFIX,
+    SNAPSHOT_SUFFIX,
+    TIME_INDEX_SUFFIX,
+    TRANSACTION_SUFFIXES,
+    segment_file,
+)
+from ottla.storage.text_checkpoint import decode_lines, encode_lines
+
+FILE_NAME: Final = "log-restart-checkpoint"
+
+INDEX_SUFFIXES: Final = (OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, *TRANSACTION_SUFFIXES)
+SNAPSHOT_SUFFIXES: Final = (SNAPSHOT_SUFFIX, PRODUCERS_SUFFIX)
+_LOG_BYTES_CHECKED: Final = 4096
+
+
+class Prefix(NamedTuple):
+    """The first bytes of a file."""
+
+    size_bytes: int = 0
+    checksum: int = 0
+
+
+class RestartPoint(NamedTuple):
+    """See the module."""
+
+    base_offset: int
+    offset: int
+    files: Mapping[str, Prefix]
+    """By suffix."""
+
+    @property
+    def position(self) -> int:
+        """Where the batch with ``offset`` begins."""
+        return self.files[LOG_SUFFIX].size_bytes
+
+    def path(self, directory: Path, suffix: str) -> Path:
+        """Return where one of its files is."""
+        named_after = self.offset if suffix in SNAPSHOT_SUFFIXES else self.base_offset
+        return segment_file(directory, named_after, suffix)
+
+
+def with_checksums(
+    point: RestartPoint,
+    directory: Path,
+    *,
+    file_system: FileSystem,
+    earlier: RestartPoint | None = None,
+) -> RestartPoint:
+    """Return the point with the checksums that its files have. Waits for the disk.
+
+    What an ``earlier`` point of the same segment covers of the indexes is not read again.
+
+    Raises:
+        ValueError: a file is shorter than it says.
+        OSError: a file is missing, or the disk failed.
+    """
+    files = {}
+    for suffix, (size_bytes, _) in point.files.items():
+        known = Prefix()
+        if suffix == LOG_SUFFIX:
+            known = Prefix(max(0, size_bytes - _LOG_BYTES_CHECKED))
+        elif earlier is not None and suffix in INDEX_SUFFIXES:
+            known = earlier.files[suffix]
+        rest = b""
+        if size_bytes > known.size_bytes:
+            with closing(file_system.open(point.path(directory, suffix))) as file:
+                rest = file.read_at(known.size_bytes, size_bytes - known.size_bytes)
+        if known.size_bytes + len(rest) != size_bytes:
+            raise ValueError(f"{point.path(directory, suffix)} does not have {size_bytes} bytes")
+        files[suffix] = Prefix(size_bytes, crc32c(rest, known.checksum))
+    return point._replace(files=files)
+
+
+def write_restart_point(directory: Path, point: RestartPoint, *, file_system: FileSystem) -> None:
+    """Write the note, in place of any other. Not synced."""
+    with closing(file_system.open(directory / FILE_NAME, create=True)) as file:
+        file.truncate(0)
+        file.append([_encode(point)])
+
+
+def read_restart_point(directory: Path, *, file_system: FileSystem) -> RestartPoint | None:
+    """Return the point of the note, if there is a sound one and all files agree with it."""
+    try:
+        content = file_system.read(directory / FILE_NAME)
+        (base_offset, offset, _), *lines = decode_lines(content, tuple)
+        files = {suffix: Prefix(int(size), int(checksum, 16)) for suffix, size, checksum in lines}
+        point = RestartPoint(int(base_offset), int(offset), files)
+        if _encode(point) != content:
+            return None
+        return point if with_checksums(point, directory, file_system=file_system) == point else None
+    except (FileNotFoundError, ValueError):
+        return None
+
+
+def cut_indexes(directory: Path, point: RestartPoint, *, file_system: FileSystem) -> None:
+    """Take off the indexes what was written after the point, and may be torn. Not synced."""
+    for suffix in INDEX_SUFFIXES:
+        path = point.path(directory, suffix)
+        if file_system.exists(path):
+            with closing(file_system.open(path)) as file:
+                file.truncate(point.files[suffix].size_bytes)
+
+
+def _encode(point: RestartPoint) -> bytes:
+    first = f"{point.base_offset} {point.offset}"
+    lines = [f"{suffix} {size} {checksum:08x}" for suffix, (size, checksum) in point.files.items()]
+    checksum = crc32c("\n".join((first, *lines)).encode())
+    return encode_lines([f"{first} {checksum:08x}", *lines])
