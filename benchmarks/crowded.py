@@ -14,6 +14,7 @@ from benchmarks.load.tool import BULK, BenchmarkError, Load
 from benchmarks.processes import cpu_s, resident_mb
 from benchmarks.report import Figure
 from benchmarks.sizes import Sizes
+from benchmarks.systems.bare_brokers import BareBrokers
 from benchmarks.systems.ottla_brokers import Ottla
 from benchmarks.systems.system import HOST, PATIENCE_S
 from ottla.runtime.posix import raise_open_files_limit
@@ -30,7 +31,8 @@ def measure(directory: Path, sizes: Sizes) -> list[Figure]:
     with Ottla(directory, 1) as broker:
         of_connection = _connections(broker, sizes.connections)
     with Ottla(directory, 1) as broker:
-        return [of_connection, *_partitions(broker, sizes)]
+        of_partitions = _partitions(broker, sizes)
+    return [of_connection, *of_partitions, _limit(directory, sizes)]
 
 
 def _connections(broker: Ottla, count: int) -> Figure:
@@ -64,7 +66,7 @@ def _partitions(broker: Ottla, sizes: Sizes) -> list[Figure]:
         time.sleep(2 * sizes.seconds)
         idle = 100 * (cpu_s(broker.pids) - before_s) / (2 * sizes.seconds)
         each_kb = (resident_mb(*broker.pids) - before_mb) * 1e3 / sizes.partitions
-        pairs = [(_rate(few, sizes), _rate(many, sizes)) for _ in range(sizes.rounds)]
+        rates, shares = _rates(few, many, sizes)
         broker.kill(0)  # quicker than deleting them
     name = f"memory of an idle partition with a record, of {sizes.partitions:,}"
     return [
@@ -73,15 +75,33 @@ def _partitions(broker: Ottla, sizes: Sizes) -> list[Figure]:
         Figure(
             name=f"one producer, {FEW} partitions in turn, 1,000 records of 100 bytes to each",
             unit="records/s",
-            rounds=[with_few for with_few, _ in pairs],
+            rounds=rates,
         ),
         Figure(
             name=f"... {sizes.partitions:,} partitions",
             unit="% of that",
-            rounds=[100 * with_many / with_few for with_few, with_many in pairs],
+            rounds=shares,
             goal=80,
         ),
     ]
+
+
+def _limit(directory: Path, sizes: Sizes) -> Figure:
+    """The client, too, does more for many partitions, and each batch has a sync of its own."""
+    with (
+        BareBrokers(directory, 1) as one,
+        BareBrokers(directory, 1) as other,
+        one.topic(FEW) as few,
+        other.topic(sizes.partitions) as many,
+    ):
+        _, shares = _rates(few, many, sizes)
+    return Figure(name="... the machine's limit", unit="% of its own with few", rounds=shares)
+
+
+def _rates(few: Load, many: Load, sizes: Sizes) -> tuple[list[float], list[float]]:
+    """Return records/s with few partitions, and the percentage of that with many; in turns."""
+    pairs = [(_rate(few, sizes), _rate(many, sizes)) for _ in range(sizes.rounds)]
+    return [pair[0] for pair in pairs], [100 * pair[1] / pair[0] for pair in pairs]
 
 
 def _rate(load: Load, sizes: Sizes) -> float:

@@ -11,6 +11,7 @@ import os
 import random
 import shutil
 import statistics
+import subprocess
 import tempfile
 import threading
 import time
@@ -56,7 +57,9 @@ def measure(directory: Path, sizes: Sizes) -> list[Figure]:
             broker.start()
             records += load.produce(records=1).records
             restarts_s.append(time.monotonic() - began_s)
-        beside_reader = _beside_reader(broker, partial(_reading, load, records, folder), sizes)
+        beside_reader = _beside_reader(
+            broker, partial(_reading, load, records, folder), folder, sizes
+        )
         broker.kill(0)
         return [
             Figure(
@@ -101,8 +104,20 @@ def _reading(load: Load, records: int, folder: Path, seconds: float) -> Iterator
         reading.result()
 
 
-def _beside_reader(broker: Ottla, reading: Callable, sizes: Sizes) -> list[Figure]:
-    alone_ms, ratios, rates = [], [], []
+@contextmanager
+def _reading_files(folder: Path) -> Iterator[None]:
+    """Have another process read the same files meanwhile, and do nothing with them."""
+    _drop_from_cache(folder)
+    files = sorted(folder.glob("*.log"))
+    with subprocess.Popen(["cat", *files], stdout=subprocess.DEVNULL) as reader:
+        try:
+            yield
+        finally:
+            reader.kill()
+
+
+def _beside_reader(broker: Ottla, reading: Callable, folder: Path, sizes: Sizes) -> list[Figure]:
+    alone_ms, ratios, rates, limits = [], [], [], []
     with broker.topic() as plain:
         paced = partial(plain.using(AT_ONCE).latencies_ms, "paced", seconds=sizes.seconds, rate=500)
         for _ in range(sizes.rounds):
@@ -110,6 +125,8 @@ def _beside_reader(broker: Ottla, reading: Callable, sizes: Sizes) -> list[Figur
             with reading(sizes.seconds) as read:
                 ratios.append(percentile(paced(), 99) / alone_ms[-1])
             rates += read
+            with _reading_files(folder):
+                limits.append(percentile(paced(), 99) / alone_ms[-1])
     return [
         Figure(name="p99 of a producer of 500 records/s", unit="ms", rounds=alone_ms),
         Figure(
@@ -120,6 +137,7 @@ def _beside_reader(broker: Ottla, reading: Callable, sizes: Sizes) -> list[Figur
             lower_is_better=True,
         ),
         Figure(name="... who reads", unit="MB/s", rounds=rates),
+        Figure(name="... beside `cat` of the same files", unit="times as long", rounds=limits),
     ]
 
 

@@ -23,6 +23,12 @@ def resident_mb(pid: int) -> float:
     return pages * os.sysconf("SC_PAGE_SIZE") / 1e6
 
 
+def proportional_mb(pid: int) -> float:
+    """Memory, with each shared page divided among the processes that have it."""
+    lines = Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines()
+    return next(int(line.split()[1]) for line in lines if line.startswith("Pss:")) * 1024 / 1e6
+
+
 def compiling_s(pids: Iterable[int]) -> float:
     """Processor time of the just-in-time compilers of those that are Java virtual machines."""
     total_ns = 0

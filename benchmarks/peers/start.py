@@ -18,5 +18,8 @@ def measure(bench: Bench) -> None:
         with bench.attempt(kind.name), system:
             bench.record("start", system, {"s": system.start_s}, meter.doubts(must_be_warm=False))
             time.sleep(2 * bench.scale)
-            memory_mb = statistics.mean(map(processes.resident_mb, system.pids))
-            bench.record("idle", system, {"MB": memory_mb}, doubts=())
+            figures = {
+                "MB": statistics.mean(map(processes.resident_mb, system.pids)),
+                "proportional MB": statistics.mean(map(processes.proportional_mb, system.pids)),
+            }
+            bench.record("idle", system, figures, doubts=())

@@ -72,6 +72,7 @@ SECTIONS: Final[Mapping[str, Sequence[Row]]] = {
         Row("`kill -9` of a leader until a write is acknowledged, s", "failover", "s", goal=0.4),
         Row("start, s", "start", "s", goal=1.2),
         Row("memory of one, idle after the start, MB", "idle", "MB", goal=60),
+        Row("... with libraries that they share divided among them", "idle", "proportional MB"),
     ),
 }
 

@@ -97,6 +97,8 @@ class EntryFile:
             content = read(start * size, (min(end, written) - start) * size)
         if content is None:
             raise WouldWaitError
+        if end <= written:
+            return content
         return content + tail[max(0, start - written) * size : max(0, end - written) * size]
 
     def last(self) -> Entry | None:
@@ -108,6 +110,17 @@ class EntryFile:
         self, key: Callable[[Entry], int], bound: int, *, cached_only: bool = False
     ) -> int:
         """Return how many entries have a ``key`` of at most ``bound``; keys must not decrease."""
+        return self._search(key, bound, cached_only=cached_only)[0]
+
+    def last_at_most(
+        self, key: Callable[[Entry], int], bound: int, *, cached_only: bool = False
+    ) -> Entry | None:
+        """Return the last entry whose ``key`` is at most ``bound``; keys must not decrease."""
+        return self._search(key, bound, cached_only=cached_only)[1]
+
+    def _search(
+        self, key: Callable[[Entry], int], bound: int, *, cached_only: bool
+    ) -> tuple[int, Entry | None]:
         count = len(self)
         low = 0
         if count > _BLOCK_ENTRIES:
@@ -123,16 +136,8 @@ class EntryFile:
         high = min(low + _BLOCK_ENTRIES, count)
         block, entry = self._read(low, high, cached_only=cached_only), self._entry
         positions = range(0, len(block), entry.size)
-        return low + bisect_right(
-            positions, bound, key=lambda at: key(entry.unpack_from(block, at))
-        )
-
-    def last_at_most(
-        self, key: Callable[[Entry], int], bound: int, *, cached_only: bool = False
-    ) -> Entry | None:
-        """Return the last entry whose ``key`` is at most ``bound``; keys must not decrease."""
-        count = self.count_at_most(key, bound, cached_only=cached_only)
-        return self.at(count - 1, cached_only=cached_only) if count else None
+        found = bisect_right(positions, bound, key=lambda at: key(entry.unpack_from(block, at)))
+        return low + found, entry.unpack_from(block, positions[found - 1]) if found else None
 
     # --- Writing --------------------------------------------------------------------
 
