@@ -11,7 +11,7 @@ from pathlib import Path
 
 import click
 
-from ottla.cli.server.lean_imports import import_raft_alone
+from ottla.cli.server.lean_imports import lean_imports
 from ottla.cli.server.options import Sources, data_option, load, source_options
 from ottla.config.sources import Found
 
@@ -35,7 +35,7 @@ def broker(
     node.id and controller.quorum.voters.
     """
     config = load(Sources(config_file, settings, data))
-    import_raft_alone()
-    from ottla.cli.server.run_broker import serve  # noqa: PLC0415 -- brings the broker along
+    with lean_imports():
+        from ottla.cli.server.run_broker import serve  # noqa: PLC0415 -- brings the broker along
 
     return serve(config, as_json=as_json, by_flags=False, supervised=supervised)

@@ -19,7 +19,6 @@ Linux only: macOS does not promise that a process with its frameworks in it can 
 from __future__ import annotations
 
 import ctypes
-import gc
 import json
 import os
 import selectors
@@ -28,7 +27,7 @@ import socket
 import sys
 from typing import Any, Final, NamedTuple
 
-from ottla.cli.server.lean_imports import import_raft_alone
+from ottla.cli.server.lean_imports import lean_imports
 
 DESCRIPTORS: Final = 4
 """Of one request: what to start, output, errors, line."""
@@ -153,7 +152,6 @@ def _die_with(parent: int) -> None:
 
 def _import_broker() -> None:
     """Import what a broker imports sooner or later."""
-    import_raft_alone()
     import ottla.cli.server.broker  # noqa: PLC0415 -- this process exists to do so once
     import ottla.cli.server.run_broker  # noqa: F401, PLC0415
     from ottla.wire.codec import request_class  # noqa: PLC0415
@@ -165,9 +163,8 @@ def _import_broker() -> None:
 
 def main() -> None:
     """Serve requests; in each process forked, run the broker."""
-    _import_broker()
-    gc.collect()
-    gc.freeze()  # so that collections in the brokers do not copy these pages
+    with lean_imports():  # also so that collections in the brokers do not copy these pages
+        _import_broker()
     control = socket.socket(fileno=os.dup(0))
     start = _ForkServer(control).run()
     if start is None:

@@ -1,12 +1,27 @@
-"""Keeps out of a broker's process what a library imports and no broker uses."""
+"""Makes the imports of a broker cost less memory and less time."""
 
 from __future__ import annotations
 
+import gc
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from importlib import import_module
 
 
-def import_raft_alone() -> None:
+@contextmanager
+def lean_imports() -> Iterator[None]:
+    """For the import of a broker: collecting garbage meanwhile would be a tenth of the start."""
+    gc.disable()
+    try:
+        _import_raft_alone()
+        yield
+    finally:
+        gc.freeze()  # or each full collection stops all requests to go through every class
+        gc.enable()
+
+
+def _import_raft_alone() -> None:
     """Import pysyncobj as where ``cryptography`` is not installed, which saves 7 MB.
 
     It wants that for a transport of its own. Whoever imports it afterwards gets it.

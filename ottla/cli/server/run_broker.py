@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import asyncio
 import errno
-import gc
 import os
 import signal
 import sys
@@ -68,7 +67,6 @@ def serve(
         severity=Severity[config.diagnostics.level.upper()],
     )
     keep_freed_memory()
-    gc.freeze()  # or each full collection stops all requests to go through every module and class
     raise_open_files_limit()
     for one in config.listeners.grpc_listeners:
         check_port(Endpoint("gRPC", one.listen, by_flags=by_flags, listener=one.name))

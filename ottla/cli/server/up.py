@@ -19,7 +19,7 @@ import click
 
 from ottla.cli.output import say
 from ottla.cli.server.broker_count import BROKERS_DEFAULT, BROKERS_MAX, brokers_for, usable_cores
-from ottla.cli.server.lean_imports import import_raft_alone
+from ottla.cli.server.lean_imports import lean_imports
 from ottla.cli.server.local_cluster_plan import (
     UP_DEFAULTS,
     Wanted,
@@ -148,8 +148,8 @@ def up(
         )
         if brokers == 1:
             config = _configuration(wanted)
-            import_raft_alone()
-            from ottla.cli.server.run_broker import serve  # noqa: PLC0415 -- brings the broker along
+            with lean_imports():
+                from ottla.cli.server.run_broker import serve  # noqa: PLC0415 -- the whole broker
 
             return serve(config, as_json=as_json, administrator=administrator)
         plan = plan_cluster(wanted)

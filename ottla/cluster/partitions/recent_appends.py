@@ -12,20 +12,40 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, RECENT_APPENDS_BYTES_MAX
 from ottla.record.batch import RecordBatch, restamped
 from ottla.runtime.files import Buffer
-from ottla.storage.segment.reader import LogRead
 
 _ENTRY_BYTES: Final = 400
 """What keeping an append takes beside its batches."""
 
+_UNCOPIED_BYTES_MIN: Final = 64 << 10
+
+
+@dataclass(slots=True)
+class Scattered:
+    """Bytes in several buffers, which are copied only once: into a message."""
+
+    buffers: list[Buffer]
+    size_bytes: int
+
+    def __len__(self) -> int:
+        return self.size_bytes
+
+
+class RecentRead(NamedTuple):
+    """Whole batches, as a read of the log would give them."""
+
+    records: Scattered
+    next_offset: int
+
 
 @dataclass(slots=True)
 class _Append:
-    records: bytes
+    records: Scattered
+    held_bytes: int
     next_offset: int
     takers: int
 
@@ -47,7 +67,10 @@ class RecentAppends:
         leader_epoch: int,
         takers: int,
     ) -> None:
-        """Keep ``batches`` as the log has them at ``offsets``, until taken ``takers`` times."""
+        """Keep ``batches`` as the log has them at ``offsets``, until taken ``takers`` times.
+
+        Their bytes must not change any more.
+        """
         buffers: list[Buffer] = []
         next_offset = offsets.start
         for batch in batches:
@@ -55,30 +78,36 @@ class RecentAppends:
             next_offset += batch.header.last_offset_delta + 1
         if next_offset != offsets.stop:
             return  # The log has left out a batch that it had already.
-        if sum(map(len, buffers)) > FOLLOW_MESSAGE_BYTES_MAX:
+        size_bytes = sum(map(len, buffers))
+        if size_bytes > FOLLOW_MESSAGE_BYTES_MAX:
             return
-        records = b"".join(buffers)  # a view would keep the whole request in memory
-        self._kept[leadership, offsets.start] = _Append(records, next_offset, takers)
-        self.size_bytes += len(records) + _ENTRY_BYTES
+        # A view keeps the whole request in memory.
+        held_bytes = sum([memoryview(batch.view.obj).nbytes for batch in batches])
+        if size_bytes < _UNCOPIED_BYTES_MIN or held_bytes > 2 * size_bytes:
+            buffers, held_bytes = [b"".join(buffers)], size_bytes
+        self._kept[leadership, offsets.start] = _Append(
+            Scattered(buffers, size_bytes), held_bytes, next_offset, takers
+        )
+        self.size_bytes += held_bytes + _ENTRY_BYTES
         while self.size_bytes > self._bytes_max:
             self._drop(next(iter(self._kept)))
 
-    def take(self, leadership: Hashable, offset: int, *, max_bytes: int) -> LogRead | None:
+    def take(self, leadership: Hashable, offset: int, *, max_bytes: int) -> RecentRead | None:
         """Return the appends from ``offset`` on that fit; ``None``: none is kept that begins so."""
         found = self._kept.get((leadership, offset))
         if found is None:
             return None
-        taken: list[bytes] = []
+        taken = Scattered([], 0)
         next_offset = offset
-        while found is not None and len(found.records) <= max_bytes:
-            taken.append(found.records)
-            max_bytes -= len(found.records)
+        while found is not None and taken.size_bytes + found.records.size_bytes <= max_bytes:
+            taken.buffers += found.records.buffers
+            taken.size_bytes += found.records.size_bytes
             found.takers -= 1
             if not found.takers:
                 self._drop((leadership, next_offset))
             next_offset = found.next_offset
             found = self._kept.get((leadership, next_offset))
-        return LogRead(records=b"".join(taken), base_offset=offset, next_offset=next_offset)
+        return RecentRead(taken, next_offset)
 
     def _drop(self, key: tuple[Hashable, int]) -> None:
-        self.size_bytes -= len(self._kept.pop(key).records) + _ENTRY_BYTES
+        self.size_bytes -= self._kept.pop(key).held_bytes + _ENTRY_BYTES

@@ -12,13 +12,15 @@ from typing import Final, TypeAlias
 
 from google.protobuf.message import DecodeError
 
+from ottla.cluster.partitions.recent_appends import Scattered
 from ottla.model.errors import CorruptMessageError
 from ottla.v1.replication_pb2 import FollowedPartition, FollowResponse
 from ottla.wire.malformed import MalformedError
 from ottla.wire.varint import put_uvarint, read_uvarint
 
-Response: TypeAlias = list[tuple[FollowedPartition, bytes | memoryview]]
+Response: TypeAlias = list[tuple[FollowedPartition, bytes | memoryview | Scattered]]
 """For each partition the other fields, and the batches."""
+Received: TypeAlias = list[tuple[FollowedPartition, bytes | memoryview]]
 
 _WITH_LENGTH: Final = 2
 _PARTITION_TAG: Final = FollowResponse.PARTITIONS_FIELD_NUMBER << 3 | _WITH_LENGTH
@@ -32,11 +34,12 @@ def encode(response: Response) -> bytes:
         rest = followed.SerializeToString()
         inner = _field_start(_RECORDS_TAG, len(records))
         outer = _field_start(_PARTITION_TAG, len(inner) + len(records) + len(rest))
-        parts += (outer, inner, records, rest)
+        buffers = records.buffers if isinstance(records, Scattered) else (records,)
+        parts += (outer, inner, *buffers, rest)
     return b"".join(parts)
 
 
-def decode(message: bytes) -> Response:
+def decode(message: bytes) -> Received:
     """Take a message apart; :exc:`CorruptMessageError` if it is none."""
     try:
         with suppress(MalformedError, IndexError):
@@ -46,8 +49,8 @@ def decode(message: bytes) -> Response:
         raise CorruptMessageError(f"the leader's message cannot be read: {error}") from None
 
 
-def _split(message: memoryview) -> Response:
-    response: Response = []
+def _split(message: memoryview) -> Received:
+    response: Received = []
     while message:
         partition, message = _first_field(_PARTITION_TAG, message)
         records, rest = _first_field(_RECORDS_TAG, partition)

@@ -17,6 +17,7 @@ from dataclasses import replace
 from typing import Final, cast
 
 from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.partitions.recent_appends import RecentRead
 from ottla.cluster.replication.divergence import divergence
 from ottla.cluster.replication.follow_response import Response
 from ottla.model.errors import InvalidRequestError, OffsetOutOfRangeError, OttlaError
@@ -212,7 +213,7 @@ class SendProgress:
             or partition.log.log_start_offset != self._sent_log_start
         )
 
-    def read(self, *, max_bytes: int, minimum_one: bool) -> LogRead | None:
+    def read(self, *, max_bytes: int, minimum_one: bool) -> LogRead | RecentRead | None:
         """Read what follows; ``None``: it has to be read from the disk first.
 
         Raises:
@@ -227,7 +228,7 @@ class SendProgress:
             self.partition.damage_found(error)
             raise
 
-    def _read(self, *, max_bytes: int, minimum_one: bool) -> LogRead | None:
+    def _read(self, *, max_bytes: int, minimum_one: bool) -> LogRead | RecentRead | None:
         if self._large is not None:
             return self._large.take(max_bytes)
         if self.cold_read is not None:
@@ -242,14 +243,14 @@ class SendProgress:
                 return read
             self._large = PiecesToSend(read)
             return self._large.take(max_bytes)
-        read = self._read_cached(max_bytes)
-        if read is None or read.records or not (minimum_one and self.has_more):
-            return read
+        cached = self._read_cached(max_bytes)
+        if cached is None or cached.records or not (minimum_one and self.has_more):
+            return cached
         # Its next batch is larger than that. A thread reads it if it is larger than any message.
-        read = self._read_cached(FOLLOW_MESSAGE_BYTES_MAX)
-        return None if read is None or not read.records else read
+        cached = self._read_cached(FOLLOW_MESSAGE_BYTES_MAX)
+        return None if cached is None or not cached.records else cached
 
-    def _read_cached(self, max_bytes: int) -> LogRead | None:
+    def _read_cached(self, max_bytes: int) -> LogRead | RecentRead | None:
         log = self.partition.log
         return self.partition.take_recent(self._next_offset, max_bytes=max_bytes) or log.read(
             self._next_offset,
@@ -264,7 +265,7 @@ class SendProgress:
         log = self.partition.log
         return log.read(self._next_offset, max_bytes=max_bytes, end_offset=log.log_end_offset)
 
-    def put(self, response: Response, read: LogRead | None) -> None:
+    def put(self, response: Response, read: LogRead | RecentRead | None) -> None:
         """Add to ``response`` what was read, or the offsets alone."""
         partition = self.partition
         self._sent_high_watermark = partition.high_watermark

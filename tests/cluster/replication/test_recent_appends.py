@@ -18,8 +18,9 @@ def of_producer(producer_id, sequence):
         batch(b"a", b"b") + batch(b"c"),
         of_producer(7, 0) + of_producer(7, 1),
         of_producer(8, 0) + of_producer(7, 0),
+        batch(bytes(range(256)) * 400),
     ],
-    ids=["new", "first repeated", "last repeated"],
+    ids=["new", "first repeated", "last repeated", "large"],
 )
 async def test_follower_is_sent_the_bytes_of_the_log(leading, timestamps, second):
     await leading.put_orders(message_timestamp_type=timestamps)
@@ -65,3 +66,14 @@ def test_oldest_append_makes_room():
 
 def test_later_leadership_finds_nothing_of_an_earlier_one():
     assert keeping(1).take("second", 0, max_bytes=1 << 20) is None
+
+
+@pytest.mark.parametrize(("batches_in_request", "is_copied"), [(1, False), (3, True)])
+def test_large_batch_is_copied_only_where_it_would_hold_much_more(batches_in_request, is_copied):
+    recent, request = RecentAppends(), batch(bytes(100_000)) * batches_in_request
+    first = split_batches(request)[:1]
+
+    recent.add("first", first, offsets=range(1), leader_epoch=0, takers=2)
+
+    kept = recent.take("first", 0, max_bytes=1 << 20).records.buffers[-1]
+    assert (memoryview(kept).obj is not request) == is_copied
