@@ -56,10 +56,8 @@ class Surroundings:
     """Starts so many threads for single pieces of work."""
     sync_threads: int = SYNC_THREADS
     """Logs that are synced at the same time; more than one takes threads of the machine."""
-    syncs_on_loop: bool = True
-    """Whether the event loop may sync a lone append itself."""
     stopwatch: Callable[[], float] = time.perf_counter
-    """Times syncs, in seconds."""
+    """Counts seconds, more finely than the clock."""
     restart_point_bytes: int = RESTART_POINT_BYTES
     compactions: Callable[[], DoesCompactions] = CompactionProcess
     """Makes what compacts logs."""

@@ -82,7 +82,6 @@ class SimulatedBroker(Broker):
             threads=lambda name, _: SimulatedExecutor(process, machine.delay_of(name)),
             sync_threads=1,
             restart_point_bytes=machine.settings.restart_point_bytes,
-            syncs_on_loop=machine.settings.syncs_on_loop,
             stopwatch=lambda: process.clock.now_ms() / 1000,
             engine=self._engine,
             partition=watched(machine),

@@ -39,7 +39,6 @@ class ClusterSettings:
     session_timeout_ms: int
     replica_lag_time_max_ms: int
     segment_bytes: int
-    syncs_on_loop: bool = False
     restart_point_bytes: int = RESTART_POINT_BYTES
 
 

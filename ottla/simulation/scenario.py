@@ -123,7 +123,6 @@ class Scenario:
             session_timeout_ms=world.between(1_000, 2_500),
             replica_lag_time_max_ms=world.between(*profile.lag_time_max_ms),
             segment_bytes=world.random.choice((1_024, 4_096, 1 << 20)),
-            syncs_on_loop=seed % 4 == 0,  # seldom: threads make more races
             restart_point_bytes=1 if seed % 3 == 0 else RESTART_POINT_BYTES,
         )
         self.machines = [

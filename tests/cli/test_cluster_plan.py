@@ -275,6 +275,15 @@ def test_data_of_one_lost_directory_is_no_reason_to_forget_the_voters(cluster: C
 # --- Output ---------------------------------------------------------------------------
 
 
+@pytest.mark.parametrize(
+    ("brokers", "cores", "says"), [(3, 16, True), (3, 6, False), (8, 16, False)]
+)
+def test_summary_says_when_more_brokers_would_use_more_cores(cluster, brokers, cores, says):
+    text = summary(cluster.plan(brokers), cores=cores)
+
+    assert ("--brokers auto starts" in text) == says
+
+
 def test_summary_has_a_line_for_each_broker(cluster: Cluster) -> None:
     plan = cluster.plan()
 

@@ -18,6 +18,7 @@ from ottla import __version__
 from ottla.cli.connection import options_to_reach
 from ottla.cli.failure import INTERRUPTED
 from ottla.cli.output import print_json, say
+from ottla.cli.server.broker_count import BROKERS_DEFAULT, brokers_for, usable_cores
 from ottla.cli.server.child_output import ChildOutput
 from ottla.cli.server.local_cluster_plan import ClusterPlan, PlannedBroker
 from ottla.cli.server.options import Sources
@@ -112,10 +113,10 @@ class _Cluster:
                 }
             )
             return
-        print(summary(self._plan, profile), flush=True)
+        print(summary(self._plan, profile, cores=usable_cores()), flush=True)
 
 
-def summary(plan: ClusterPlan, profile: Path | None = None) -> str:
+def summary(plan: ClusterPlan, profile: Path | None = None, *, cores: int = 1) -> str:
     """Say where everything is, and what to do next."""
     tls = ", TLS" if plan.common.tls.enabled else ""
     kept = ", gone when they stop" if plan.common.storage.ephemeral else ""
@@ -140,8 +141,16 @@ def summary(plan: ClusterPlan, profile: Path | None = None) -> str:
     return (
         f"Ottla {__version__}: {len(plan.brokers)} brokers are ready.\n\n{listing}\n\n"
         f"Try   ottla topic create web{options}\n"
+        f"{_unused_cores(plan, cores)}"
         "Stop  Ctrl-C"
     )
+
+
+def _unused_cores(plan: ClusterPlan, cores: int) -> str:
+    wanted = brokers_for(cores, data=plan.brokers[0].log_dir.parent)
+    if wanted <= max(len(plan.brokers), BROKERS_DEFAULT) or cores < wanted:
+        return ""
+    return f"More  a broker uses about one of these {cores} cores; --brokers auto starts {wanted}\n"
 
 
 def _kafka(plan: ClusterPlan, broker: PlannedBroker) -> str:

@@ -8,16 +8,10 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from ottla.cluster.partitions.flusher import (
-    GATHER_MAX_S,
-    LONE_APPEND_BYTES_MAX,
-    QUICK_ROUND_S,
-    QUICK_ROUNDS_MIN,
-    SYNC_THREADS,
-    Flusher,
-)
+from ottla.cluster.partitions.flusher import GATHER_MAX_S, SYNC_THREADS, Flusher
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset
+from ottla.runtime.worker import WorkerThread
 from tests.cluster.world import Counted, until
 
 
@@ -207,109 +201,50 @@ async def test_bug_on_any_thread_of_a_round_comes_out_of_run(counted: Counted, b
         await one_round_of(logs, counted).run()
 
 
-class TimedLog(Log):
-    """Its syncs take as long as the test says, and it knows on which threads they were."""
-
-    def __init__(self):
-        super().__init__()
-        self.now_s = 0.0
-        self.sync_s = QUICK_ROUND_S / 2
-        self.on_loop = []
-
-    def flush(self):
-        self.now_s += self.sync_s
-        self.on_loop.append(threading.current_thread() is threading.main_thread())
-        return super().flush()
-
-    async def appended(self, flusher, *sizes):
-        for size in sizes:
-            self.end += 1
-            flusher.request(self, unsynced_bytes=size)
-        while self.told[-1:] != [self.end]:
-            self.changed.clear()
-            await self.changed.wait()
-
-
-@pytest.fixture
-async def quick(counted):
-    """A flusher that has seen enough quick syncs, and its log."""
-    log = TimedLog()
-    flusher = Flusher(instruments=counted, stopwatch=lambda: log.now_s, syncs_on_loop=True)
+async def busy(counted, turn_s):
+    """Append in twenty turns of the event loop; return the syncs begun meanwhile, and all."""
+    times_s = [0.0]
+    worker, log = CountingWorker("flusher"), Log()
+    flusher = Flusher(instruments=counted, worker=worker, stopwatch=lambda: times_s[-1])
     running = asyncio.create_task(flusher.run())
-    for _ in range(QUICK_ROUNDS_MIN):
-        await log.appended(flusher, 100)
-    assert not any(log.on_loop)
-    log.on_loop.clear()
-    yield flusher, log
-    flusher.stop()
-    await running
-
-
-@pytest.mark.parametrize(
-    ("sizes", "on_loop"),
-    [((100,), True), ((LONE_APPEND_BYTES_MAX + 1,), False), ((None,), False), ((100, 100), False)],
-    ids=["small", "large", "of unknown size", "two"],
-)
-async def test_event_loop_syncs_only_one_small_append(quick, sizes, on_loop):
-    flusher, log = quick
-
-    await log.appended(flusher, *sizes)
-
-    assert log.on_loop == [on_loop]
-
-
-async def test_after_one_slow_sync_the_event_loop_waits_for_the_disk_no_more(quick):
-    flusher, log = quick
-    log.sync_s = 2 * QUICK_ROUND_S
-
-    for _ in range(2 * QUICK_ROUNDS_MIN):
-        await log.appended(flusher, 100)
-
-    assert log.on_loop == [True] + [False] * (2 * QUICK_ROUNDS_MIN - 1)
-
-
-async def test_event_loop_does_not_sync_a_log_that_the_thread_is_syncing(quick):
-    flusher, log = quick
-    log.may_sync.clear()
-    log.append(flusher)
-    await until(lambda: log.on_loop)
-
-    second = asyncio.create_task(log.appended(flusher, 100))
-    await until(lambda: log.flush_requested)
-    log.may_sync.set()
-    await second
-
-    assert log.on_loop == [False, False]
-
-
-async def test_barrier_covers_an_append_that_the_event_loop_was_about_to_sync(quick):
-    flusher, log = quick
-    log.end += 1
-    flusher.request(log, unsynced_bytes=100)
-
-    await flusher.barrier()
-
-    assert log.told[-1] == log.end
-
-
-async def test_appends_of_a_busy_event_loop_share_one_sync(quick):
-    flusher, log = quick
-
     for _ in range(20):
         log.append(flusher)
         log.append(flusher)
+        times_s.append(times_s[-1] + turn_s)
         await asyncio.sleep(0)
+    given = worker.given
+    await until(lambda: log.durable == log.end)
+    flusher.stop()
+    await running
+    return given, log.syncs
+
+
+class CountingWorker(WorkerThread):
+    def __init__(self, name):
+        super().__init__(name)
+        self.given, self._put, self.put = 0, self.put, self._count
+
+    def _count(self, item):
+        self.given += 1
+        self._put(item)
+
+
+async def test_appends_of_a_busy_event_loop_share_one_sync(counted):
+    assert await busy(counted, turn_s=GATHER_MAX_S / 100) == (0, 1)
+
+
+async def test_event_loop_that_is_never_idle_has_its_appends_synced_all_the_same(counted):
+    given_while_busy, _ = await busy(counted, turn_s=GATHER_MAX_S / 5)
+
+    assert given_while_busy
+
+
+async def test_barrier_covers_appends_that_still_gather(flusher):
+    log = Log()
+    log.append(flusher)
+    log.append(flusher)
+    await asyncio.sleep(0)
+
     await flusher.barrier()
 
-    assert (len(log.on_loop), log.durable) == (1, log.end)
-
-
-async def test_event_loop_that_is_never_idle_has_its_appends_synced_all_the_same(quick):
-    flusher, log = quick
-
-    async with asyncio.timeout(10):
-        while not log.on_loop:
-            log.append(flusher)
-            log.append(flusher)
-            log.now_s += GATHER_MAX_S / 10
-            await asyncio.sleep(0)
+    assert log.told == [2]

@@ -1,0 +1,40 @@
+"""Appends share a message while the follower is busy with the last one, and only so long."""
+
+import asyncio
+
+from ottla.cluster.replication.follower_stream import GATHER_BYTES_PER_MS, GATHER_MS
+from tests.cluster.replication.following import turns
+from tests.cluster.world import batch
+
+FIRST = batch(bytes(10 * GATHER_BYTES_PER_MS))
+
+
+async def sent_one(leading):
+    follower = leading.follower()
+    follower.begin(0)
+    follower.say(credit_bytes=8 << 20)
+    await follower.heard(lambda: follower.entries)
+    leading.begin(("orders", 0, FIRST), acks=1)
+    await follower.has(1)
+    return follower
+
+
+async def test_follower_that_does_not_acknowledge_is_sent_more_after_a_moment(leading):
+    loop = asyncio.get_running_loop()
+    began_s = loop.time()
+    follower = await sent_one(leading)
+
+    leading.begin(("orders", 0, batch()), acks=1)
+    await follower.has(2)
+
+    assert loop.time() - began_s >= (GATHER_MS + 9) / 1000
+
+
+async def test_follower_that_has_acknowledged_is_sent_the_next_append_at_once(leading):
+    follower = await sent_one(leading)
+    follower.acknowledge(1)
+
+    leading.begin(("orders", 0, batch()), acks=1)
+    await turns()
+
+    assert len([each for each in follower.entries if each.records]) == 2
