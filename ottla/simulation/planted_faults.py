@@ -268,7 +268,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             weights=_WRONG_FILES,
         ),
         found_by=frozenset({"LeaderCompleteness"}),
-        first_seed=15,
+        first_seed=41,
         seeds_max=80,
     ),
     "copies-believed": PlantedFault(
@@ -314,7 +314,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             interval_ms=(300, 500),
         ),
         found_by=frozenset({"NoLostWrite", "CommittedOffsetIsKept"}),
-        first_seed=88,
+        first_seed=55,
         seeds_max=40,
     ),
     "torn-transaction": PlantedFault(

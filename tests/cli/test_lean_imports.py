@@ -4,10 +4,11 @@ import subprocess
 import sys
 
 PROGRAM = """
-import sys
-from ottla.cli.server.lean_imports import import_raft_alone
-import_raft_alone()
-import ottla.cli.server.run_broker
+import gc, sys
+from ottla.cli.server.lean_imports import lean_imports
+with lean_imports():
+    import ottla.cli.server.run_broker
+assert gc.isenabled()
 assert "cryptography" not in sys.modules
 import cryptography.x509
 """

@@ -4,6 +4,7 @@ import random
 
 import pytest
 
+from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.simulation.disk import SimulatedDisk
 from ottla.storage.log.restart_point import FILE_NAME
 from ottla.storage.segment.damage import DamagedLogError
@@ -51,6 +52,16 @@ def test_point_serves_a_second_start_too():
     world.kill()
 
     assert (world.log.recovery.bytes_scanned, world.log.bytes_since_restart_point) == (0, 0)
+
+
+def test_clean_stop_leaves_a_point_for_a_crash_after_the_next_start():
+    world = World()
+    world.append_each(5, size=RESTART_POINT_BYTES // 4)
+    world.restart()
+
+    world.kill()
+
+    assert world.log.recovery.bytes_scanned == 0
 
 
 def test_later_point_takes_the_place_of_the_earlier_and_of_its_snapshot():

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from ottla.model.errors import PassingStorageError, StorageError
 from ottla.model.ids import TopicPartition
+from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.runtime.files import FileSystem
 from ottla.storage.format import LOG_SUFFIX
 from ottla.storage.log.durability import Durability
@@ -137,6 +138,10 @@ class LogState:
         active.transactions.finish()
         self.snapshots.write(self.end_offset, self.producers)
         self.snapshots.remove_all_but({segment.base_offset for segment in self.segments})
+        return self._restart_point_at_end()
+
+    def _restart_point_at_end(self) -> RestartPoint:
+        active = self.segments.active
         point = RestartPoint(active.base_offset, self.end_offset, {})
         files = {LOG_SUFFIX: Prefix(active.extent.size_bytes)}
         for suffix in (*INDEX_SUFFIXES, *SNAPSHOT_SUFFIXES):
@@ -184,6 +189,8 @@ class LogState:
         self.durability.sync(attempt, self.segments, self.end_offset)
         active.sync_indexes()
         self.durability.forget_truncation()
+        if active.extent.size_bytes >= RESTART_POINT_BYTES:  # for a crash soon after the next start
+            self.finish_restart_point(self._restart_point_at_end(), cuts=self.cuts)
 
     def _write_snapshot(self) -> None:
         for path in self.snapshots.write(self.end_offset, self.producers):

@@ -32,6 +32,7 @@ from ottla.controller.raft.messages import (
     SnapshotResponse,
     VoteResponse,
 )
+from ottla.controller.raft.settings import RaftSettings
 from ottla.model.errors import StorageError
 from ottla.model.ids import BrokerId, MetadataOffset
 from ottla.simulation.disk import SimulatedCrash
@@ -394,7 +395,7 @@ def test_d15_peer_that_needs_a_snapshot_gets_the_previous_one_while_a_new_one_is
     assert cluster.jobs[1], "the new one is being written"
 
     cluster.heal(3)
-    cluster.clock.advance(200)
+    cluster.clock.advance(2 * RaftSettings().heartbeat_interval_ms)
     cluster.tick(1)
     sent = messages(cluster, 1, 3)
     cluster.network.deliver(1, 3)

@@ -14,6 +14,7 @@ from random import Random
 
 import pytest
 
+from ottla.controller.raft.fatal import NodeStoppedError
 from tests.controller.raft.cluster import BrokenPromiseError
 from tests.controller.raft.fuzz import HardenedSubject, Life, RestoringLife
 from tests.controller.raft.stock_cluster import StockCluster
@@ -66,6 +67,8 @@ def test_voters_with_older_directories_break_a_promise_if_they_vote_at_once() ->
         except BrokenPromiseError as error:
             broken.append(error)
             break
+        except NodeStoppedError:
+            continue  # a voter has noticed it first
 
     assert broken
 

@@ -1,5 +1,6 @@
 """A node says for how long it needs no tick."""
 
+from ottla.controller.raft.settings import RaftSettings
 from tests.controller.raft.cluster import Cluster
 
 
@@ -12,7 +13,7 @@ def at_rest():
 
 
 def test_leader_is_idle_until_its_next_heartbeat_at_most():
-    assert round(at_rest().engines[1].idle_ms()) <= 100
+    assert round(at_rest().engines[1].idle_ms()) <= RaftSettings().heartbeat_interval_ms
 
 
 def test_follower_is_idle_until_it_would_campaign():

@@ -13,6 +13,7 @@ import pytest
 from ottla.controller.raft.fatal import NodeStoppedError, raise_node_stopped
 from ottla.controller.raft.following import IncomingSnapshot
 from ottla.controller.raft.messages import Message, SnapshotChunk
+from ottla.controller.raft.settings import RaftSettings
 from ottla.controller.raft.snapshots import Snapshot, SnapshotId, SnapshotStore, run_at_once
 from ottla.model.errors import StorageError
 from ottla.model.ids import BrokerId
@@ -387,7 +388,7 @@ def test_new_leader_goes_on_with_the_same_snapshot_where_the_old_one_stopped() -
 def test_leader_stays_in_contact_while_a_part_is_slow() -> None:
     cluster = lagging_cluster()
     cluster.heal(3)
-    cluster.clock.advance(110)
+    cluster.clock.advance(RaftSettings().heartbeat_interval_ms + 10)
     cluster.tick(1)
     cluster.network.deliver(1, 3)
     cluster.tick(3)
@@ -395,7 +396,7 @@ def test_leader_stays_in_contact_while_a_part_is_slow() -> None:
     cluster.tick(1)
     before = len(cluster.network.under_way[1, 3])
     for _ in range(3):
-        cluster.clock.advance(110)
+        cluster.clock.advance(RaftSettings().heartbeat_interval_ms + 10)
         cluster.tick(1)
 
     heartbeats = [message for _, message in cluster.network.under_way[1, 3]][before:]
