@@ -247,8 +247,8 @@ CHECKPOINT_BYTES: Final = 512 * MIB
 reads it again, in a second or so."""
 
 RESTART_POINT_BYTES: Final = 4 * MIB
-"""Written to one log before a checkpoint gives it a new restart point, which costs about as much
-as scanning a tenth of that."""
+"""Written to one log before a checkpoint gives it a new restart point: a few small files, for
+which less is not worth it."""
 
 DISK_PROBE_BYTES: Final = 1 * MIB
 """Written, synced and removed to see whether a full disk has room: a quota does not show in what

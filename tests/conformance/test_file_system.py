@@ -164,6 +164,27 @@ def test_reading_at_a_negative_position_or_size_is_a_bug_of_the_caller(
         file.read_cached(position, size)
 
 
+@pytest.mark.parametrize("is_synced", [False, True])
+def test_what_is_dropped_from_the_cache_can_be_read(file: File, is_synced) -> None:
+    content = bytes(range(256)) * 1_000
+    file.append([content])
+    if is_synced:
+        file.sync()
+
+    file.drop_cached(len(content))
+
+    assert file.read_at(0, len(content)) == content
+
+
+def test_dropping_the_cache_of_a_closed_file_does_nothing(file: File) -> None:
+    file.append([b"x"])
+    file.close()
+
+    file.drop_cached(1)
+
+    assert file.size == 1
+
+
 def test_two_reads_do_not_share_their_bytes(file: File) -> None:
     file.append([b"first second"])
 
