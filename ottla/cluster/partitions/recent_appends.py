@@ -22,6 +22,7 @@ _ENTRY_BYTES: Final = 400
 """What keeping an append takes beside its batches."""
 
 _UNCOPIED_BYTES_MIN: Final = 64 << 10
+"""Smaller appends are copied: that costs little, and lets their requests go."""
 
 
 @dataclass(slots=True)
