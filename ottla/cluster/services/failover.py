@@ -26,7 +26,10 @@ from ottla.model.limits import LOST_LEADER_WAIT_MAX_MS
 NOTICING_MS: Final = 25
 """A client sees the end of a connection some milliseconds before gRPC tells us of ours."""
 NOTICING_INTERVAL_MS: Final = 250
-"""Requests share that wait, and it comes no oftener: a client that asks a lot is hardly slowed."""
+NOTICING_BURST: Final = 8
+"""Requests share that wait, and on average it comes no oftener: a client that asks a lot is hardly
+slowed. Some may follow each other at once, so that an ordinary refresh just before a leader dies
+does not use up the wait of the request that needs it."""
 STILL_LISTED_MS: Final = 2_000
 
 
@@ -47,6 +50,8 @@ class Failover:
         self._lost_leaders = lost_leaders
         self._wall_ms = wall_ms
         self._noticed_by_s = -inf
+        self._earned_by_s = -inf
+        """When the waits so far would have been due, at one in ``NOTICING_INTERVAL_MS``."""
         self._brokers = metadata.image.brokers
         self._fenced_at_ms: dict[BrokerId, int] = {}
         metadata.subscribe(self._image_published)
@@ -65,9 +70,7 @@ class Failover:
         if all(leader == self._broker_id for leader in leaders):
             return
         now_s = asyncio.get_running_loop().time
-        if now_s() > self._noticed_by_s + NOTICING_INTERVAL_MS / 1000:
-            self._noticed_by_s = now_s() + NOTICING_MS / 1000
-        await asyncio.sleep(max(0, self._noticed_by_s - now_s()))
+        await asyncio.sleep(self._noticing_s(now_s()))
         for leader, lost_at_s in self._lost_leaders().items():
             left_ms = LOST_LEADER_WAIT_MAX_MS - int((now_s() - lost_at_s) * 1000)
             if left_ms > 0:
@@ -75,6 +78,14 @@ class Failover:
                     await self._metadata.wait_for(
                         partial(_is_replaced, leader, names), timeout_ms=left_ms, what="an election"
                     )
+
+    def _noticing_s(self, now_s: float) -> float:
+        """Return how long to wait for news of a broken link."""
+        interval_s = NOTICING_INTERVAL_MS / 1000
+        if now_s >= self._noticed_by_s and self._earned_by_s < now_s + NOTICING_BURST * interval_s:
+            self._noticed_by_s = now_s + NOTICING_MS / 1000
+            self._earned_by_s = max(self._earned_by_s, now_s) + interval_s
+        return max(0, self._noticed_by_s - now_s)
 
     def _image_published(self, image: ClusterImage) -> None:
         before, self._brokers = self._brokers, image.brokers

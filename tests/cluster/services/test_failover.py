@@ -6,7 +6,7 @@ from uuid import UUID
 import pytest
 
 from ottla.cluster.metadata_cache import MetadataCache
-from ottla.cluster.services.failover import STILL_LISTED_MS, Failover
+from ottla.cluster.services.failover import NOTICING_BURST, STILL_LISTED_MS, Failover
 from ottla.model.image import ClusterImage, TopicImage
 from tests.cluster.replication.following import turns
 from tests.cluster.world import ME, OTHER, ManualClock, broker, partition, until
@@ -70,6 +70,31 @@ async def test_nothing_is_waited_for_where_no_election_can_come(first):
     follower = Follower(first)
 
     assert (await follower.ask()).done()
+
+
+async def is_answered_at_once(follower):
+    asking = asyncio.create_task(follower.failover.wait_for_elections(["web"]))
+    for _ in range(3):
+        await asyncio.sleep(0)
+    is_done = asking.done()
+    await asking
+    return is_done
+
+
+async def test_request_just_after_another_still_waits_for_news_of_the_leader():
+    follower = Follower(image(OTHER))
+    follower.lost_ago_s = 1
+
+    assert [await is_answered_at_once(follower) for _ in range(3)] == [False] * 3
+
+
+async def test_client_that_asks_all_the_time_is_mostly_answered_at_once():
+    follower = Follower(image(OTHER))
+    follower.lost_ago_s = 1
+
+    at_once = [await is_answered_at_once(follower) for _ in range(25 * NOTICING_BURST)]
+
+    assert sum(at_once) > len(at_once) / 2
 
 
 def test_fenced_broker_is_listed_for_a_moment_whatever_else_changes():
