@@ -9,9 +9,8 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from prometheus_client import Counter, Histogram
-
 from ottla.metrics.registry import OK, BrokerMetrics
+from ottla.metrics.tallies import Distribution, Tally
 
 
 class TopicInstruments(Protocol):
@@ -98,7 +97,7 @@ class MetricsInstruments:
     def __init__(self, metrics: BrokerMetrics) -> None:
         self._metrics = metrics
         self._transferred = _Transferred()
-        self._of_requests: dict[tuple[str, str], tuple[Counter, Histogram]] = {}
+        self._of_requests: dict[tuple[str, str], tuple[Tally, Distribution]] = {}
 
     def transferred(self) -> tuple[int, int]:
         """See :class:`Instruments`."""

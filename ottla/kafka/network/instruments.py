@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from typing import Final, Protocol
 
-from prometheus_client import Counter, Histogram
-
 from ottla.metrics.registry import OK, BrokerMetrics
+from ottla.metrics.tallies import Distribution, Tally
 from ottla.model.errors import ERRORS_BY_CODE
 
 METHOD_PREFIX: Final = "kafka."
@@ -54,8 +53,8 @@ class MetricsOfApi:
         self._method = METHOD_PREFIX + name
         self._metrics = metrics
         # Made when first needed: most kinds of request never come.
-        self._ok: Counter | None = None
-        self._seconds: Histogram | None = None
+        self._ok: Tally | None = None
+        self._seconds: Distribution | None = None
 
     def finished(self, error_code: int, seconds: float) -> None:
         """See :class:`ApiInstruments`."""
