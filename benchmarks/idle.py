@@ -1,4 +1,4 @@
-"""What do three brokers cost that have nothing to do, each with its share of six partitions?"""
+"""What do the brokers of ``ottla up`` cost with six partitions and nothing to do?"""
 
 from __future__ import annotations
 
@@ -7,25 +7,27 @@ from pathlib import Path
 
 import uvloop
 
-from benchmarks.processes import cpu_s, resident_mb
+from benchmarks.processes import cpu_s, proportional_mb, resident_mb
 from benchmarks.report import Figure
+from benchmarks.up import up
 from ottla.client import Admin, NewTopic
-from ottla.testing.cluster_processes import ClusterProcesses
 
-SETTLE_S = 5
+SETTLE_S = 60
+"""On a new connection gRPC measures the bandwidth, less and less often."""
 OBSERVED_S = 20
 
 
 def measure(directory: Path) -> list[Figure]:
     """Memory and processor time of each broker, read from ``/proc``."""
-    with ClusterProcesses(data_directory=directory / "idle") as cluster:
+    with up(directory) as cluster:
         uvloop.run(_create(cluster.bootstrap))
         time.sleep(SETTLE_S)
-        pids = [broker.pid for broker in cluster.brokers]
+        pids = cluster.pids
         before = [cpu_s([pid]) for pid in pids]
         time.sleep(OBSERVED_S)
         used = [cpu_s([pid]) - earlier for pid, earlier in zip(pids, before, strict=True)]
         resident = [resident_mb(pid) for pid in pids]
+        together = sum(map(proportional_mb, [*pids, cluster.supervisor]))
     return [
         Figure(
             name="idle memory of a broker (of three)",
@@ -34,6 +36,7 @@ def measure(directory: Path) -> list[Figure]:
             goal=60,
             lower_is_better=True,
         ),
+        Figure(name="... of all, and `ottla up`; shared pages once", unit="MB", rounds=[together]),
         Figure(
             name="idle CPU of a broker (of three)",
             unit="% of a core",

@@ -5,15 +5,16 @@ from __future__ import annotations
 import subprocess
 import sys
 import time
+from functools import partial
 from pathlib import Path
 
 from benchmarks.report import Figure, rounds
+from benchmarks.up import up
 from ottla.testing.broker_process import BrokerProcess
 
 
 def measure(directory: Path) -> list[Figure]:
     """Whole processes, from ``exec`` on."""
-    del directory
     return [
         Figure(
             name="`ottla --help`",
@@ -30,9 +31,9 @@ def measure(directory: Path) -> list[Figure]:
             lower_is_better=True,
         ),
         Figure(
-            name="`ottla up --ephemeral`, three brokers, to ready",
+            name="`ottla up`, three brokers, to ready",
             unit="ms",
-            rounds=rounds(_three_ready_ms, count=10),
+            rounds=rounds(partial(_three_ready_ms, directory), count=10),
             goal=1_200,
             lower_is_better=True,
         ),
@@ -52,27 +53,7 @@ def _ready_ms() -> float:
         return (time.perf_counter() - started) * 1e3
 
 
-def _three_ready_ms() -> float:
-    command = Path(sys.executable).parent / "ottla"
+def _three_ready_ms(directory: Path) -> float:
     started = time.perf_counter()
-    with subprocess.Popen(
-        [
-            command,
-            "up",
-            "--ephemeral",
-            "--json",
-            "--grpc-port",
-            "0",
-            "--kafka-port",
-            "0",
-            "--http-port",
-            "0",
-        ],
-        stdout=subprocess.PIPE,
-        stderr=subprocess.DEVNULL,
-    ) as up:
-        assert up.stdout is not None
-        assert up.stdout.readline(), "three brokers did not start"
-        took_ms = (time.perf_counter() - started) * 1e3
-        up.terminate()
-    return took_ms
+    with up(directory):
+        return (time.perf_counter() - started) * 1e3

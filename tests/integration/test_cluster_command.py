@@ -5,12 +5,13 @@ from __future__ import annotations
 import json
 import os
 import re
+import select
 import signal
 import subprocess
 import sys
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any
 
@@ -61,6 +62,10 @@ class Up:
             assert line, self.said
             lines.append(line.rstrip("\n"))
         return lines
+
+    @property
+    def pid(self) -> int:
+        return self._process.pid
 
     @property
     def said(self) -> str:
@@ -124,6 +129,22 @@ def test_ready_line_says_where_every_broker_is(ready: dict[str, Any]) -> None:
     for broker in ready["brokers"]:
         assert Path(broker["data"]).is_dir()
         os.kill(broker["pid"], 0)
+
+
+def test_list_of_processes_tells_the_brokers_apart(ready: dict[str, Any]) -> None:
+    commands = [Path(f"/proc/{each['pid']}/cmdline").read_text() for each in ready["brokers"]]
+
+    assert [each.strip("\0 ") for each in commands] == [f"ottla broker-{n}" for n in range(3)]
+
+
+def test_brokers_share_what_they_have_imported(ready: dict[str, Any]) -> None:
+    memory = Path(f"/proc/{ready['brokers'][0]['pid']}/smaps_rollup").read_text()
+
+    assert int(re.findall(r"Shared_Dirty: +(\d+) kB", memory)[0]) > 5_000
+
+
+def test_ctrl_c_reaches_brokers_only_through_the_command(ready: dict[str, Any]) -> None:
+    assert all(os.getpgid(each["pid"]) == each["pid"] for each in ready["brokers"])
 
 
 def test_three_brokers_serve_one_cluster(ready: dict[str, Any], certificates: Path) -> None:
@@ -326,3 +347,45 @@ def test_interrupt_stops_a_cluster_that_a_script_started_in_the_background(tmp_p
     up.read_lines("Stop")
 
     assert up.stop(signal.SIGINT) == 0
+
+
+def until(condition) -> None:
+    deadline = time.monotonic() + 30
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.01)
+
+
+def test_broker_that_stops_alone_leaves_the_data_of_all(tmp_path: Path) -> None:
+    with closing(Up(tmp_path / "log", "--json", "--no-restart")) as up:
+        brokers = json.loads(up.read_lines()[0])["brokers"]
+
+        os.kill(brokers[0]["pid"], signal.SIGTERM)
+        until(lambda: "broker-0 ended by itself with status 0" in up.said)
+
+        assert all(Path(each["data"]).is_dir() for each in brokers)
+
+
+def test_brokers_end_when_the_command_is_killed(tmp_path: Path) -> None:
+    with closing(Up(tmp_path / "log", "--json", before=("env", f"TMPDIR={tmp_path}"))) as up:
+        brokers = json.loads(up.read_lines()[0])["brokers"]
+        ends = [os.pidfd_open(each["pid"]) for each in brokers]
+
+        up.stop(signal.SIGKILL)
+
+    for end in ends:
+        with os.fdopen(end, "rb") as process:
+            assert select.select([process], [], [], 30)[0]
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+def test_signal_during_the_imports_starts_nothing_and_leaves_nothing(
+    tmp_path: Path, number: signal.Signals
+) -> None:
+    (temporary := tmp_path / "tmp").mkdir()
+    with closing(Up(tmp_path / "log", before=("env", f"TMPDIR={temporary}"))) as up:
+        until(lambda: "cygrpc" in Path(f"/proc/{up.pid}/maps").read_text())
+
+        assert up.stop(number) == 0
+
+    assert (up.said, list(temporary.iterdir())) == ("", [])

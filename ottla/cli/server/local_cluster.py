@@ -1,7 +1,7 @@
 """``ottla up`` with several brokers: start them, print their addresses, watch them, stop them.
 
 The brokers are ``ottla broker`` processes under a :class:`~ottla.cli.server.supervisor.Supervisor`.
-This process imports nothing of a broker, so that the cores are the children's while all start.
+On Linux they begin as forks of this process (:mod:`ottla.cli.server.forked_child`).
 """
 
 from __future__ import annotations
@@ -10,22 +10,29 @@ import asyncio
 import contextlib
 import signal
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from ottla import __version__
 from ottla.cli.connection import options_to_reach
-from ottla.cli.failure import INTERRUPTED
+from ottla.cli.failure import INTERRUPTED, CommandError
+from ottla.cli.main import run as run_command
 from ottla.cli.output import print_json, say
 from ottla.cli.server.broker_count import BROKERS_DEFAULT, brokers_for, usable_cores
 from ottla.cli.server.child_output import ChildOutput
+from ottla.cli.server.forked_child import ForkedChild, fork
+from ottla.cli.server.lean_imports import lean_imports
 from ottla.cli.server.local_cluster_plan import ClusterPlan, PlannedBroker
 from ottla.cli.server.options import Sources
 from ottla.cli.server.supervisor import Child, Document, Supervisor
 
 if TYPE_CHECKING:
     from ottla.cli.server.secure import Administrator
+
+_FORKS: Final = sys.platform == "linux"
+# -P: a directory named ottla where the user stands is none of ours.
+_OTTLA: Final = (sys.executable, "-P", "-m", "ottla")
 
 
 def run_cluster(
@@ -36,21 +43,66 @@ def run_cluster(
     as_json: bool,
     administrator: Administrator | None = None,
 ) -> int:
-    """Run all brokers until stopped; return the exit status.
+    """Run all brokers until stopped; return the exit status. In a fork, that of its broker.
 
     An ``administrator`` gets its password before the cluster is said to be ready.
 
     Raises :exc:`~ottla.cli.failure.CommandError` if one of them cannot start.
     """
-    cluster = _Cluster(plan, sources, restart=restart, as_json=as_json, administrator=administrator)
+    signal.pthread_sigmask(signal.SIG_BLOCK, _stop_signals())  # until the event loop takes them
+    if _FORKS:
+        _import_broker()
+    if signal.sigpending() & _stop_signals():
+        return 0
+    children: list[Child] = []
+    for broker in plan.brokers:
+        name, arguments = _name(broker), _arguments(broker, sources)
+        forked = None
+        if _FORKS and (forked := _fork(name, children)) is None:
+            return run_command(arguments)
+        children.append(Child(name=name, command=[*_OTTLA, *arguments], forked=forked))
+    cluster = _Cluster(
+        plan, children, restart=restart, as_json=as_json, administrator=administrator
+    )
     return asyncio.run(cluster.run())
+
+
+def _stop_signals() -> set[signal.Signals]:
+    # A script that starts this in the background ignores SIGINT on its behalf, and may send it
+    # nevertheless to stop the cluster. nohup ignores SIGHUP so that it outlives the terminal.
+    numbers = {signal.SIGINT, signal.SIGTERM}
+    if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:
+        numbers.add(signal.SIGHUP)
+    return numbers
+
+
+def _import_broker() -> None:
+    with lean_imports():
+        import ottla.cli.server.broker  # noqa: PLC0415 -- for the forks
+        import ottla.cli.server.run_broker  # noqa: F401, PLC0415
+
+
+def _fork(name: str, earlier: Sequence[Child]) -> ForkedChild | None:
+    """Return ``None`` in the fork."""
+    from setproctitle import setproctitle  # noqa: PLC0415 -- installed only where forks are made
+
+    try:
+        forked = fork([child.forked for child in earlier if child.forked is not None])
+    except OSError as error:
+        raise CommandError(
+            f"{name} did not start: {error.strerror}; raise the limits that 'ulimit -a' shows, or "
+            "ask for fewer --brokers"
+        ) from error
+    if forked is None:
+        setproctitle(f"ottla {name}")
+    return forked
 
 
 class _Cluster:
     def __init__(
         self,
         plan: ClusterPlan,
-        sources: Sources,
+        children: Sequence[Child],
         *,
         restart: bool,
         as_json: bool,
@@ -60,21 +112,14 @@ class _Cluster:
         self._administrator = administrator
         self._as_json = as_json
         self._stop_signals = 0
-        children = [
-            Child(name=_name(broker), command=_command(broker, sources)) for broker in plan.brokers
-        ]
         output = ChildOutput(sys.stderr.buffer, [child.name for child in children])
         self._supervisor = Supervisor(children, show=output.show, say=output.say, restart=restart)
 
     async def run(self) -> int:
         loop = asyncio.get_running_loop()
-        # A script that starts this in the background ignores SIGINT on its behalf, and may send it
-        # nevertheless to stop the cluster.
-        for number in (signal.SIGINT, signal.SIGTERM):
+        for number in _stop_signals():
             loop.add_signal_handler(number, self._on_signal)
-        # nohup ignores SIGHUP so that the cluster outlives the terminal.
-        if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:
-            loop.add_signal_handler(signal.SIGHUP, self._on_signal)
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, _stop_signals())
         status = await self._supervisor.run(self._announce)
         return INTERRUPTED if self._stop_signals > 1 else status
 
@@ -165,13 +210,12 @@ def _name(broker: PlannedBroker) -> str:
     return f"broker-{broker.node_id}"
 
 
-def _command(broker: PlannedBroker, sources: Sources) -> list[str]:
-    # -P: a directory named ottla where the user stands is none of ours.
-    command = [sys.executable, "-P", "-m", "ottla", "broker", "--json", "--supervised"]
+def _arguments(broker: PlannedBroker, sources: Sources) -> list[str]:
+    arguments = ["broker", "--json", "--supervised"]
     if sources.config_file is not None:
-        command += ["--config", str(sources.config_file)]
+        arguments += ["--config", str(sources.config_file)]
     for found in sources.settings:
-        command += ["--set", f"{found.key}={found.text}"]
+        arguments += ["--set", f"{found.key}={found.text}"]
     for key, value in broker.settings.items():
-        command += ["--set", f"{key}={value}"]
-    return command
+        arguments += ["--set", f"{key}={value}"]
+    return arguments

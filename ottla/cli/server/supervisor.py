@@ -8,9 +8,8 @@ children stop.
 * **Start.** All at once. The cluster is ready when every child is; a child that ends before that
   ends the whole, with its last error.
 * **A child dies.** The supervisor reports it and starts the child again: at once the first time,
-later after
-  a pause that doubles up to :data:`PAUSE_MAX_S`. One that ran for :data:`STEADY_S` starts from
-  nothing again.
+  later after a pause that doubles up to :data:`PAUSE_MAX_S`. One that ran for :data:`STEADY_S`
+  starts from nothing again.
 * **Stop.** All inputs are closed at once: no child transfers leadership to one that stops as well,
   or waits for a majority that is not there any more. A child that has not stopped in
   :data:`STOP_GRACE_S` is killed.
@@ -31,6 +30,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from ottla.cli.failure import CommandError
+from ottla.cli.server.forked_child import ForkedChild
 from ottla.runtime.futures import may_go_unretrieved
 
 PAUSE_MIN_S: Final = 0.1
@@ -57,13 +57,15 @@ class Child:
 
     name: str
     command: Sequence[str]
+    forked: ForkedChild | None = None
+    """Its first process, if that runs already."""
 
 
 @dataclass(slots=True)
 class _Run:
     """One process of a child, from its start to its end."""
 
-    process: Process
+    process: Process | ForkedChild
     ready: asyncio.Future[Document]
     complaint: str = ""
     """The last line with an error."""
@@ -136,7 +138,7 @@ class Supervisor:
 
     async def _start(self) -> dict[str, Document] | None:
         """Start all; ``None`` if stopped before all were ready."""
-        runs = {name: await self._spawn(name) for name in self._children}
+        runs = {name: await self._spawn(name, one.forked) for name, one in self._children.items()}
         stopping = asyncio.create_task(self._stopping.wait())
         all_ready = asyncio.create_task(_all_ready(runs))
         try:
@@ -146,9 +148,11 @@ class Supervisor:
             stopping.cancel()
             all_ready.cancel()
 
-    async def _spawn(self, name: str) -> _Run:
+    async def _spawn(self, name: str, forked: ForkedChild | None = None) -> _Run:
         loop = asyncio.get_running_loop()
-        process = await asyncio.create_subprocess_exec(
+        if forked is not None:
+            await forked.connect()
+        process = forked or await asyncio.create_subprocess_exec(
             *self._children[name].command,
             stdin=PIPE,
             stdout=PIPE,
@@ -278,7 +282,7 @@ async def _lines(reader: asyncio.StreamReader) -> AsyncIterator[bytes]:
         yield rest
 
 
-def _kill(process: Process) -> None:
+def _kill(process: Process | ForkedChild) -> None:
     with contextlib.suppress(ProcessLookupError):
         process.kill()
 

@@ -7,6 +7,7 @@ own (:mod:`ottla.cli.server.local_cluster`); one broker runs in this process
 
 from __future__ import annotations
 
+import os
 import shutil
 import signal
 import tempfile
@@ -179,10 +180,12 @@ def _data_directory(data: Path | None, *, ephemeral: bool) -> Iterator[Path | No
     # Until the broker listens for it, SIGTERM is Ctrl-C, so that nothing is left behind.
     previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
     directory = Path(tempfile.mkdtemp(prefix="ottla-"))
+    owner = os.getpid()
     try:
         yield directory
     finally:
-        shutil.rmtree(directory, ignore_errors=True)
+        if os.getpid() == owner:  # a forked broker ends by this way, too
+            shutil.rmtree(directory, ignore_errors=True)
         signal.signal(signal.SIGTERM, previous)
 
 
