@@ -101,6 +101,16 @@ def test_every_command_explains_itself(capsys: CaptureFixture, arguments: list[s
     assert f"Usage: ottla {' '.join(arguments)}" in capsys.readouterr().out
 
 
+@pytest.mark.parametrize(
+    ("arguments", "row"),
+    [(["quota", "set"], "max_connections  "), (["acl", "add"], "transactional id  ")],
+)
+def test_table_in_a_help_keeps_its_rows(capsys: CaptureFixture, arguments, row) -> None:
+    run([*arguments, "--help"])
+
+    assert f"\n  {row}" in capsys.readouterr().out
+
+
 def test_help_is_a_command_too(capsys: CaptureFixture) -> None:
     assert run(["help", "topic", "create"]) == 0
     assert "Usage: ottla topic create" in capsys.readouterr().out

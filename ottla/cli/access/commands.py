@@ -97,7 +97,7 @@ def add(
     host: str,
     connection: Connection,
 ) -> None:
-    r"""Let USER do OPERATION: 'ottla acl add billing read --topic orders'.
+    """Let USER do OPERATION: 'ottla acl add billing read --topic orders'.
 
     \b
     topic             read, write, create, delete, alter, describe, describe-configs, alter-configs
@@ -106,7 +106,7 @@ def add(
     cluster           create, alter, describe, cluster-action, idempotent-write, ...
 
     'all' stands for all of them, and USER '*' for everybody.
-    """
+    """  # noqa: D301 -- click keeps the lines after a backspace as they are
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
     kind, name = _needed(resource)

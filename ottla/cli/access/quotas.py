@@ -64,7 +64,7 @@ def quota() -> None:
 @_owner_options
 @connection_options
 def set_(words: Sequence[str], *, entity: QuotaEntity, connection: Connection) -> None:
-    r"""Set quotas: 'ottla quota set billing producer_byte_rate=1000000'.
+    """Set quotas: 'ottla quota set billing producer_byte_rate=1000000'.
 
     \b
     producer_byte_rate, consumer_byte_rate  bytes of records a second
@@ -74,7 +74,7 @@ def set_(words: Sequence[str], *, entity: QuotaEntity, connection: Connection) -
     connection_creation_rate                of an address, a second
 
     USER '*' stands for all that have no quotas by their own name.
-    """
+    """  # noqa: D301 -- click keeps the lines after a backspace as they are
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
     work.alter_quotas(connection, entity, dict(map(_value, words)))
