@@ -21,6 +21,8 @@ from ottla.runtime.posix import raise_open_files_limit
 from ottla.wire.api_keys import ApiKey
 
 FEW: Final = 50
+IN_TURN: Final = 1_000
+"""Records that the load tool sends to a partition before it goes to the next."""
 
 _API_VERSIONS: Final = struct.pack(">ihhih", 10, ApiKey.API_VERSIONS, 0, 1, -1)
 _cost: Final = partial(Figure, lower_is_better=True)
@@ -67,6 +69,8 @@ def _partitions(broker: Ottla, sizes: Sizes) -> list[Figure]:
         idle = 100 * (cpu_s(broker.pids) - before_s) / (2 * sizes.seconds)
         each_kb = (resident_mb(*broker.pids) - before_mb) * 1e3 / sizes.partitions
         rates, shares = _rates(few, many, sizes)
+        # With few partitions the producer comes by again soon, and fills larger batches.
+        _, alike = _rates(few.using({"batch.num.messages": str(IN_TURN)}), many, sizes)
         broker.kill(0)  # quicker than deleting them
     name = f"memory of an idle partition with a record, of {sizes.partitions:,}"
     return [
@@ -83,6 +87,7 @@ def _partitions(broker: Ottla, sizes: Sizes) -> list[Figure]:
             rounds=shares,
             goal=80,
         ),
+        Figure(name="... if batches are as large", unit="% of that", rounds=alike, goal=80),
     ]
 
 
@@ -106,4 +111,4 @@ def _rates(few: Load, many: Load, sizes: Sizes) -> tuple[list[float], list[float
 
 def _rate(load: Load, sizes: Sizes) -> float:
     """As many records as it takes to come by each of the many partitions."""
-    return load.using(BULK).produce(records=1_000 * sizes.partitions).records_per_s
+    return load.using(BULK).produce(records=IN_TURN * sizes.partitions).records_per_s
