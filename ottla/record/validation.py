@@ -40,6 +40,7 @@ from ottla.model.errors import (
 from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.model.limits import BATCH_BYTES_MAX, RECORDS_BLAMED_MAX, RECORDS_PER_BATCH_MAX
 from ottla.record.batch import (
+    CODEC_MASK,
     HEADER_BYTES,
     BatchHeader,
     RecordBatch,
@@ -96,7 +97,7 @@ def check_client_batch(batch: RecordBatch, rules: AppendRules) -> None:
         raise InvalidRecordError(
             f"the batch has base offset {header.base_offset}; send 0, the broker assigns offsets"
         )
-    _check_size(header, rules)
+    _check_size(len(batch.view), rules)
     crc = computed_crc(batch)
     if crc != header.crc:
         raise CorruptMessageError(
@@ -104,7 +105,8 @@ def check_client_batch(batch: RecordBatch, rules: AppendRules) -> None:
             f"damaged on the way; send it again"
         )
     _check_counts(header)
-    _check_attributes(header)
+    if header.attributes & ~CODEC_MASK:
+        _check_attributes(header)
     _check_producer(header)
     _check_first_bytes(batch)
 
@@ -181,21 +183,21 @@ def _refusal(
     )
 
 
-def _check_size(header: BatchHeader, rules: AppendRules) -> None:
-    if header.size_bytes > rules.max_message_bytes:
+def _check_size(size_bytes: int, rules: AppendRules) -> None:
+    if size_bytes > rules.max_message_bytes:
         raise MessageTooLargeError(
-            f"a batch of {header.size_bytes} bytes is larger than the topic's max.message.bytes of "
+            f"a batch of {size_bytes} bytes is larger than the topic's max.message.bytes of "
             f"{rules.max_message_bytes}; send smaller batches, or raise that setting"
         )
-    if header.size_bytes > rules.copied_bytes_max:
+    if size_bytes > rules.copied_bytes_max:
         raise MessageTooLargeError(
-            f"a batch of {header.size_bytes} bytes is larger than {rules.copied_bytes_max}, which "
+            f"a batch of {size_bytes} bytes is larger than {rules.copied_bytes_max}, which "
             "is as much as brokers of an older version can copy; send smaller batches, or finish "
             "the upgrade of the cluster (`ottla cluster finish-upgrade`)"
         )
-    if header.size_bytes > rules.segment_bytes:
+    if size_bytes > rules.segment_bytes:
         raise RecordListTooLargeError(
-            f"a batch of {header.size_bytes} bytes is larger than the topic's segment.bytes of "
+            f"a batch of {size_bytes} bytes is larger than the topic's segment.bytes of "
             f"{rules.segment_bytes}; send smaller batches, or raise that setting"
         )
 

@@ -428,12 +428,7 @@ class PartitionLeader:
                 pass
             case _:
                 assert_never(event)
-        self._end_holds(now_ms)
-        return [
-            *self._advance_high_watermark(),
-            *self._advance_low_watermark(),
-            *self._propose_isr(now_ms),
-        ]
+        return self._consequences(now_ms)
 
     def _on_local_appended(self, event: LocalAppended) -> None:
         assert event.log_end_offset >= self._log_end_offset, "a leader never truncates"
@@ -526,6 +521,17 @@ class PartitionLeader:
 
     # --- Consequences, recomputed after every input ---
 
+    def _consequences(self, now_ms: int) -> list[Effect]:
+        self._end_holds(now_ms)
+        if self.is_under_min_insync:
+            # Nothing is committed; and others are eligible, who may lead with what they still have.
+            return self._propose_isr(now_ms)
+        return [
+            *self._advance_high_watermark(),
+            *self._advance_low_watermark(),
+            *self._propose_isr(now_ms),
+        ]
+
     @property
     def _min_insync_needed(self) -> int:
         # As the controller counts: who is only being brought makes no write wait, or fail.
@@ -540,9 +546,9 @@ class PartitionLeader:
                 follower.caught_up_at_ms = None
 
     def _advance_high_watermark(self) -> list[Effect]:
-        if self.is_under_min_insync:
-            return []
         end = self._log_end_offset if self._write_caching else self._durable_end_offset
+        if end <= self._high_watermark:
+            return []
         for replica, follower in self._followers.items():
             if not self._counts(replica, follower):
                 continue
@@ -555,8 +561,6 @@ class PartitionLeader:
         return [AdvanceHighWatermark(end)]
 
     def _advance_low_watermark(self) -> list[Effect]:
-        if self.is_under_min_insync:
-            return []  # Others are eligible, and may lead with what they still have.
         start = self._durable_log_start_offset
         if start <= self._low_watermark:
             return []

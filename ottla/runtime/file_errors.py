@@ -14,8 +14,7 @@ any of a failed *sync*    records may be lost that    no later sync reports it
 from __future__ import annotations
 
 import errno
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from typing import Final
 
 NO_ROOM: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
@@ -26,11 +25,10 @@ class SyncFailedError(OSError):
     """What reached the disk is not known, whatever ``errno`` is."""
 
 
-@contextmanager
-def syncing() -> Iterator[None]:
-    """Mark errors of this block as failures to sync."""
+def synced(sync: Callable[[], None]) -> None:
+    """Call ``sync``, and mark its errors as failures to sync."""
     try:
-        yield
+        sync()
     except OSError as error:
         if error.errno in NO_DESCRIPTOR:  # it was not tried
             raise

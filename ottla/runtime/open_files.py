@@ -26,8 +26,7 @@ from __future__ import annotations
 import errno
 import threading
 from collections import OrderedDict
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import TypeVar
 
@@ -118,8 +117,7 @@ class OpenFile:
                 return inner.read_at(position, size)
             except ValueError:
                 pass  # its descriptor has just been taken
-        with self._all.holding(self) as held:
-            return held.read_at(position, size)
+        return self._all.holding(self, lambda held: held.read_at(position, size))
 
     def read_cached(self, position: int, size: int) -> bytes | None:
         inner = self.inner
@@ -129,8 +127,7 @@ class OpenFile:
                 return inner.read_cached(position, size)
             except ValueError:
                 pass
-        with self._all.holding(self) as held:
-            return held.read_cached(position, size)
+        return self._all.holding(self, lambda held: held.read_cached(position, size))
 
     def drop_cached(self, end: int) -> None:
         inner = self.inner
@@ -138,12 +135,14 @@ class OpenFile:
             inner.drop_cached(end)
 
     def sync(self) -> None:
-        with self._all.holding(self) as held:
-            if self.failure is not None:
-                raise self.failure
-            changes = self.changes
-            held.sync()
-            self.changes_synced = changes
+        self._all.holding(self, self._sync)
+
+    def _sync(self, held: File) -> None:
+        if self.failure is not None:
+            raise self.failure
+        changes = self.changes
+        held.sync()
+        self.changes_synced = changes
 
     def close(self) -> None:
         self._all.close(self)
@@ -247,14 +246,13 @@ class OpenFiles:
             file.used = True
             return file.inner
 
-    @contextmanager
-    def holding(self, file: OpenFile) -> Iterator[File]:
-        """Have the file keep its descriptor meanwhile."""
+    def holding(self, file: OpenFile, work: Callable[[File], Result]) -> Result:
+        """Have the file keep its descriptor during ``work``."""
         with self._lock:
             inner = self.reopened(file)
             file.holders += 1
         try:
-            yield inner
+            return work(inner)
         finally:
             with self._lock:
                 file.holders -= 1

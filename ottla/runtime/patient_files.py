@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TypeVar
 
-from ottla.runtime.file_errors import passes, syncing
+from ottla.runtime.file_errors import passes, synced
 from ottla.runtime.files import Buffer, DirectoryLock, File, FileSystem
 
 Wait = Callable[[OSError], None]
@@ -61,11 +61,7 @@ class PatientFile:
         self._file.drop_cached(end)
 
     def sync(self) -> None:
-        def sync() -> None:
-            with syncing():
-                self._file.sync()
-
-        _until_done(sync, self._wait)
+        _until_done(lambda: synced(self._file.sync), self._wait)
 
     def truncate(self, size: int) -> None:
         _until_done(lambda: self._file.truncate(size), self._wait)
@@ -107,11 +103,7 @@ class PatientFileSystem:
         self._do(lambda: self._file_system.remove(path))
 
     def sync_directory(self, path: Path) -> None:
-        def sync() -> None:
-            with syncing():
-                self._file_system.sync_directory(path)
-
-        self._do(sync)
+        self._do(lambda: synced(lambda: self._file_system.sync_directory(path)))
 
     def lock(self, directory: Path) -> DirectoryLock:
         return self._file_system.lock(directory)

@@ -314,7 +314,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             interval_ms=(300, 500),
         ),
         found_by=frozenset({"NoLostWrite", "CommittedOffsetIsKept"}),
-        first_seed=55,
+        first_seed=2,
         seeds_max=40,
     ),
     "torn-transaction": PlantedFault(

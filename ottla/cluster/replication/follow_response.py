@@ -7,7 +7,6 @@ first in each partition. Whatever is laid out otherwise, as by 0.1.0, is left to
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import Final, TypeAlias
 
 from google.protobuf.message import DecodeError
@@ -32,8 +31,9 @@ def encode(response: Response) -> bytes:
     parts: list[bytes | bytearray | memoryview] = []
     for followed, records in response:
         rest = followed.SerializeToString()
-        inner = _field_start(_RECORDS_TAG, len(records))
-        outer = _field_start(_PARTITION_TAG, len(inner) + len(records) + len(rest))
+        size_bytes = len(records)
+        inner = _field_start(_RECORDS_TAG, size_bytes)
+        outer = _field_start(_PARTITION_TAG, len(inner) + size_bytes + len(rest))
         buffers = records.buffers if isinstance(records, Scattered) else (records,)
         parts += (outer, inner, *buffers, rest)
     return b"".join(parts)
@@ -42,9 +42,10 @@ def encode(response: Response) -> bytes:
 def decode(message: bytes) -> Received:
     """Take a message apart; :exc:`CorruptMessageError` if it is none."""
     try:
-        with suppress(MalformedError, IndexError):
+        try:
             return _split(memoryview(message))
-        return [(each, each.records) for each in FollowResponse.FromString(message).partitions]
+        except (MalformedError, IndexError):
+            return [(each, each.records) for each in FollowResponse.FromString(message).partitions]
     except DecodeError as error:
         raise CorruptMessageError(f"the leader's message cannot be read: {error}") from None
 

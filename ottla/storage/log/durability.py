@@ -18,10 +18,11 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from ottla.runtime.file_errors import syncing
+from ottla.runtime.file_errors import synced
 from ottla.runtime.files import FileSystem
 from ottla.storage.log.leader_epochs import FILE_NAME as EPOCHS_FILE
 from ottla.storage.log.leader_epochs import EpochStart, LeaderEpochs
@@ -167,16 +168,13 @@ class Durability:
         *closed, active = segments.from_offset(max(0, self.durable_end - 1))
         for segment in closed:
             if not segment.synced:
-                with syncing():
-                    segment.log.sync()
-                    segment.sync_indexes()
+                synced(segment.log.sync)
+                synced(segment.sync_indexes)
         self._sync_files()
-        with syncing():
-            active.log.sync()
+        synced(active.log.sync)
         self._write_epochs()
         if names != self._names_synced:
-            with syncing():
-                self._file_system.sync_directory(self._directory)
+            synced(partial(self._file_system.sync_directory, self._directory))
             self._names_synced = names
         for segment in closed:
             segment.synced = True
@@ -188,8 +186,7 @@ class Durability:
             if self._file_system.exists(path):
                 file = self._file_system.open(path)
                 try:
-                    with syncing():
-                        file.sync()
+                    synced(file.sync)
                 finally:
                     file.close()
             self._unsynced_files.popleft()

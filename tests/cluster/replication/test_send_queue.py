@@ -1,0 +1,55 @@
+"""When a high watermark goes to a follower without records."""
+
+import asyncio
+from types import SimpleNamespace
+
+from ottla.cluster.replication.send_queue import UPDATES_DELAY_MS, SendQueue
+from ottla.cluster.replication.throttle import ByteRate
+from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
+
+
+class Copy:
+    """A partition whose high watermark rises, and to which records are appended."""
+
+    partition = SimpleNamespace(is_leader=True)
+    is_queued = is_removed = is_behind = holds_read = has_more = has_updates = False
+
+    def read(self, **_limits):
+        return SimpleNamespace(records=b"a batch")
+
+    def put(self, response, read):
+        self.has_more = self.has_updates = False
+        response.append("offsets" if read is None else "records")
+
+
+async def sent(*steps):
+    """Take steps of (after milliseconds, what is new); return messages with their times."""
+    queue, copy = SendQueue(readers=None, failed=None, behind_rate=ByteRate()), Copy()
+    queue.grant(1_000)
+    began_ms, messages = now_ms(), []
+
+    async def send():
+        while True:
+            (content,) = await queue.next_response()
+            messages.append((content, now_ms() - began_ms))
+
+    sending = asyncio.create_task(send())
+    for after_ms, new in steps:
+        await let_pass(after_ms)
+        copy.has_more, copy.has_updates = new == "records", new == "offsets"
+        queue.changed(copy)
+    await let_pass(10 * UPDATES_DELAY_MS)
+    sending.cancel()
+    return messages
+
+
+def test_producer_that_waits_for_each_record_causes_no_second_messages():
+    messages = run_in_virtual_time(sent(*[(1, "records"), (2, "offsets"), (1, "offsets")] * 20))
+
+    assert [content for content, _ in messages] == ["records"] * 20 + ["offsets"]
+
+
+def test_high_watermark_that_keeps_rising_goes_out_in_time():
+    messages = run_in_virtual_time(sent(*[(3, "offsets")] * 20))
+
+    assert messages[0] == ("offsets", 3 + UPDATES_DELAY_MS)
