@@ -389,3 +389,18 @@ def test_signal_during_the_imports_starts_nothing_and_leaves_nothing(
         assert up.stop(number) == 0
 
     assert (up.said, list(temporary.iterdir())) == ("", [])
+
+
+def test_broker_that_cannot_be_forked_takes_the_earlier_ones_along(tmp_path: Path) -> None:
+    # Enough to choose 27 ports, and too few for the pipes of nine brokers.
+    done = subprocess.run(
+        ["prlimit", "--nofile=32", *OTTLA, "up", "--ephemeral", "--brokers=9", *ANY_PORTS],
+        env={**os.environ, "TMPDIR": str(tmp_path)},
+        check=False,
+        capture_output=True,
+        text=True,
+        timeout=50,
+    )
+
+    assert (done.returncode, list(tmp_path.iterdir())) == (1, [])
+    assert "did not start: Too many open files; raise the limits" in done.stderr

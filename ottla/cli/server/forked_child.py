@@ -47,8 +47,14 @@ class ForkedChild:
         if self.returncode is None:
             os.kill(self.pid, signal.SIGKILL)
 
+    def discard(self) -> None:
+        """Kill it and wait for that, instead of :meth:`connect`."""
+        self.kill()
+        os.waitpid(self.pid, 0)
+        self.let_go()
+
     def let_go(self) -> None:
-        """Close its pipes in a process that is not its parent, or its input would never end."""
+        """Close its pipes. A sibling must, or the child's input would never end."""
         for pipe in (self.stdin, *self._outputs):
             pipe.close()
 

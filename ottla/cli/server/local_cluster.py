@@ -86,9 +86,12 @@ def _fork(name: str, earlier: Sequence[Child]) -> ForkedChild | None:
     """Return ``None`` in the fork."""
     from setproctitle import setproctitle  # noqa: PLC0415 -- installed only where forks are made
 
+    siblings = [child.forked for child in earlier if child.forked is not None]
     try:
-        forked = fork([child.forked for child in earlier if child.forked is not None])
+        forked = fork(siblings)
     except OSError as error:
+        for sibling in siblings:
+            sibling.discard()
         raise CommandError(
             f"{name} did not start: {error.strerror}; raise the limits that 'ulimit -a' shows, or "
             "ask for fewer --brokers"
