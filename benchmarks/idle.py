@@ -12,8 +12,7 @@ from benchmarks.report import Figure
 from benchmarks.up import up
 from ottla.client import Admin, NewTopic
 
-SETTLE_S = 60
-"""On a new connection gRPC measures the bandwidth, less and less often."""
+SETTLE_S = 5
 OBSERVED_S = 20
 
 
