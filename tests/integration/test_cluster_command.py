@@ -33,6 +33,7 @@ from ottla.v1 import (
     replication_pb2,
     replication_pb2_grpc,
 )
+from tests.integration.group_members import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(60)]
 
@@ -349,11 +350,11 @@ def test_interrupt_stops_a_cluster_that_a_script_started_in_the_background(tmp_p
     assert up.stop(signal.SIGINT) == 0
 
 
-def until(condition) -> None:
-    deadline = time.monotonic() + 30
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.01)
+def test_cluster_stops_well_though_its_starter_ignores_ends_of_children(tmp_path: Path) -> None:
+    with closing(Up(tmp_path / "log", before=("env", "--ignore-signal=CHLD"))) as up:
+        up.read_lines("Stop")
+
+        assert (up.stop(), "Traceback" in up.said) == (0, False)
 
 
 def test_broker_that_stops_alone_leaves_the_data_of_all(tmp_path: Path) -> None:
@@ -361,7 +362,7 @@ def test_broker_that_stops_alone_leaves_the_data_of_all(tmp_path: Path) -> None:
         brokers = json.loads(up.read_lines()[0])["brokers"]
 
         os.kill(brokers[0]["pid"], signal.SIGTERM)
-        until(lambda: "broker-0 ended by itself with status 0" in up.said)
+        wait_until(lambda: "broker-0 ended by itself with status 0" in up.said)
 
         assert all(Path(each["data"]).is_dir() for each in brokers)
 
@@ -384,7 +385,7 @@ def test_signal_during_the_imports_starts_nothing_and_leaves_nothing(
 ) -> None:
     (temporary := tmp_path / "tmp").mkdir()
     with closing(Up(tmp_path / "log", before=("env", f"TMPDIR={temporary}"))) as up:
-        until(lambda: "cygrpc" in Path(f"/proc/{up.pid}/maps").read_text())
+        wait_until(lambda: "cygrpc" in Path(f"/proc/{up.pid}/maps").read_text())
 
         assert up.stop(number) == 0
 

@@ -65,6 +65,7 @@ def fork(siblings: Sequence[ForkedChild]) -> ForkedChild | None:
     It has a process group of its own, pipes as its standard streams, and takes signals as a new
     program does.
     """
+    signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # while it is ignored, no exit status is kept
     reads, stdin = os.pipe()
     stdout, prints = os.pipe()
     stderr, complains = os.pipe()
