@@ -26,13 +26,12 @@ LONGER_FILES = {
     "ottla/client/consumer/fetcher.py": 450,  # what may happen to a partition that is read
     "ottla/config/settings.py": 533,  # a table
     "ottla/config/topic_settings.py": 480,  # a table
-    "ottla/replication/leader.py": 405,  # one state machine
     "ottla/simulation/nemesis.py": 510,  # a list of faults
     "ottla/storage/directory/log_manager.py": 575,  # what must agree about the logs of a directory
     "tests/client/fake_broker.py": 480,  # one broker
     "tests/cluster/replication/test_follower_streams.py": 410,  # facts of one component
     "tests/controller/raft/test_engine.py": 405,  # facts of one component
-    "tests/grpc_api/fakes.py": 434,  # one broker's services
+    "tests/grpc_api/fakes.py": 435,  # one broker's services
     "tests/integration/test_command_line.py": 470,  # a list of commands
     "tests/kafka/network/test_connection.py": 405,  # facts of one component
     "tests/storage/test_log_manager.py": 410,  # facts of one component

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ottla.cluster.access.authorizer import Authorizer
@@ -13,6 +12,7 @@ from ottla.config.broker_config import BrokerConfig
 from ottla.grpc_api.callers import Callers
 from ottla.grpc_api.calls import Calls
 from ottla.grpc_api.connections import Connections
+from ottla.model.replacing import replace
 from ottla.security.passwords import Passwords
 from ottla.security.session import Sasl
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from functools import partial
 
 from ottla.broker.wiring import BrokerParts, address_of
@@ -17,6 +16,7 @@ from ottla.metrics.samples import BrokerSample, ClusterSample, TransactionsSampl
 from ottla.model.errors import OttlaError
 from ottla.model.ids import NO_BROKER, BrokerId
 from ottla.model.image import ClusterImage
+from ottla.model.replacing import replace
 
 
 class BrokerSampler:

@@ -6,11 +6,11 @@ import random
 import time
 from collections.abc import Callable
 from concurrent.futures import Executor, ThreadPoolExecutor
-from dataclasses import dataclass, field
 from typing import Any, Final, TypeVar
 from uuid import UUID
 
 import grpc
+from msgspec import Struct, field
 
 from ottla.cluster.compaction.process import CompactionProcess, DoesCompactions
 from ottla.cluster.controller.log_reporter import DueReports
@@ -40,8 +40,7 @@ def _threads(name: str, count: int) -> Executor:
     return ThreadPoolExecutor(count, thread_name_prefix=name)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Surroundings:
+class Surroundings(Struct, frozen=True, kw_only=True):
     """The defaults are those of a machine."""
 
     clock: Clock

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from dataclasses import dataclass
 from functools import partial
+
+from msgspec import Struct
 
 from ottla.broker.control_wiring import ControlParts
 from ottla.broker.group_parts import SHORTENED_AT_ONCE_MAX, offsets_topic
@@ -52,8 +53,7 @@ from ottla.model.topic_names import TRANSACTION_STATE
 TransactionShards = CoordinatorShards[HostedTransactions]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class TransactionParts:
+class TransactionParts(Struct, frozen=True, kw_only=True):
     """The parts of one broker that deal with transactions."""
 
     shards: TransactionShards

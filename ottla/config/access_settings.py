@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Final
+
+from msgspec import Struct
 
 from ottla.config.group_settings import GroupRow
 from ottla.config.values import Choices, Flag, Number, Principals, Text
@@ -98,8 +99,7 @@ ACCESS_ROWS: Final = (
 )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class TokenConfig:
+class TokenConfig(Struct, frozen=True, kw_only=True):
     """What a token must have."""
 
     keys_url: str
@@ -112,8 +112,7 @@ class TokenConfig:
     clock_skew_s: int
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class AccessConfig:
+class AccessConfig(Struct, frozen=True, kw_only=True):
     """The same as values."""
 
     is_enforced: bool

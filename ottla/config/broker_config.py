@@ -12,9 +12,10 @@ with what each topic sets itself, in
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
+
+from msgspec import Struct
 
 from ottla.config.access_settings import AccessConfig, access_config
 from ottla.config.addresses import Address, parse_address, parse_voters
@@ -45,8 +46,7 @@ class BadConfigurationError(Exception):
         self.problems = tuple(problems)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class NodeConfig:
+class NodeConfig(Struct, frozen=True, kw_only=True):
     """Who this broker is."""
 
     node_id: BrokerId
@@ -54,8 +54,7 @@ class NodeConfig:
     """Empty: none."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class QuorumConfig:
+class QuorumConfig(Struct, frozen=True, kw_only=True):
     """Who keeps the cluster's metadata."""
 
     voters: Mapping[BrokerId, Address]
@@ -80,8 +79,7 @@ class QuorumConfig:
         return self.voters.get(broker_id, registered)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ReplicationConfig:
+class ReplicationConfig(Struct, frozen=True, kw_only=True):
     """How long brokers wait for each other, and who leads."""
 
     session_timeout_ms: int
@@ -91,8 +89,7 @@ class ReplicationConfig:
     balance_check_interval_ms: int
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ConnectionLimits:
+class ConnectionLimits(Struct, frozen=True, kw_only=True):
     """What connections of Kafka's protocol may take."""
 
     idle_max_ms: int | None
@@ -106,16 +103,14 @@ class ConnectionLimits:
     """Of one answer."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class QuotaConfig:
+class QuotaConfig(Struct, frozen=True, kw_only=True):
     """Over how long the rates of clients are kept."""
 
     window_count: int
     window_ms: int
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class TlsConfig:
+class TlsConfig(Struct, frozen=True, kw_only=True):
     """PEM files; nothing here has been read yet (:mod:`ottla.security.tls` does)."""
 
     certificate: Path | None
@@ -130,8 +125,7 @@ class TlsConfig:
         return self.certificate is not None
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class TopicDefaults:
+class TopicDefaults(Struct, frozen=True, kw_only=True):
     """Of a new topic without a value of its own."""
 
     auto_create: bool
@@ -139,8 +133,7 @@ class TopicDefaults:
     replication_factor: int
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class StorageConfig:
+class StorageConfig(Struct, frozen=True, kw_only=True):
     """Where the data is, and how often it is maintained."""
 
     log_dir: Path
@@ -157,8 +150,7 @@ class StorageConfig:
     producer_id_expiration_ms: int
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DiagnosticsConfig:
+class DiagnosticsConfig(Struct, frozen=True, kw_only=True):
     """What the broker writes about itself to standard error."""
 
     level: str
@@ -167,8 +159,7 @@ class DiagnosticsConfig:
     """``text`` or ``json``."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class BrokerConfig:
+class BrokerConfig(Struct, frozen=True, kw_only=True):
     """All settings of one broker."""
 
     node: NodeConfig

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Final, NamedTuple
+
+from msgspec import Struct
 
 from ottla.config.topic_settings import INT32_MAX
 from ottla.config.values import Flag, Fraction, Kind, Number
@@ -51,8 +52,7 @@ COMPACTION_ROWS: Final = (
 )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CompactorConfig:
+class CompactorConfig(Struct, frozen=True, kw_only=True):
     """The same as values."""
 
     is_enabled: bool

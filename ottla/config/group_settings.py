@@ -7,8 +7,9 @@ default.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass
 from typing import Final, NamedTuple
+
+from msgspec import Struct
 
 from ottla.config.topic_settings import INT32_MAX
 from ottla.config.values import Kind, Number
@@ -160,8 +161,7 @@ OF_ONE_GROUP: Final[Mapping[str, GroupRow]] = {
 """What can be set for single groups, by its key there, with the setting that counts otherwise."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class GroupsConfig:
+class GroupsConfig(Struct, frozen=True, kw_only=True):
     """The same as values. Times are milliseconds."""
 
     initial_rebalance_delay_ms: int

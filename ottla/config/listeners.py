@@ -14,8 +14,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Final
+
+from msgspec import Struct
 
 from ottla.config.addresses import Address, parse_address
 from ottla.model.limits import BROKER_LISTENER_NAME_CHARACTERS_MAX, BROKER_LISTENERS_MAX
@@ -33,8 +34,7 @@ EVERY_ADDRESS: Final = "0.0.0.0"  # noqa: S104 -- what no host means, as in Kafk
 _NAME = re.compile(rf"[A-Z0-9_.-]{{1,{BROKER_LISTENER_NAME_CHARACTERS_MAX}}}\Z")
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class KafkaListener:
+class KafkaListener(Struct, frozen=True, kw_only=True):
     """One of a broker's listeners."""
 
     name: str
@@ -58,8 +58,7 @@ class KafkaListener:
         return f"{self.name}://{self.listen}"
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class GrpcListener:
+class GrpcListener(Struct, frozen=True, kw_only=True):
     """One of the places where a broker serves gRPC."""
 
     name: str
@@ -73,8 +72,7 @@ class GrpcListener:
     """Whether it speaks TLS."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ListenerConfig:
+class ListenerConfig(Struct, frozen=True, kw_only=True):
     """Where it serves. Port 0 means any free port."""
 
     grpc_listeners: tuple[GrpcListener, ...]

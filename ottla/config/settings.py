@@ -18,9 +18,10 @@ from __future__ import annotations
 
 import difflib
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Final
+
+from msgspec import Struct
 
 from ottla.config.access_settings import ACCESS_ROWS
 from ottla.config.compaction_settings import COMPACTION_ROWS, CompactionRow
@@ -54,6 +55,7 @@ from ottla.config.values import (
 )
 from ottla.model.errors import InvalidConfigError
 from ottla.model.limits import PARTITIONS_PER_TOPIC_MAX, REPLICATION_FACTOR_MAX
+from ottla.model.replacing import replace
 
 
 class Section(Enum):
@@ -74,8 +76,7 @@ class Section(Enum):
     INERT = "Settings of Kafka without effect"
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class BrokerSetting:
+class BrokerSetting(Struct, frozen=True, kw_only=True):
     """One row of the table."""
 
     key: str
@@ -548,8 +549,7 @@ SETTINGS: Final[Mapping[str, BrokerSetting]] = {
 """By key; the broker's own in reading order, then the defaults of topics."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class UnitRow:
+class UnitRow(Struct, frozen=True, kw_only=True):
     """A second way of writing a setting that is in milliseconds."""
 
     key: str

@@ -6,8 +6,9 @@ Names, meanings and defaults are Kafka's.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Final
+
+from msgspec import Struct
 
 from ottla.config.group_settings import GroupRow
 from ottla.config.topic_settings import INT32_MAX
@@ -60,8 +61,7 @@ TRANSACTION_ROWS: Final = (
 )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class TransactionsConfig:
+class TransactionsConfig(Struct, frozen=True, kw_only=True):
     """The same as values. Times are milliseconds."""
 
     timeout_max_ms: int

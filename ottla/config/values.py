@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import ipaddress
 import re
-from dataclasses import dataclass
 from typing import Final, Protocol
+
+from msgspec import Struct
 
 from ottla.config.addresses import parse_address, parse_voters
 from ottla.config.listeners import (
@@ -40,8 +41,7 @@ class Kind(Protocol):
         """Return the one way to write ``text``, which has no blanks around it."""
 
 
-@dataclass(frozen=True, slots=True)
-class Flag:
+class Flag(Struct, frozen=True):
     """true or false."""
 
     @property
@@ -52,8 +52,7 @@ class Flag:
         return text.lower() if text.lower() in {"true", "false"} else None
 
 
-@dataclass(frozen=True, slots=True)
-class Number:
+class Number(Struct, frozen=True):
     """A whole number in a range."""
 
     minimum: int = 0
@@ -77,8 +76,7 @@ class Number:
         return str(min(number, self.kept_maximum))
 
 
-@dataclass(frozen=True, slots=True)
-class Fraction:
+class Fraction(Struct, frozen=True):
     """A number that need not be whole, and is not below zero."""
 
     @property
@@ -89,8 +87,7 @@ class Fraction:
         return text if _FRACTION.match(text) is not None else None
 
 
-@dataclass(frozen=True, slots=True)
-class Choice:
+class Choice(Struct, frozen=True):
     """One of a few words; or nothing, if ``optional``."""
 
     words: tuple[str, ...]
@@ -106,8 +103,7 @@ class Choice:
         return text.lower() if text.lower() in self.words else None
 
 
-@dataclass(frozen=True, slots=True)
-class Text:
+class Text(Struct, frozen=True):
     """A short name, or nothing."""
 
     @property
@@ -118,8 +114,7 @@ class Text:
         return text if text.isprintable() and len(text) <= TEXT_CHARACTERS_MAX else None
 
 
-@dataclass(frozen=True, slots=True)
-class FilePath:
+class FilePath(Struct, frozen=True):
     """The path of a file or directory, or nothing; ``~`` is the home directory."""
 
     @property
@@ -130,8 +125,7 @@ class FilePath:
         return None if "\0" in text else text
 
 
-@dataclass(frozen=True, slots=True)
-class Host:
+class Host(Struct, frozen=True):
     """A name or an address of this machine, or of all that it has."""
 
     @property
@@ -150,8 +144,7 @@ class Host:
             return None
 
 
-@dataclass(frozen=True, slots=True)
-class HostPort:
+class HostPort(Struct, frozen=True):
     """An address; or nothing, if ``optional``."""
 
     optional: bool = False
@@ -169,8 +162,7 @@ class HostPort:
             return None
 
 
-@dataclass(frozen=True, slots=True)
-class Voters:
+class Voters(Struct, frozen=True):
     """Nodes with addresses, as Kafka writes them: ``0@host:7092,1@other:7092``; or nothing."""
 
     @property
@@ -189,8 +181,7 @@ class Voters:
         return ",".join(f"{node_id}@{address}" for node_id, address in voters.items())
 
 
-@dataclass(frozen=True, slots=True)
-class Listeners:
+class Listeners(Struct, frozen=True):
     """Names with addresses, as Kafka writes them: ``LAN://host:9092,NET://host:9093``; or none."""
 
     @property
@@ -206,8 +197,7 @@ class Listeners:
             return None
 
 
-@dataclass(frozen=True, slots=True)
-class GrpcListeners:
+class GrpcListeners(Struct, frozen=True):
     """An address, or names with addresses like :class:`Listeners`; or nothing, if ``optional``."""
 
     optional: bool = False
@@ -227,8 +217,7 @@ class GrpcListeners:
             return None
 
 
-@dataclass(frozen=True, slots=True)
-class Choices:
+class Choices(Struct, frozen=True):
     """Some of a few words, with commas between them."""
 
     words: tuple[str, ...]
@@ -243,8 +232,7 @@ class Choices:
         return ",".join(dict.fromkeys(chosen)) if known else None
 
 
-@dataclass(frozen=True, slots=True)
-class Principals:
+class Principals(Struct, frozen=True):
     """Users, as Kafka's setting writes them: their names may have commas."""
 
     @property
@@ -258,8 +246,7 @@ class Principals:
         return ";".join(dict.fromkeys(principals))
 
 
-@dataclass(frozen=True, slots=True)
-class ProtocolMap:
+class ProtocolMap(Struct, frozen=True):
     """What each listener speaks, as Kafka writes it: ``LAN:PLAINTEXT,NET:SSL``; or nothing."""
 
     @property
@@ -279,8 +266,7 @@ class ProtocolMap:
         return ",".join(f"{name}:{protocol}" for name, protocol in protocols.items())
 
 
-@dataclass(frozen=True, slots=True)
-class TopicDefault:
+class TopicDefault(Struct, frozen=True):
     """Whatever a topic setting takes; raises that setting's own sentence instead of ``None``."""
 
     row: TopicSetting
@@ -298,8 +284,7 @@ class TopicDefault:
         return canonical_value(self.topic_key, text if kept == value else str(kept))
 
 
-@dataclass(frozen=True, slots=True)
-class Multiple:
+class Multiple(Struct, frozen=True):
     """A number in a unit coarser than that of the setting it stands for."""
 
     of: TopicDefault

@@ -10,8 +10,9 @@ caller asks again, and the rest is done.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from typing import Final, Generic, TypeVar
+
+from msgspec import Struct
 
 from ottla.controller.records import encode_batch, level_needed
 from ottla.controller.state import MetadataState
@@ -35,8 +36,7 @@ STEP_BYTES_MAX: Final = METADATA_ENTRY_BYTES_MAX - _BATCH_FIELDS_BYTES_MAX
 """As :func:`step_bytes` counts."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Decision(Generic[Response_co]):
+class Decision(Struct, Generic[Response_co], frozen=True, kw_only=True):
     """What a request leads to. Nothing has happened yet."""
 
     controller_epoch: ControllerEpoch

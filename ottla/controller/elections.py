@@ -58,12 +58,12 @@ removal of a replica, so that the leader forgets how far it was before it may co
 from __future__ import annotations
 
 from collections.abc import Set as AbstractSet
-from dataclasses import replace
 from typing import NamedTuple
 
 from ottla.controller.topic_rules import TopicRules
 from ottla.model.ids import NO_BROKER, BrokerId, LeaderEpoch, PartitionEpoch
 from ottla.model.image import ClusterImage, PartitionImage
+from ottla.model.replacing import replace
 
 NO_BROKERS: frozenset[BrokerId] = frozenset()
 

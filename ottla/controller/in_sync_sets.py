@@ -19,7 +19,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import replace
 
 from ottla.controller import records
 from ottla.controller.brokers import registered_broker
@@ -45,6 +44,7 @@ from ottla.model.errors import (
 from ottla.model.ids import BrokerId, PartitionEpoch, TopicPartition
 from ottla.model.image import BrokerImage, PartitionImage, TopicImage
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
+from ottla.model.replacing import replace
 
 
 def alter_partitions(

@@ -14,7 +14,6 @@ also where there is one, and so says which of two copies counts that differ in w
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 from ottla.controller import records
 from ottla.controller.decisions import Decision, Step, decided
@@ -34,6 +33,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.model.image import PartitionImage
+from ottla.model.replacing import replace
 
 
 def elect_leaders(

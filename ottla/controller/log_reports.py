@@ -46,7 +46,6 @@ epoch, or its broker another epoch.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 from itertools import islice
 from typing import NamedTuple
 
@@ -85,6 +84,7 @@ from ottla.model.limits import (
     UNCLEAN_WAIT_MS,
 )
 from ottla.model.log_condition import LogCondition
+from ottla.model.replacing import replace
 
 Reports = Mapping[BrokerId, LogReport]
 

@@ -17,8 +17,6 @@ being added leave at once then, unless no other is in sync: then it is refused.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from ottla.controller import records
 from ottla.controller.decisions import Decision, Step, decided
 from ottla.controller.elections import available_brokers, settled
@@ -35,6 +33,7 @@ from ottla.model.errors import (
     OttlaError,
 )
 from ottla.model.image import PartitionImage
+from ottla.model.replacing import replace
 
 
 def reassign(

@@ -21,7 +21,8 @@ from __future__ import annotations
 
 from collections import Counter, deque
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from ottla.controller.placement import Machine, machine_of
 from ottla.controller.requests import Reassignment
@@ -42,8 +43,7 @@ def plan_rebalancing(image: ClusterImage) -> tuple[Reassignment, ...]:
     return plan.reassignments()
 
 
-@dataclass(slots=True)
-class _Partition:
+class _Partition(Struct):
     name: TopicPartition
     before: tuple[BrokerId, ...]
     replicas: list[BrokerId]

@@ -12,12 +12,12 @@ from the others'. What a newer version wrote stops it too, with an error that sa
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 from uuid import UUID
 
 from google.protobuf.message import DecodeError, Message
+from msgspec import Struct
 
 from ottla.model.acls import Acl, Operation, PatternType, Permission, ResourceType
 from ottla.model.ids import (
@@ -422,8 +422,7 @@ class AnswerOutcome(Enum):
     """Nothing changed: the state is not the one it was decided on. Decide again."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class MetadataAnswer:
+class MetadataAnswer(Struct, frozen=True, kw_only=True):
     """What ``apply`` returns to the proposer of a batch."""
 
     outcome: AnswerOutcome

@@ -29,7 +29,6 @@ A broker of an older version, which cannot read what the log may hold by now, is
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from typing import Final
 
 from ottla.controller import records
@@ -61,6 +60,7 @@ from ottla.model.limits import (
     BROKERS_MAX,
 )
 from ottla.model.metadata_levels import VERSIONS
+from ottla.model.replacing import replace
 from ottla.v1.metadata_record_pb2 import MetadataRecord
 
 INCARNATION_ID_BYTES: Final = 16

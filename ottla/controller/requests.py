@@ -11,8 +11,9 @@ let in; the errors documented here are raised here.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
 from typing import Generic, NamedTuple, TypeVar
+
+from msgspec import Struct, field
 
 from ottla.model.acls import Acl, AclFilter
 from ottla.model.administration import ConfigChange
@@ -35,10 +36,8 @@ from ottla.model.users import ScramCredential, ScramMechanism
 Answer_co = TypeVar("Answer_co", covariant=True)
 
 
-class TypedRequest(Generic[Answer_co]):
+class TypedRequest(Struct, Generic[Answer_co], frozen=True):
     """A request, by what it is answered with: ``TypedRequest[int]`` returns an ``int``."""
-
-    __slots__ = ()
 
 
 # --- Topics -----------------------------------------------------------------------
@@ -51,8 +50,7 @@ class Assignment(NamedTuple):
     replicas: tuple[BrokerId, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class NewTopic:
+class NewTopic(Struct, frozen=True):
     """A topic to create."""
 
     name: str
@@ -65,8 +63,7 @@ class NewTopic:
     """For every partition, and neither of the numbers above; empty: the controller chooses."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CreateTopics(TypedRequest["tuple[CreatedTopic, ...]"]):
+class CreateTopics(TypedRequest["tuple[CreatedTopic, ...]"], frozen=True, kw_only=True):
     """Create topics. Answer: a :class:`CreatedTopic` for each.
 
     Errors of a topic: ``INVALID_TOPIC_EXCEPTION``, ``TOPIC_ALREADY_EXISTS``,
@@ -79,8 +76,7 @@ class CreateTopics(TypedRequest["tuple[CreatedTopic, ...]"]):
     """Check and answer, but create nothing."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CreatedTopic:
+class CreatedTopic(Struct, frozen=True, kw_only=True):
     """What became of one :class:`NewTopic`. With an error, the other fields mean nothing."""
 
     name: str
@@ -93,8 +89,7 @@ class CreatedTopic:
     """Those given, in canonical form."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DeleteTopics(TypedRequest["tuple[TopicResult, ...]"]):
+class DeleteTopics(TypedRequest["tuple[TopicResult, ...]"], frozen=True, kw_only=True):
     """Delete topics with their records. Answer: a :class:`TopicResult` for each, names first.
 
     Errors of a topic: ``UNKNOWN_TOPIC_OR_PARTITION``, ``UNKNOWN_TOPIC_ID``, ``INVALID_REQUEST``
@@ -106,8 +101,7 @@ class DeleteTopics(TypedRequest["tuple[TopicResult, ...]"]):
     """Topics without regard to the names that they have."""
 
 
-@dataclass(frozen=True, slots=True)
-class NewPartitions:
+class NewPartitions(Struct, frozen=True):
     """A topic and how many partitions it is to have."""
 
     name: str
@@ -117,8 +111,7 @@ class NewPartitions:
     """The replicas of each partition that is added; ``None``: the controller chooses."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CreatePartitions(TypedRequest["tuple[TopicResult, ...]"]):
+class CreatePartitions(TypedRequest["tuple[TopicResult, ...]"], frozen=True, kw_only=True):
     """Raise the number of partitions. Answer: a :class:`TopicResult` for each topic.
 
     Errors of a topic: ``UNKNOWN_TOPIC_OR_PARTITION``, ``INVALID_PARTITIONS``,
@@ -129,8 +122,7 @@ class CreatePartitions(TypedRequest["tuple[TopicResult, ...]"]):
     validate_only: bool = False
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ConfigChanges:
+class ConfigChanges(Struct, frozen=True, kw_only=True):
     """The changes of one topic, or broker; all are made, or none."""
 
     name: str
@@ -139,8 +131,7 @@ class ConfigChanges:
     """What is not named goes back to its default, too."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class AlterTopicConfigs(TypedRequest["tuple[TopicResult, ...]"]):
+class AlterTopicConfigs(TypedRequest["tuple[TopicResult, ...]"], frozen=True, kw_only=True):
     """Change some settings of topics and leave the others. Answer: a :class:`TopicResult` each.
 
     Errors of a topic: ``UNKNOWN_TOPIC_OR_PARTITION``, ``INVALID_CONFIG``, ``INVALID_REQUEST``.
@@ -150,8 +141,7 @@ class AlterTopicConfigs(TypedRequest["tuple[TopicResult, ...]"]):
     validate_only: bool = False
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class TopicResult:
+class TopicResult(Struct, frozen=True, kw_only=True):
     """What became of one topic of a request."""
 
     name: str
@@ -161,8 +151,7 @@ class TopicResult:
 # --- Brokers ----------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class RegisterBroker(TypedRequest[BrokerEpoch]):
+class RegisterBroker(TypedRequest[BrokerEpoch], frozen=True, kw_only=True):
     """A broker process has started. Answer: its :data:`~ottla.model.ids.BrokerEpoch`.
 
     Refused: ``INCONSISTENT_CLUSTER_ID``, ``INCONSISTENT_VOTER_SET`` (a voter with another data
@@ -202,8 +191,7 @@ class RegisterBroker(TypedRequest[BrokerEpoch]):
     """The directory that its own is a copy of: it has what that one had, but perhaps not all."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class FenceBroker(TypedRequest[None]):
+class FenceBroker(TypedRequest[None], frozen=True, kw_only=True):
     """A broker serves no more: it left, or sends no heartbeats. Answer: ``None``.
 
     Refused: ``BROKER_ID_NOT_REGISTERED``, ``STALE_BROKER_EPOCH``.
@@ -213,8 +201,7 @@ class FenceBroker(TypedRequest[None]):
     broker_epoch: BrokerEpoch
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class UnfenceBroker(TypedRequest[None]):
+class UnfenceBroker(TypedRequest[None], frozen=True, kw_only=True):
     """A broker has caught up with the metadata log and can serve. Answer: ``None``.
 
     Refused: ``BROKER_ID_NOT_REGISTERED``, ``STALE_BROKER_EPOCH``.
@@ -224,8 +211,7 @@ class UnfenceBroker(TypedRequest[None]):
     broker_epoch: BrokerEpoch
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class BeginShutdown(TypedRequest[int]):
+class BeginShutdown(TypedRequest[int], frozen=True, kw_only=True):
     """A broker wants to stop: others are to lead. Answer: how many partitions it still leads.
 
     It leaves the in-sync sets that suffice for ``min.insync.replicas`` without it, too. What it
@@ -239,8 +225,7 @@ class BeginShutdown(TypedRequest[int]):
     broker_epoch: BrokerEpoch
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class UnregisterBroker(TypedRequest[None]):
+class UnregisterBroker(TypedRequest[None], frozen=True, kw_only=True):
     """A fenced broker that has no replicas and no vote leaves the cluster. Answer: ``None``.
 
     Refused: ``BROKER_ID_NOT_REGISTERED``, ``INVALID_REQUEST``.
@@ -249,8 +234,7 @@ class UnregisterBroker(TypedRequest[None]):
     broker_id: BrokerId
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class SetDraining(TypedRequest[None]):
+class SetDraining(TypedRequest[None], frozen=True, kw_only=True):
     """A broker is to get no new replicas, or may again. Answer: ``None``.
 
     Refused: ``BROKER_ID_NOT_REGISTERED``.
@@ -260,8 +244,7 @@ class SetDraining(TypedRequest[None]):
     draining: bool
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class AllocateProducerIds(TypedRequest["ProducerIdBlock"]):
+class AllocateProducerIds(TypedRequest["ProducerIdBlock"], frozen=True, kw_only=True):
     """A broker needs producer ids to give away. Answer: a :class:`ProducerIdBlock`.
 
     Refused: ``BROKER_ID_NOT_REGISTERED``, ``STALE_BROKER_EPOCH``.
@@ -271,8 +254,7 @@ class AllocateProducerIds(TypedRequest["ProducerIdBlock"]):
     broker_epoch: BrokerEpoch
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ProducerIdBlock:
+class ProducerIdBlock(Struct, frozen=True, kw_only=True):
     """Unique producer ids: ``first`` and those after it."""
 
     first: ProducerId
@@ -289,8 +271,7 @@ class ProposedMember(NamedTuple):
     broker_epoch: BrokerEpoch
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class AlterPartition:
+class AlterPartition(Struct, frozen=True, kw_only=True):
     """The in-sync set that a leader proposes for one partition."""
 
     topic_id: TopicId
@@ -300,8 +281,7 @@ class AlterPartition:
     isr: tuple[ProposedMember, ...]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class AlterPartitions(TypedRequest["tuple[PartitionResult, ...]"]):
+class AlterPartitions(TypedRequest["tuple[PartitionResult, ...]"], frozen=True, kw_only=True):
     """A leader proposes in-sync sets (KIP-497, KIP-903). Answer: a :class:`PartitionResult` each.
 
     Refused: ``BROKER_ID_NOT_REGISTERED``, ``STALE_BROKER_EPOCH``. Errors of a partition:
@@ -317,8 +297,7 @@ class AlterPartitions(TypedRequest["tuple[PartitionResult, ...]"]):
     partitions: tuple[AlterPartition, ...]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class LogReport:
+class LogReport(Struct, frozen=True, kw_only=True):
     """What a replica has of one partition."""
 
     topic_id: TopicId
@@ -335,8 +314,7 @@ class LogReport:
     start_offset: int = 0
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ReportLogs(TypedRequest[None]):
+class ReportLogs(TypedRequest[None], frozen=True, kw_only=True):
     """A broker reports what it has of partitions without a leader, or that it cannot serve one.
 
     Answer: ``None``; what becomes of a partition is in the metadata log. Asked again while nothing
@@ -348,8 +326,7 @@ class ReportLogs(TypedRequest[None]):
     logs: tuple[LogReport, ...]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ReportedLog:
+class ReportedLog(Struct, frozen=True, kw_only=True):
     """What the controller knows of one copy of a partition without a leader."""
 
     topic_partition: TopicPartition
@@ -360,24 +337,21 @@ class ReportedLog:
     condition: LogCondition
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ListReportedLogs(TypedRequest["tuple[ReportedLog, ...]"]):
+class ListReportedLogs(TypedRequest["tuple[ReportedLog, ...]"], frozen=True, kw_only=True):
     """What did the replicas of partitions without a leader report? Changes nothing.
 
     Answer: a :class:`ReportedLog` for each replica that has reported, up to ``REPORTED_LOGS_MAX``.
     """
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Reassignment:
+class Reassignment(Struct, frozen=True, kw_only=True):
     """Who is to replicate one partition; no ``replicas``: cancel what is under way."""
 
     topic_partition: TopicPartition
     replicas: tuple[BrokerId, ...]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Reassign(TypedRequest["tuple[PartitionResult, ...]"]):
+class Reassign(TypedRequest["tuple[PartitionResult, ...]"], frozen=True, kw_only=True):
     """Move partitions to other brokers, online. Answer: a :class:`PartitionResult` each.
 
     Errors of a partition: ``UNKNOWN_TOPIC_OR_PARTITION``, ``INVALID_REPLICA_ASSIGNMENT``,
@@ -389,8 +363,7 @@ class Reassign(TypedRequest["tuple[PartitionResult, ...]"]):
     """Refuse a partition that would have more replicas, or fewer."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ElectLeaders(TypedRequest["tuple[PartitionResult, ...]"]):
+class ElectLeaders(TypedRequest["tuple[PartitionResult, ...]"], frozen=True, kw_only=True):
     """Elect the preferred leaders, or, ``unclean``, any. Answer: a :class:`PartitionResult` each.
 
     Errors of a partition: ``UNKNOWN_TOPIC_OR_PARTITION``, ``ELECTION_NOT_NEEDED``,
@@ -404,8 +377,7 @@ class ElectLeaders(TypedRequest["tuple[PartitionResult, ...]"]):
     """Only with ``unclean``: this one is to lead, whichever leads now and whatever others have."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class PartitionResult:
+class PartitionResult(Struct, frozen=True, kw_only=True):
     """What became of one partition of a request."""
 
     topic_partition: TopicPartition
@@ -415,15 +387,13 @@ class PartitionResult:
 # --- The cluster --------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class EstablishCluster(TypedRequest[str]):
+class EstablishCluster(TypedRequest[str], frozen=True, kw_only=True):
     """Give the cluster its identity unless it has one. Answer: the cluster id it has then."""
 
     cluster_id: str
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ReadmitVoter(TypedRequest[None]):
+class ReadmitVoter(TypedRequest[None], frozen=True, kw_only=True):
     """A voter has lost its data directory and may vote again with another. Answer: ``None``.
 
     Safe once this is committed by a majority to which the voter does not belong: it is refused
@@ -434,8 +404,7 @@ class ReadmitVoter(TypedRequest[None]):
     directory_id: bytes
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class AlterBrokerConfigs(TypedRequest[tuple[TopicResult, ...]]):
+class AlterBrokerConfigs(TypedRequest[tuple[TopicResult, ...]], frozen=True, kw_only=True):
     """Change settings of brokers while they run. Answer: a :class:`TopicResult` each.
 
     The name of a resource is a broker id in decimal, or empty for the default of all brokers.
@@ -446,8 +415,7 @@ class AlterBrokerConfigs(TypedRequest[tuple[TopicResult, ...]]):
     validate_only: bool = False
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class AlterGroupConfigs(TypedRequest[tuple[TopicResult, ...]]):
+class AlterGroupConfigs(TypedRequest[tuple[TopicResult, ...]], frozen=True, kw_only=True):
     """Change settings of single consumer groups. Answer: a :class:`TopicResult` each.
 
     Errors: ``INVALID_CONFIG``, ``INVALID_REQUEST``, ``INVALID_GROUP_ID``.
@@ -457,16 +425,14 @@ class AlterGroupConfigs(TypedRequest[tuple[TopicResult, ...]]):
     validate_only: bool = False
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class QuotaChanges:
+class QuotaChanges(Struct, frozen=True, kw_only=True):
     """New quotas of one entity; ``None``: it has none of this key any more."""
 
     entity: QuotaEntity
     changes: Mapping[str, float | None]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class AlterClientQuotas(TypedRequest["tuple[QuotaResult, ...]"]):
+class AlterClientQuotas(TypedRequest["tuple[QuotaResult, ...]"], frozen=True, kw_only=True):
     """Change what clients may send and receive. Answer: a :class:`QuotaResult` for each entity.
 
     Errors of an entity: ``INVALID_REQUEST``.
@@ -476,16 +442,14 @@ class AlterClientQuotas(TypedRequest["tuple[QuotaResult, ...]"]):
     validate_only: bool = False
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class QuotaResult:
+class QuotaResult(Struct, frozen=True, kw_only=True):
     """What became of one entity of a request."""
 
     entity: QuotaEntity
     error: OttlaError | None = None
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CreateAcls(TypedRequest["tuple[AclResult, ...]"]):
+class CreateAcls(TypedRequest["tuple[AclResult, ...]"], frozen=True, kw_only=True):
     """Let rules of access control hold. Answer: an :class:`AclResult` for each.
 
     Errors of a rule: ``INVALID_REQUEST``. A rule that is there already is no error.
@@ -494,15 +458,13 @@ class CreateAcls(TypedRequest["tuple[AclResult, ...]"]):
     acls: tuple[Acl, ...]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DeleteAcls(TypedRequest["tuple[AclResult, ...]"]):
+class DeleteAcls(TypedRequest["tuple[AclResult, ...]"], frozen=True, kw_only=True):
     """Delete the rules that each filter selects. Answer: an :class:`AclResult` for each filter."""
 
     filters: tuple[AclFilter, ...]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class AclResult:
+class AclResult(Struct, frozen=True, kw_only=True):
     """What became of one rule, filter or credential of a request."""
 
     error: OttlaError | None = None
@@ -510,8 +472,7 @@ class AclResult:
     """What was deleted."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CredentialChange:
+class CredentialChange(Struct, frozen=True, kw_only=True):
     """How a user proves a password from now on."""
 
     user: str
@@ -520,8 +481,7 @@ class CredentialChange:
     """``None``: not by this mechanism any more."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class AlterUserCredentials(TypedRequest["tuple[AclResult, ...]"]):
+class AlterUserCredentials(TypedRequest["tuple[AclResult, ...]"], frozen=True, kw_only=True):
     """Change passwords of users. Answer: an :class:`AclResult` for each.
 
     Errors of a change: ``UNACCEPTABLE_CREDENTIAL``, ``DUPLICATE_RESOURCE``, ``RESOURCE_NOT_FOUND``.
@@ -530,8 +490,7 @@ class AlterUserCredentials(TypedRequest["tuple[AclResult, ...]"]):
     changes: tuple[CredentialChange, ...]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class SetFeatureLevel(TypedRequest[None]):
+class SetFeatureLevel(TypedRequest[None], frozen=True, kw_only=True):
     """Allow the log to hold what a level of a feature brings. Answer: ``None``.
 
     Refused: ``INVALID_REQUEST``, also for a level below the present one, and for one that some

@@ -23,20 +23,19 @@ when the controller changes is nothing but the times of heartbeats.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from ottla.model.ids import BrokerEpoch, BrokerId
 
 
-@dataclass(slots=True)
-class _Session:
+class _Session(Struct):
     number: int
     broker_epoch: BrokerEpoch
     deadline_ms: int
 
 
-@dataclass(slots=True)
-class _Serving:
+class _Serving(Struct):
     """An unfenced broker; when it is to be fenced if it has no session of its present epoch."""
 
     broker_epoch: BrokerEpoch

@@ -16,8 +16,9 @@ for that is an operator's to mend.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
 from typing import Final
+
+from msgspec import Struct, field
 
 from ottla.controller.records import (
     acl_in,
@@ -44,6 +45,7 @@ from ottla.model.image import (
     TopicImage,
 )
 from ottla.model.metadata_levels import FIRST_LEVEL, LATEST_LEVEL, METADATA_FEATURE
+from ottla.model.replacing import replace
 from ottla.v1 import metadata_record_pb2 as pb
 
 SUPPORTED_FEATURES: Final[Mapping[str, int]] = {METADATA_FEATURE: LATEST_LEVEL}
@@ -52,8 +54,7 @@ SUPPORTED_FEATURES: Final[Mapping[str, int]] = {METADATA_FEATURE: LATEST_LEVEL}
 FIRST_PRODUCER_ID: Final = ProducerId(0)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class MetadataState:
+class MetadataState(Struct, frozen=True, kw_only=True):
     """The state after all entries of the metadata log so far."""
 
     image: ClusterImage
@@ -74,8 +75,7 @@ class MetadataState:
         )
 
 
-@dataclass(slots=True)
-class _TopicDraft:
+class _TopicDraft(Struct):
     """A topic while records about it are replayed."""
 
     name: str

@@ -33,8 +33,6 @@ one assignment.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from ottla.controller.answers import RecentAnswers
 from ottla.controller.records import (
     NO_BASE_VERSION,
@@ -46,6 +44,7 @@ from ottla.controller.snapshot import decode_snapshot, encode_snapshot
 from ottla.controller.state import MetadataState, replay
 from ottla.model.ids import MetadataOffset
 from ottla.model.image import ClusterImage
+from ottla.model.replacing import replace
 from ottla.v1 import metadata_record_pb2 as pb
 
 

@@ -11,8 +11,9 @@ error.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
 from typing import NewType
+
+from msgspec import Struct, field
 
 from ottla.model.errors import OttlaError
 from ottla.model.transactions import ProducerIdentity
@@ -21,8 +22,7 @@ Token = NewType("Token", int)
 """A request that waits for its answer; the shell gives it, and it comes back in one answer."""
 
 
-@dataclass(frozen=True, slots=True)
-class GroupRecord:
+class GroupRecord(Struct, frozen=True):
     """A record of ``__consumer_offsets`` in Kafka's format; no value: the key is gone."""
 
     key: bytes
@@ -31,8 +31,7 @@ class GroupRecord:
     """Whose transaction it is part of."""
 
 
-@dataclass(frozen=True, slots=True)
-class Answer:
+class Answer(Struct, frozen=True):
     """What a request is answered with: the value that its type names, or an error."""
 
     token: Token
@@ -41,8 +40,7 @@ class Answer:
     """``False``: it does not depend on the log, and need not wait for it."""
 
 
-@dataclass(slots=True)
-class Effects:
+class Effects(Struct):
     """What must follow, the records before the answers."""
 
     records: list[GroupRecord] = field(default_factory=list)

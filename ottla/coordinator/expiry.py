@@ -18,7 +18,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import replace
 from typing import Final
 
 from ottla.coordinator.classic.group import ClassicGroup, ClassicState
@@ -26,6 +25,7 @@ from ottla.coordinator.group_table import Group
 from ottla.coordinator.offsets import Expiry
 from ottla.coordinator.settings import GroupSettings
 from ottla.model.limits import EXPIRED_OFFSETS_PER_TICK_MAX
+from ottla.model.replacing import replace
 
 _NEVER_MS: Final = -1
 

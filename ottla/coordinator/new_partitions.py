@@ -20,7 +20,6 @@ reads the log, is not noticed.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
 
 from ottla.coordinator.classic.group import ClassicGroup
 from ottla.coordinator.consumer.group import ConsumerGroup
@@ -31,6 +30,7 @@ from ottla.coordinator.requests import CommitOffsets, CommittedOffset, OffsetToC
 from ottla.model.ids import NO_OFFSET, Offset, TopicPartition
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.limits import NEW_TOPICS_REMEMBERED_MAX, NEW_TOPICS_REMEMBERED_MS
+from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
 
 _FIRST_OFFSET = Offset(0)

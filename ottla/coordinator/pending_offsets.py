@@ -20,12 +20,14 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
 from typing import NamedTuple
+
+from msgspec import Struct, field
 
 from ottla.coordinator.effects import GroupRecord
 from ottla.coordinator.records import StoredOffset, offset_record, offset_tombstone
 from ottla.model.ids import ProducerId, TopicId, TopicPartition
+from ottla.model.replacing import replace
 from ottla.model.transactions import ProducerIdentity
 
 Place = tuple[str, TopicPartition]
@@ -42,8 +44,7 @@ class EndedOffset(NamedTuple):
     """Who else has an older one pending for the same."""
 
 
-@dataclass(slots=True)
-class _Transaction:
+class _Transaction(Struct):
     producer: ProducerIdentity
     offsets: dict[Place, StoredOffset] = field(default_factory=dict)
 

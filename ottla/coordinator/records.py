@@ -6,11 +6,12 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 from functools import lru_cache
 from struct import Struct
 from typing import Final, NamedTuple
 from uuid import UUID
+
+import msgspec
 
 from ottla.coordinator.effects import GroupRecord
 from ottla.model.ids import LeaderEpoch, Offset, TopicId, TopicPartition
@@ -68,8 +69,7 @@ class StoredOffset(NamedTuple):
     """When it expires, if its commit set that."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class StoredMember:
+class StoredMember(msgspec.Struct, frozen=True, kw_only=True):
     """One member of a classic group."""
 
     member_id: str
@@ -84,8 +84,7 @@ class StoredMember:
     assignment: bytes
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class StoredGroup:
+class StoredGroup(msgspec.Struct, frozen=True, kw_only=True):
     """One generation of a classic group."""
 
     protocol_type: str

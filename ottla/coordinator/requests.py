@@ -20,9 +20,10 @@ dynamic (KIP-345 has the static ones).
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field
 from enum import Enum
 from typing import Final, Generic, NamedTuple, TypeVar
+
+from msgspec import Struct, field
 
 from ottla.model.errors import OttlaError
 from ottla.model.ids import NO_OFFSET, LeaderEpoch, Offset, TopicId, TopicPartition
@@ -36,8 +37,7 @@ NO_GENERATION: Final = -1
 NO_LEADER_EPOCH: Final = LeaderEpoch(-1)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class GroupRequest(Generic[Answer_co]):
+class GroupRequest(Struct, Generic[Answer_co], frozen=True, kw_only=True):
     """A request to one group, by what it is answered with."""
 
     group_id: str
@@ -53,16 +53,14 @@ class GroupType(Enum):
 # --- Classic groups -------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class MemberProtocol:
+class MemberProtocol(Struct, frozen=True, kw_only=True):
     """A way of assigning that a member knows; its subscription is inside ``metadata``."""
 
     name: str
     metadata: bytes
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class JoinGroup(GroupRequest["Joined"]):
+class JoinGroup(GroupRequest["Joined"], frozen=True, kw_only=True):
     """Join, or join again. Answered once all members have joined or were waited for in vain.
 
     Errors: ``INVALID_GROUP_ID``, ``INVALID_SESSION_TIMEOUT``, ``INCONSISTENT_GROUP_PROTOCOL``,
@@ -87,8 +85,7 @@ class JoinGroup(GroupRequest["Joined"]):
     reason: str | None = None
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class JoinedMember:
+class JoinedMember(Struct, frozen=True, kw_only=True):
     """A member, as the leader of the group sees it."""
 
     member_id: str
@@ -96,8 +93,7 @@ class JoinedMember:
     metadata: bytes
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Joined:
+class Joined(Struct, frozen=True, kw_only=True):
     """A generation has begun."""
 
     generation_id: int
@@ -111,8 +107,7 @@ class Joined:
     """The leader need not assign: a static leader has come back and nothing changed."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class SyncGroup(GroupRequest["Synced"]):
+class SyncGroup(GroupRequest["Synced"], frozen=True, kw_only=True):
     """Give assignments (the leader), and receive one's own once the leader has given them.
 
     Errors: ``INVALID_GROUP_ID``, ``UNKNOWN_MEMBER_ID``, ``FENCED_INSTANCE_ID``,
@@ -130,8 +125,7 @@ class SyncGroup(GroupRequest["Synced"]):
     """By member id; empty from all but the leader."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Synced:
+class Synced(Struct, frozen=True, kw_only=True):
     """What a member is to do."""
 
     protocol_type: str
@@ -139,8 +133,7 @@ class Synced:
     assignment: bytes
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Heartbeat(GroupRequest[None]):
+class Heartbeat(GroupRequest[None], frozen=True, kw_only=True):
     """Say that a member is alive. Errors as of :class:`SyncGroup`."""
 
     generation_id: int
@@ -148,8 +141,7 @@ class Heartbeat(GroupRequest[None]):
     group_instance_id: str | None = None
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class LeavingMember:
+class LeavingMember(Struct, frozen=True, kw_only=True):
     """Who leaves: a member by its id, or a static one by its instance id alone."""
 
     member_id: str
@@ -157,8 +149,7 @@ class LeavingMember:
     reason: str | None = None
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class LeaveGroup(GroupRequest["Sequence[OttlaError | None]"]):
+class LeaveGroup(GroupRequest["Sequence[OttlaError | None]"], frozen=True, kw_only=True):
     """Take members out, of a classic or of a consumer group. Answer: an outcome for each.
 
     Errors of a member: ``UNKNOWN_MEMBER_ID``, ``FENCED_INSTANCE_ID``.
@@ -179,8 +170,7 @@ class ConsumerJoin:
     """A static member stops and will be back: what it has stays its own for the session."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ConsumerHeartbeat(GroupRequest["ConsumerHeartbeatAnswer"]):
+class ConsumerHeartbeat(GroupRequest["ConsumerHeartbeatAnswer"], frozen=True, kw_only=True):
     """Join, report what is owned, stay alive, leave. ``None``: as in the last heartbeat.
 
     Errors: ``INVALID_REQUEST``, ``UNKNOWN_MEMBER_ID``, ``FENCED_MEMBER_EPOCH``,
@@ -203,8 +193,7 @@ class ConsumerHeartbeat(GroupRequest["ConsumerHeartbeatAnswer"]):
     """The client must have made its own member id (KIP-1082)."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ConsumerHeartbeatAnswer:
+class ConsumerHeartbeatAnswer(Struct, frozen=True, kw_only=True):
     """Where the member stands."""
 
     member_id: str
@@ -217,8 +206,7 @@ class ConsumerHeartbeatAnswer:
 # --- Offsets ------------------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class OffsetToCommit:
+class OffsetToCommit(Struct, frozen=True, kw_only=True):
     """How far a group has come in one partition."""
 
     topic_partition: TopicPartition
@@ -228,8 +216,7 @@ class OffsetToCommit:
     metadata: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class CommittingTransaction:
+class CommittingTransaction(Struct, frozen=True):
     """The transaction in which offsets are committed."""
 
     transactional_id: str
@@ -239,8 +226,7 @@ class CommittingTransaction:
     asked the transaction's coordinator before."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CommitOffsets(GroupRequest["Sequence[OttlaError | None]"]):
+class CommitOffsets(GroupRequest["Sequence[OttlaError | None]"], frozen=True, kw_only=True):
     """Commit offsets; they are replicated when the answer comes. An outcome for each.
 
     Refused as a whole: ``INVALID_GROUP_ID``, ``UNKNOWN_MEMBER_ID``, ``FENCED_INSTANCE_ID``,
@@ -272,8 +258,7 @@ class CommitOffsets(GroupRequest["Sequence[OttlaError | None]"]):
         )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CommittedOffset:
+class CommittedOffset(Struct, frozen=True, kw_only=True):
     """What was committed for a partition; ``NO_OFFSET`` if nothing was."""
 
     topic_partition: TopicPartition
@@ -284,8 +269,7 @@ class CommittedOffset:
     error: OttlaError | None = None
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class FetchOffsets(GroupRequest["Sequence[CommittedOffset]"]):
+class FetchOffsets(GroupRequest["Sequence[CommittedOffset]"], frozen=True, kw_only=True):
     """Return what was committed; an unknown group has committed nothing.
 
     Of a consumer group a member may be named, with its epoch: ``UNKNOWN_MEMBER_ID`` and
@@ -300,8 +284,7 @@ class FetchOffsets(GroupRequest["Sequence[CommittedOffset]"]):
     """Refuse partitions that an open transaction has offsets for: ``UNSTABLE_OFFSET_COMMIT``."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DeleteOffsets(GroupRequest["Sequence[OttlaError | None]"]):
+class DeleteOffsets(GroupRequest["Sequence[OttlaError | None]"], frozen=True, kw_only=True):
     """Forget committed offsets. An outcome for each partition: ``GROUP_SUBSCRIBED_TO_TOPIC``.
 
     Refused as a whole: ``GROUP_ID_NOT_FOUND``, ``NON_EMPTY_GROUP`` for a group with members that
@@ -314,16 +297,14 @@ class DeleteOffsets(GroupRequest["Sequence[OttlaError | None]"]):
 # --- Administration -----------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DeleteGroup(GroupRequest[None]):
+class DeleteGroup(GroupRequest[None], frozen=True, kw_only=True):
     """Forget a group and its offsets.
 
     Errors: ``INVALID_GROUP_ID``, ``GROUP_ID_NOT_FOUND``, ``NON_EMPTY_GROUP``.
     """
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class GroupListing:
+class GroupListing(Struct, frozen=True, kw_only=True):
     """A group in a list."""
 
     group_id: str
@@ -333,8 +314,7 @@ class GroupListing:
     """As Kafka spells it: ``Empty``, ``PreparingRebalance``, ``Stable``, ``Assigning``..."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ClassicMemberDescription:
+class ClassicMemberDescription(Struct, frozen=True, kw_only=True):
     """One member of a classic group."""
 
     member_id: str
@@ -345,8 +325,7 @@ class ClassicMemberDescription:
     assignment: bytes
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ClassicGroupDescription:
+class ClassicGroupDescription(Struct, frozen=True, kw_only=True):
     """One group as ``DescribeGroups`` returns it."""
 
     group_id: str
@@ -356,13 +335,11 @@ class ClassicGroupDescription:
     members: Sequence[ClassicMemberDescription]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DescribeClassicGroup(GroupRequest[ClassicGroupDescription]):
+class DescribeClassicGroup(GroupRequest[ClassicGroupDescription], frozen=True, kw_only=True):
     """Describe a group. Errors: ``GROUP_ID_NOT_FOUND``, for consumer groups too."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ConsumerMemberDescription:
+class ConsumerMemberDescription(Struct, frozen=True, kw_only=True):
     """One member of a consumer group."""
 
     member_id: str
@@ -377,8 +354,7 @@ class ConsumerMemberDescription:
     target_assignment: Mapping[TopicId, Sequence[int]]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ConsumerGroupDescription:
+class ConsumerGroupDescription(Struct, frozen=True, kw_only=True):
     """One consumer group."""
 
     group_id: str
@@ -389,13 +365,11 @@ class ConsumerGroupDescription:
     members: Sequence[ConsumerMemberDescription]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DescribeConsumerGroup(GroupRequest[ConsumerGroupDescription]):
+class DescribeConsumerGroup(GroupRequest[ConsumerGroupDescription], frozen=True, kw_only=True):
     """Describe a consumer group. Errors: ``GROUP_ID_NOT_FOUND``, for classic groups too."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ListGroups:
+class ListGroups(Struct, frozen=True, kw_only=True):
     """Which groups to list; no states or types named: all."""
 
     states: Collection[str] = field(default_factory=tuple)

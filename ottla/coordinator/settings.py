@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+
+from msgspec import Struct
 
 from ottla.model.limits import CLASSIC_GROUP_MEMBERS_MAX, CONSUMER_GROUP_MEMBERS_MAX
+from ottla.model.replacing import replace
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class GroupSettings:
+class GroupSettings(Struct, frozen=True, kw_only=True):
     """Settings of a broker's group coordinator; the name of each in Kafka is with it."""
 
     # --- Classic groups ---

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import replace
 from typing import TYPE_CHECKING
 from uuid import UUID
 
@@ -36,6 +35,7 @@ from ottla.model.ids import (
 )
 from ottla.model.image import ClusterImage
 from ottla.model.limits import FETCH_WAIT_MAX_MS, PARTITIONS_PER_REQUEST_MAX
+from ottla.model.replacing import replace
 from ottla.model.transactions import ProducerIdentity
 from ottla.runtime.clock import Clock
 from ottla.v1 import groups_pb2, groups_pb2_grpc

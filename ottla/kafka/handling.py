@@ -14,8 +14,9 @@ is raised as :exc:`DisconnectError` and costs the connection, as in Kafka.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from dataclasses import dataclass
 from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
+
+from msgspec import Struct
 
 from ottla.config.addresses import Address
 from ottla.model.errors import OttlaError, ThrottlingQuotaExceededError
@@ -34,8 +35,7 @@ class DisconnectError(OttlaError):
     """The connection must be closed: no response can have the error."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Connection:
+class Connection(Struct, frozen=True, kw_only=True):
     """The client, and its listener."""
 
     listener: str
@@ -51,8 +51,7 @@ class Connection:
     """On listeners where clients prove who they are."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class RequestContext:
+class RequestContext(Struct, frozen=True, kw_only=True):
     """What a handler may want to know beside the request itself."""
 
     api_version: int
@@ -68,8 +67,7 @@ class RequestContext:
         return self.connection.principal.removeprefix("User:")
 
 
-@dataclass(frozen=True, slots=True)
-class Throttled(Generic[M]):
+class Throttled(Struct, Generic[M], frozen=True):
     """A response, after which no request of the connection is begun for ``mute_ms`` (KIP-219).
 
     A handler, or what a :class:`Begun` waits for, gives this instead of the response to a client
@@ -93,8 +91,7 @@ def throttled_by(response: M, results: Iterable[object]) -> M | Throttled[M]:
     return Throttled(response, wait_ms)
 
 
-@dataclass(frozen=True, slots=True)
-class Begun(Generic[M]):
+class Begun(Struct, Generic[M], frozen=True):
     """Everything whose order matters is done; ``response`` is outstanding."""
 
     response: Awaitable[M | None]
@@ -106,8 +103,7 @@ Handler = Callable[
 """``None`` as a response: none is sent (Produce with acks=0)."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ServedApi:
+class ServedApi(Struct, frozen=True, kw_only=True):
     """An API with the versions that are served and advertised."""
 
     api_key: ApiKey

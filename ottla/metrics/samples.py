@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from msgspec import Struct, field
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class PartitionSample:
+
+class PartitionSample(Struct, frozen=True, kw_only=True):
     """One hosted partition at the moment of looking."""
 
     topic: str
@@ -24,8 +24,7 @@ class PartitionSample:
     is_under_min_insync: bool = False
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DirectorySample:
+class DirectorySample(Struct, frozen=True, kw_only=True):
     """One log directory at the moment of looking."""
 
     path: str
@@ -81,8 +80,7 @@ class ClusterSample(NamedTuple):
     leaderless_partitions: int = 0
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class BrokerSample:
+class BrokerSample(Struct, frozen=True, kw_only=True):
     """The state of the broker at the moment of looking."""
 
     metadata_offset: int

@@ -26,11 +26,10 @@ from enum import IntEnum
 from struct import Struct
 from typing import Final, NamedTuple
 
-from crc32c import crc32c
-
 from ottla.model.errors import CorruptMessageError, UnsupportedCompressionError
 from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.model.limits import SEQUENCE_MAX
+from ottla.record.checksum import crc32c
 from ottla.record.compression import Buffer, Codec
 
 HEADER_BYTES: Final = 61

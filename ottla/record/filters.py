@@ -9,9 +9,10 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final, Protocol
+
+from msgspec import Struct
 
 from ottla.record.varint import encode
 
@@ -34,8 +35,7 @@ class Content(Protocol):
     def headers(self) -> tuple[tuple[str, bytes | None], ...]: ...
 
 
-@dataclass(frozen=True, slots=True)
-class RecordFilter:
+class RecordFilter(Struct, frozen=True):
     """All that is given must be true of a record; empty: of any."""
 
     key: str = ""

@@ -27,8 +27,9 @@ These rules are for clients. What a follower fetches was checked by its leader.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final
+
+from msgspec import Struct
 
 from ottla.model.errors import (
     CorruptMessageError,
@@ -62,8 +63,7 @@ _FIRST_BYTES: Final = {
 """What the output of a codec begins with; snappy's may begin with anything."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class AppendRules:
+class AppendRules(Struct, frozen=True, kw_only=True):
     """The settings of a topic that decide which batches it takes."""
 
     max_message_bytes: int

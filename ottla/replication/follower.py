@@ -60,9 +60,10 @@ Rules for the driver
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import Enum
 from typing import Protocol, assert_never
+
+from msgspec import Struct
 
 from ottla.model.ids import NO_UNCLEAN_EPOCH, LeaderEpoch, Offset
 from ottla.model.limits import FOLLOWER_BACKOFF_MAX_MS, FOLLOWER_BACKOFF_MIN_MS
@@ -70,18 +71,15 @@ from ottla.model.limits import FOLLOWER_BACKOFF_MAX_MS, FOLLOWER_BACKOFF_MIN_MS
 # --- Inputs ---------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
-class LinkOpened:
+class LinkOpened(Struct, frozen=True):
     """A call to the leader's broker is there; nothing has been asked on it."""
 
 
-@dataclass(frozen=True, slots=True)
-class LinkClosed:
+class LinkClosed(Struct, frozen=True):
     """It ended; what was under way on it does not come any more."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class LeaderSent:
+class LeaderSent(Struct, frozen=True, kw_only=True):
     """The leader sent batches, or only offsets.
 
     ``first_offset`` and ``end_offset`` are those of the batches, ``None`` without any.
@@ -94,8 +92,7 @@ class LeaderSent:
     log_start_offset: Offset
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class LeaderDiverged:
+class LeaderDiverged(Struct, frozen=True, kw_only=True):
     """Our log is no part of the leader's, where its largest epoch not above our last one ended."""
 
     generation: int
@@ -103,44 +100,38 @@ class LeaderDiverged:
     end_offset: Offset
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class LeaderOutOfRange:
+class LeaderOutOfRange(Struct, frozen=True, kw_only=True):
     """What we asked for is not in the leader's log, which begins at ``log_start_offset``."""
 
     generation: int
     log_start_offset: Offset
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class LeaderRefused:
+class LeaderRefused(Struct, frozen=True, kw_only=True):
     """The leader does not serve us now (not leader, fenced, unknown epoch, storage...)."""
 
     generation: int
 
 
-@dataclass(frozen=True, slots=True)
-class LogAppended:
+class LogAppended(Struct, frozen=True):
     """``AppendBatches`` was performed: our log ends here."""
 
     log_end_offset: Offset
 
 
-@dataclass(frozen=True, slots=True)
-class LogDurable:
+class LogDurable(Struct, frozen=True):
     """Our log is safe on disk up to here."""
 
     durable_end_offset: Offset
 
 
-@dataclass(frozen=True, slots=True)
-class LogStartDurable:
+class LogStartDurable(Struct, frozen=True):
     """Our log begins at ``log_start_offset`` or later, whatever happens."""
 
     log_start_offset: Offset
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class LogTruncated:
+class LogTruncated(Struct, frozen=True, kw_only=True):
     """``TruncateTo`` or ``StartAt`` was performed, durably; this is what our log is now."""
 
     log_start_offset: Offset
@@ -148,23 +139,20 @@ class LogTruncated:
     durable_end_offset: Offset
 
 
-@dataclass(frozen=True, slots=True)
-class SettingsChanged:
+class SettingsChanged(Struct, frozen=True):
     """The topic's configuration has changed."""
 
     write_caching: bool
 
 
-@dataclass(frozen=True, slots=True)
-class Tick:
+class Tick(Struct, frozen=True):
     """Time passed."""
 
 
 # --- Effects --------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Begin:
+class Begin(Struct, frozen=True, kw_only=True):
     """Ask the leader for what follows ``fetch_offset``: ``FollowPartition`` of the protocol."""
 
     generation: int
@@ -177,20 +165,17 @@ class Begin:
     """Likewise: our log begins there or later, whatever happens."""
 
 
-@dataclass(frozen=True, slots=True)
-class AppendBatches:
+class AppendBatches(Struct, frozen=True):
     """Append the batches that came with this input (``PartitionLog.append_replicated``)."""
 
 
-@dataclass(frozen=True, slots=True)
-class TruncateTo:
+class TruncateTo(Struct, frozen=True):
     """Cut our log; step :class:`LogTruncated` when that is durable."""
 
     offset: Offset
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CommittedDiffers:
+class CommittedDiffers(Struct, frozen=True, kw_only=True):
     """The leader lacks committed records that we have, from ``offset`` to ``high_watermark``.
 
     Our log is not cut; the leader is asked again from time to time.
@@ -200,15 +185,13 @@ class CommittedDiffers:
     high_watermark: Offset
 
 
-@dataclass(frozen=True, slots=True)
-class StartAt:
+class StartAt(Struct, frozen=True):
     """Drop all of our log and start empty there; then step :class:`LogTruncated`."""
 
     offset: Offset
 
 
-@dataclass(frozen=True, slots=True)
-class DeleteBefore:
+class DeleteBefore(Struct, frozen=True):
     """The leader's log start has risen: ours follows (``PartitionLog.delete_records_before``).
 
     Step :class:`LogStartDurable` when a crash cannot undo it any more.
@@ -217,8 +200,7 @@ class DeleteBefore:
     offset: Offset
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Acknowledge:
+class Acknowledge(Struct, frozen=True, kw_only=True):
     """Acknowledge to the leader what is durable here, and where our log begins for good."""
 
     generation: int
@@ -226,8 +208,7 @@ class Acknowledge:
     log_start_offset: Offset
 
 
-@dataclass(frozen=True, slots=True)
-class AdvanceHighWatermark:
+class AdvanceHighWatermark(Struct, frozen=True):
     """What is below is committed, and we have it."""
 
     high_watermark: Offset

@@ -69,8 +69,9 @@ Rules for the driver
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 from typing import Final, NamedTuple, assert_never
+
+from msgspec import Struct
 
 from ottla.model.errors import (
     FencedLeaderEpochError,
@@ -88,29 +89,25 @@ ACKS_ALL: Final = -1
 # --- Inputs ---------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
-class LocalAppended:
+class LocalAppended(Struct, frozen=True):
     """Records reached our own log."""
 
     log_end_offset: Offset
 
 
-@dataclass(frozen=True, slots=True)
-class LocalDurable:
+class LocalDurable(Struct, frozen=True):
     """Our own log is safe on disk up to ``durable_end_offset``."""
 
     durable_end_offset: Offset
 
 
-@dataclass(frozen=True, slots=True)
-class LocalStartDurable:
+class LocalStartDurable(Struct, frozen=True):
     """Our own log begins at ``log_start_offset`` or later, whatever happens."""
 
     log_start_offset: Offset
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class FollowerFetched:
+class FollowerFetched(Struct, frozen=True, kw_only=True):
     """A follower asked for the records from ``fetch_offset`` on."""
 
     replica: BrokerId
@@ -122,23 +119,20 @@ class FollowerFetched:
     """Where its log begins, whatever happens; ``None``: its version does not report it."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class IsrCommitted:
+class IsrCommitted(Struct, frozen=True, kw_only=True):
     """``isr`` is the in-sync set in the metadata log."""
 
     isr: frozenset[BrokerId]
     partition_epoch: PartitionEpoch
 
 
-@dataclass(frozen=True, slots=True)
-class IsrRefused:
+class IsrRefused(Struct, frozen=True):
     """The controller refused proposal ``number``, and no copy of it is under way any more."""
 
     number: int
 
 
-@dataclass(frozen=True, slots=True)
-class ReplicasChanged:
+class ReplicasChanged(Struct, frozen=True):
     """The replicas in the metadata log have changed; this broker is still one."""
 
     replicas: frozenset[BrokerId]
@@ -146,23 +140,20 @@ class ReplicasChanged:
     """Those of them that a reassignment under way brings."""
 
 
-@dataclass(frozen=True, slots=True)
-class ServingChanged:
+class ServingChanged(Struct, frozen=True):
     """The replicas on brokers that are not fenced, by the metadata log."""
 
     serving: frozenset[BrokerId]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class SettingsChanged:
+class SettingsChanged(Struct, frozen=True, kw_only=True):
     """The topic's configuration has changed."""
 
     min_insync_replicas: int
     write_caching: bool
 
 
-@dataclass(frozen=True, slots=True)
-class Tick:
+class Tick(Struct, frozen=True):
     """Time passed."""
 
 
@@ -182,15 +173,13 @@ Input = (
 # --- Effects --------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
-class AdvanceHighWatermark:
+class AdvanceHighWatermark(Struct, frozen=True):
     """Records below ``high_watermark`` are committed: answer producers, wake consumers."""
 
     high_watermark: Offset
 
 
-@dataclass(frozen=True, slots=True)
-class AdvanceLowWatermark:
+class AdvanceLowWatermark(Struct, frozen=True):
     """Records below ``low_watermark`` are gone for good: answer those who deleted them."""
 
     low_watermark: Offset
@@ -203,8 +192,7 @@ class IsrMember(NamedTuple):
     broker_epoch: BrokerEpoch
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ProposeIsr:
+class ProposeIsr(Struct, frozen=True, kw_only=True):
     """Ask the controller to make ``members`` the in-sync set.
 
     It refuses if the partition has another epoch by now, or a member another broker epoch
@@ -223,8 +211,7 @@ Effect = AdvanceHighWatermark | AdvanceLowWatermark | ProposeIsr
 # --- State ----------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class LeaderStatistics:
+class LeaderStatistics(Struct, frozen=True, kw_only=True):
     """What a leader knows, for metrics and for people."""
 
     leader_epoch: LeaderEpoch

@@ -32,10 +32,11 @@ import time
 import traceback
 from collections import OrderedDict
 from collections.abc import Hashable
-from dataclasses import dataclass
 from enum import Enum, IntEnum
 from threading import Lock
 from typing import Final, TextIO
+
+from msgspec import Struct
 
 from ottla.model.limits import (
     DIAGNOSTICS_FIELD_CHARACTERS_MAX,
@@ -69,8 +70,7 @@ class Format(Enum):
     TEXT = "text"
 
 
-@dataclass(frozen=True, slots=True)
-class Event:
+class Event(Struct, frozen=True):
     """A kind of event; ``name`` is lower case, ``part.what_happened``."""
 
     name: str

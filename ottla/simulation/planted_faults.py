@@ -7,7 +7,7 @@ the part itself is not touched. All have been made in real systems.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
@@ -16,6 +16,7 @@ from ottla.controller.raft.engine import RaftEngine
 from ottla.model.ids import BrokerId, LeaderEpoch, Offset
 from ottla.model.image import BrokerImage
 from ottla.model.log_condition import LogCondition
+from ottla.model.replacing import replace
 from ottla.replication import follower as following
 from ottla.replication import leader as leading
 from ottla.replication.follower import PartitionFollower

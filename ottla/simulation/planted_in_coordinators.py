@@ -6,7 +6,6 @@ As those in :mod:`ottla.simulation.planted_faults`, which lists all.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 from operator import attrgetter
 from typing import Any
 
@@ -22,6 +21,7 @@ from ottla.coordinator.transactions.requests import (
 )
 from ottla.coordinator.transactions.shard import TransactionShard
 from ottla.model.ids import Offset, TopicId
+from ottla.model.replacing import replace
 from ottla.model.transactions import TransactionState
 from ottla.record.batch import BatchHeader
 from ottla.simulation.watched import WatchedPartition

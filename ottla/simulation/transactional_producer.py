@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import replace
 from typing import Any, Final
 
 from ottla.cluster.api.services import Services, WritingTransaction
@@ -22,6 +21,7 @@ from ottla.model.errors import (
     TransactionAbortableError,
 )
 from ottla.model.ids import Offset, TopicPartition
+from ottla.model.replacing import replace
 from ottla.model.transactions import ProducerIdentity
 from ottla.record.builder import BatchBuilder
 from ottla.replication.leader import ACKS_ALL

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from pathlib import Path
 from typing import Any, ClassVar, Final
 
@@ -13,6 +12,7 @@ from ottla.cluster.partitions.settings import PartitionSettings
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.image import PartitionImage
+from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.record.batch import RecordBatch
 from ottla.replication import follower as following

@@ -5,7 +5,7 @@ Settings have names, texts, defaults and sources; all that is settled before it 
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from msgspec import Struct
 
 from ottla.model.limits import GIB, MIB
 from ottla.record.batch import TimestampType
@@ -13,8 +13,7 @@ from ottla.record.batch import TimestampType
 INT64_MAX = 2**63 - 1
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CompactionConfig:
+class CompactionConfig(Struct, frozen=True, kw_only=True):
     """When a log is compacted, and what that leaves; the defaults are Kafka's."""
 
     dirty_ratio_min: float = 0.5
@@ -27,8 +26,7 @@ class CompactionConfig:
     """How long a deletion can still be read after it was compacted."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class LogConfig:
+class LogConfig(Struct, frozen=True, kw_only=True):
     """The settings of one log; the defaults are Kafka's."""
 
     segment_bytes: int = GIB

@@ -6,7 +6,6 @@ import io
 import json
 from collections.abc import Sequence
 from contextlib import redirect_stdout
-from dataclasses import replace
 from uuid import UUID
 
 import pytest
@@ -21,6 +20,7 @@ from ottla.client.admin.values import (
     TopicDescription,
 )
 from ottla.model.administration import QuorumDescription, QuorumNode
+from ottla.model.replacing import replace
 
 CaptureFixture = pytest.CaptureFixture[str]
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shlex
-from dataclasses import replace
 from uuid import UUID
 
 from ottla.cli.doctor.checks import examine
@@ -27,6 +26,7 @@ from ottla.model.administration import (
     QuorumNode,
 )
 from ottla.model.ids import TopicPartition
+from ottla.model.replacing import replace
 
 NOW_MS = 1_800_000_000_000
 GB = 1_000_000_000

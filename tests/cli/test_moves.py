@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from ottla.cli.cluster.moves_progress import MovesProgress
 from ottla.cli.cluster.reassignment import BrokerLoad, Moving, loads, only_of, under_way
 from ottla.cli.cluster.reassignment_output import Plan, summary
@@ -11,6 +9,7 @@ from ottla.cli.cluster.reassignment_run import interrupted
 from ottla.client.admin.values import PartitionDescription
 from ottla.model.administration import PlannedMove
 from ottla.model.ids import TopicPartition
+from ottla.model.replacing import replace
 from tests.cli.test_cluster_status import partition
 
 

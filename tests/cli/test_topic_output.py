@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from ottla.cli.topic import run as topic_work
 from ottla.model.administration import CompactionProgress
+from ottla.model.replacing import replace
 from tests.cli.test_cluster_status import partition
 
 

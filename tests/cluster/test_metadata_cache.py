@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 
 import pytest
 
@@ -11,6 +10,7 @@ from ottla.cluster.metadata_cache import MetadataCache
 from ottla.model.errors import RequestTimedOutError
 from ottla.model.ids import MetadataOffset
 from ottla.model.image import ClusterImage
+from ottla.model.replacing import replace
 
 EMPTY = ClusterImage(cluster_id="c")
 

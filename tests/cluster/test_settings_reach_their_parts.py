@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
-from dataclasses import fields
 from pathlib import Path
 from typing import NamedTuple
 
 import pytest
+from msgspec.structs import astuple
 
 from ottla.broker.lifecycle import Broker
 from ottla.broker.wiring import BrokerParts, services
@@ -132,7 +132,7 @@ async def put_together(**settings: str) -> dict[str, object]:
         )
         own_disk = Broker(config)._file_system
         # A component that keeps a part of the configuration has not used it yet.
-        kept = [config, *(getattr(config, field.name) for field in fields(config)), disk]
+        kept = [config, *astuple(config), disk]
         return leaves((parts, served, server, asked_later, own_disk), without=kept)
 
 

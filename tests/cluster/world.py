@@ -6,7 +6,6 @@ import asyncio
 import threading
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor, ThreadPoolExecutor
-from dataclasses import replace
 from pathlib import Path
 from uuid import UUID
 
@@ -45,6 +44,7 @@ from ottla.model.ids import (
 )
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
 from ottla.model.metadata_levels import LATEST_LEVEL
+from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
 from ottla.record.builder import BatchBuilder
 from ottla.record.compression import Codec

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import re
-from dataclasses import fields
 from typing import get_type_hints
 
 import pytest
+from msgspec.structs import fields
 
 from ottla.config.topic_settings import (
     INERT_SETTINGS,

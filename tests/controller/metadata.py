@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 from collections.abc import Mapping, Sequence
 from typing import TypeVar
 from uuid import UUID
@@ -53,6 +52,7 @@ from ottla.model.ids import (
 )
 from ottla.model.image import BrokerImage, BrokerListener, PartitionImage, TopicImage
 from ottla.model.metadata_levels import LATEST_LEVEL, VERSIONS
+from ottla.model.replacing import replace
 
 CLUSTER_ID = "cluster-of-the-tests"
 CLIENT_ID = 77
@@ -294,7 +294,7 @@ class Metadata:
     def move(self, name: str, *replicas: int, number: int = 0) -> None:
         """Put a partition on just these brokers, all in sync, led by the first."""
         before = self.partition(name, number)
-        after = dataclasses.replace(
+        after = replace(
             before,
             replicas=brokers(*replicas),
             in_sync_replicas=brokers(*replicas),

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
-
 import pytest
 
 from ottla.controller.registration import BROKER_ID_MAX
@@ -23,6 +21,7 @@ from ottla.model.limits import (
     BROKER_RACK_CHARACTERS_MAX,
     BROKERS_MAX,
 )
+from ottla.model.replacing import replace
 from tests.controller.metadata import Metadata, brokers, registration
 
 # --- Registration ---
@@ -71,13 +70,13 @@ def test_process_that_registers_with_a_new_address_keeps_its_epoch_and_its_place
 
     assert metadata.register(1, host="elsewhere") == before.broker_epoch
 
-    assert metadata.broker(1) == dataclasses.replace(before, host="elsewhere")
+    assert metadata.broker(1) == replace(before, host="elsewhere")
     assert metadata.partition("web").leader == 1
 
 
 def listener(name: str = "LAN", **changed: object) -> BrokerListener:
     plain = BrokerListener(name=name, host="h1", port=9092, security_protocol="PLAINTEXT")
-    return dataclasses.replace(plain, **changed)  # type: ignore[arg-type]  # what a test changes
+    return replace(plain, **changed)  # type: ignore[arg-type]  # what a test changes
 
 
 def test_registered_broker_is_found_at_the_listeners_that_it_said() -> None:
@@ -156,7 +155,7 @@ def test_broker_of_another_cluster_is_refused() -> None:
 )
 def test_impossible_registration_is_refused(field: str, value: object, problem: str) -> None:
     metadata = Metadata()
-    request = dataclasses.replace(registration(1), **{field: value})  # type: ignore[arg-type]
+    request = replace(registration(1), **{field: value})  # type: ignore[arg-type]
 
     with pytest.raises(InvalidRequestError, match=f"a broker cannot register: its {problem}"):
         metadata.controller.decide(request, 0)
@@ -175,7 +174,7 @@ def test_impossible_registration_is_refused(field: str, value: object, problem: 
 )
 def test_registration_at_the_edge_of_the_possible_is_accepted(field: str, value: object) -> None:
     metadata = Metadata()
-    request = dataclasses.replace(registration(1), **{field: value})  # type: ignore[arg-type]
+    request = replace(registration(1), **{field: value})  # type: ignore[arg-type]
 
     metadata.carry_out(metadata.controller.decide(request, 0))
 
@@ -296,7 +295,7 @@ def test_fencing_finishes_an_unfencing_that_ended_half_way() -> None:
     request = UnfenceBroker(broker_id=BrokerId(1), broker_epoch=metadata.epoch_of(1))
     decision = metadata.controller.decide(request, 0)
     # The controller fails after the first of several entries.
-    metadata.carry_out(dataclasses.replace(decision, steps=decision.steps[:1]))
+    metadata.carry_out(replace(decision, steps=decision.steps[:1]))
     assert metadata.broker(1).fenced
     assert metadata.partition("web").leader == 1
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
-
 import pytest
 
 from ottla.controller.decisions import STEP_BYTES_MAX, Step, decided, step_bytes
@@ -93,5 +91,5 @@ def test_failing_over_more_partitions_than_fit_in_an_entry_takes_several() -> No
 def test_decision_is_a_value() -> None:
     decision = decided(Metadata().machine.state, "answer")
 
-    with pytest.raises(dataclasses.FrozenInstanceError):
+    with pytest.raises(AttributeError):
         decision.response = "another"  # type: ignore[misc]

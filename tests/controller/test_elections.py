@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from ottla.controller.elections import (
@@ -18,6 +16,7 @@ from ottla.controller.elections import (
 from ottla.controller.topic_rules import TopicRules
 from ottla.model.ids import NO_BROKER, BrokerId, LeaderEpoch, PartitionEpoch
 from ottla.model.image import PartitionImage
+from ottla.model.replacing import replace
 from tests.controller.metadata import brokers
 
 ONE = TopicRules(min_insync_replicas=1)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from uuid import UUID
 
 import pytest
@@ -15,6 +14,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch, TopicId
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
+from ottla.model.replacing import replace
 from tests.controller.metadata import Metadata, brokers
 
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from ottla.controller.requests import (
@@ -18,6 +16,7 @@ from ottla.model.errors import InvalidRequestError, StaleBrokerEpochError
 from ottla.model.ids import NO_BROKER, BrokerId, LeaderEpoch, Offset, TopicPartition
 from ottla.model.limits import LEADERLESS_WAIT_MAX_MS, SINGLE_HOLDER_WAIT_MAX_MS, UNCLEAN_WAIT_MS
 from ottla.model.log_condition import LogCondition
+from ottla.model.replacing import replace
 from tests.controller.metadata import Metadata, brokers, codes, registration
 
 COMPLETE, RECOVERED = LogCondition.COMPLETE, LogCondition.RECOVERED

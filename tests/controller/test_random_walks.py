@@ -7,7 +7,6 @@ as by a controller that fails. After every entry the state is held against the r
 from __future__ import annotations
 
 import contextlib
-import dataclasses
 import random
 from collections import defaultdict
 from collections.abc import Callable, Container
@@ -23,6 +22,7 @@ from ottla.model.administration import ConfigChange, ConfigOperation
 from ottla.model.errors import OttlaError
 from ottla.model.ids import NO_BROKER, BrokerId, MetadataOffset, TopicPartition
 from ottla.model.image import ClusterImage, PartitionImage, TopicImage
+from ottla.model.replacing import replace
 from tests.controller.metadata import Metadata
 
 BROKERS = range(1, 6)
@@ -49,7 +49,7 @@ class WatchedMetadata(Metadata):
             steps = steps[: self._walk.random.randrange(len(steps) + 1)]
         # One entry a step: wherever a long decision might be cut.
         for number in range(len(steps)):
-            one = dataclasses.replace(
+            one = replace(
                 decision,
                 base_version=decision.base_version + number,
                 steps=steps[number : number + 1],

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import replace
 from itertools import count
 from uuid import UUID
 
@@ -20,6 +19,7 @@ from ottla.coordinator.settings import GroupSettings
 from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId, LeaderEpoch, PartitionEpoch, TopicId
 from ottla.model.image import ClusterImage, PartitionImage, TopicImage
+from ottla.model.replacing import replace
 from ottla.wire.group_records import VALUE_CLASSES, read_record_key, read_record_value
 
 PARTITION = PartitionImage(

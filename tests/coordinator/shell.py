@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Any
 from uuid import UUID
 
@@ -28,6 +28,7 @@ from ottla.coordinator.shard import GroupShard
 from ottla.model.errors import MemberIdRequiredError, OttlaError
 from ottla.model.ids import NO_BROKER, LeaderEpoch, Offset, PartitionEpoch, TopicId, TopicPartition
 from ottla.model.image import ClusterImage, PartitionImage, TopicImage
+from ottla.model.replacing import replace
 
 DAY_MS = 24 * 60 * 60_000
 NOBODY_LEADS = PartitionImage(

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from ottla.coordinator.settings import GroupSettings
@@ -14,6 +12,7 @@ from ottla.model.errors import (
     UnknownMemberIdError,
     UnsupportedAssignorError,
 )
+from ottla.model.replacing import replace
 from tests.coordinator.consumer_world import Client, ConsumerWorld, settle
 
 

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import dataclasses
-
 import pytest
 
 from ottla.coordinator.requests import DescribeClassicGroup
 from ottla.coordinator.settings import GroupSettings
 from ottla.model.ids import TopicPartition
+from ottla.model.replacing import replace
 from tests.coordinator.shell import DAY_MS, Member, Shell, failure, stable, subscription
 
 T0, U0 = TopicPartition("t", 0), TopicPartition("u", 0)
@@ -203,7 +202,7 @@ def test_many_offsets_are_looked_at_a_bounded_number_at_a_time() -> None:
 
 
 def test_retention_is_a_setting() -> None:
-    settings = dataclasses.replace(GroupSettings(), offsets_retention_ms=60_000)
+    settings = replace(GroupSettings(), offsets_retention_ms=60_000)
     shell = Shell(settings)
     shell.commit("g", "t", 1)
     shell.wait(CHECK_MS)

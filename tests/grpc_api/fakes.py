@@ -11,7 +11,7 @@ from collections.abc import (
     Mapping,
     Sequence,
 )
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
 from ottla.cluster.access.service import BrokerAccessService
@@ -74,6 +74,7 @@ from ottla.model.ids import (
 )
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.log_condition import LogCondition
+from ottla.model.replacing import replace
 from ottla.record.batch import restamp_in_place, split_batches
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.log.producer_state import ProducerEntry

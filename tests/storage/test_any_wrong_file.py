@@ -7,13 +7,13 @@ records, and so does a segment that seems older than it is.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from functools import cache
 
 import pytest
 
 from ottla.model.ids import LeaderEpoch, Offset
 from ottla.model.log_condition import LogCondition
+from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
 from ottla.simulation.wrong_files import save
 from ottla.storage.compaction.rules import CompactedTo

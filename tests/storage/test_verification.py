@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from ottla.model.ids import Offset
+from ottla.model.replacing import replace
 from ottla.simulation.disk import SimulatedDisk, SimulatedFile
 from ottla.storage.dump.verification import verify
 from tests.storage.data_directories import (

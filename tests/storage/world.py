@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 from pathlib import Path
 from struct import pack
 from typing import Any
 
 from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
+from ottla.model.replacing import replace
 from ottla.record.batch import CONTROL_BIT, HEADER_BYTES, RecordBatch, split_batches, with_header
 from ottla.record.builder import BatchBuilder
 from ottla.record.compression import Codec

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import AsyncGenerator, Collection, Iterator, Mapping, Sequence
-from dataclasses import replace
 from typing import Final, TypeVar
 
 from ottla.cluster.access.authorizer import (
@@ -53,6 +52,7 @@ from ottla.model.errors import OttlaError, Result, UnknownTopicIdError
 from ottla.model.ids import BrokerId, TopicId, TopicPartition
 from ottla.model.image import BrokerImage, ClusterImage, TopicImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
+from ottla.model.replacing import replace
 from ottla.security.access import AccessRules
 
 V = TypeVar("V")

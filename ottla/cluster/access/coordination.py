@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import replace
 from typing import Any, Final, TypeVar, cast
 
 from ottla.cluster.access.authorizer import Authorizer, allowed, merged
@@ -36,6 +35,7 @@ from ottla.coordinator.requests import (
 from ottla.model.acls import CLUSTER, Operation, Resource, ResourceType
 from ottla.model.errors import OperationNotAttemptedError
 from ottla.model.ids import BrokerId, TopicPartition
+from ottla.model.replacing import replace
 from ottla.model.transactions import ProducerIdentity
 
 T = TypeVar("T")

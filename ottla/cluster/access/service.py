@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import Protocol, TypeVar
 
 from ottla.cluster.access.administration import (
@@ -38,6 +37,7 @@ from ottla.controller.requests import (
 from ottla.model.acls import CLUSTER, OPERATIONS, Acl, AclFilter, Operation, Resource
 from ottla.model.errors import SecurityDisabledError
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
+from ottla.model.replacing import replace
 from ottla.model.users import ScramMechanism
 from ottla.security.access import Verdict
 

@@ -6,6 +6,8 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol
 
+from msgspec import Struct
+
 from ottla.config.topic_settings import SettingType
 from ottla.controller.requests import QuotaChanges, Reassignment, ReportedLog
 from ottla.model.administration import (
@@ -22,8 +24,7 @@ from ottla.model.ids import BrokerId, MetadataOffset, TopicPartition
 # --- Configuration --------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
-class ConfigSynonym:
+class ConfigSynonym(Struct, frozen=True):
     """A place where a setting could have its value from, and what is set there."""
 
     key: str

@@ -23,9 +23,10 @@ from collections.abc import (
     Iterable,
     Sequence,
 )
-from dataclasses import dataclass
 from enum import Enum
 from typing import Protocol, TypeVar
+
+from msgspec import Struct
 
 from ottla.cluster.api.access import AccessService
 from ottla.cluster.api.admin import AdministrationService, ConfigsService
@@ -56,8 +57,7 @@ T = TypeVar("T")
 # --- Produce ------------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
-class WritingTransaction:
+class WritingTransaction(Struct, frozen=True):
     """The transaction that a request writes in."""
 
     transactional_id: str
@@ -66,8 +66,7 @@ class WritingTransaction:
     producer has asked the coordinator for each of them before."""
 
 
-@dataclass(frozen=True, slots=True)
-class PartitionToAppend:
+class PartitionToAppend(Struct, frozen=True):
     """Batches as the client sent them, for one partition.
 
     A structured request arrives here as a batch too: the server fills a
@@ -86,8 +85,7 @@ class PartitionToAppend:
     """What the service knows of the transaction."""
 
 
-@dataclass(frozen=True, slots=True)
-class PartitionAppended:
+class PartitionAppended(Struct, frozen=True):
     """Where the records went."""
 
     base_offset: Offset
@@ -142,8 +140,7 @@ class ProduceService(Protocol):
 # --- Fetch --------------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
-class PartitionToFetch:
+class PartitionToFetch(Struct, frozen=True):
     """Where to read; ``max_bytes`` 0 means the default, ``leader_epoch`` ``None`` is unchecked."""
 
     topic_partition: TopicPartition
@@ -166,8 +163,7 @@ class PartitionToFetch:
     """The topic must be this one, and not another that has its name by now."""
 
 
-@dataclass(frozen=True, slots=True)
-class PartitionFetched:
+class PartitionFetched(Struct, frozen=True):
     """Whole batches; the first may begin below the offset asked for."""
 
     topic_partition: TopicPartition
@@ -187,8 +183,7 @@ class PartitionFetched:
     """For readers of committed records: those in :attr:`records`, by their first offsets."""
 
 
-@dataclass(frozen=True, slots=True)
-class FetchFailed:
+class FetchFailed(Struct, frozen=True):
     """One partition of a fetch that failed."""
 
     topic_partition: TopicPartition
@@ -255,15 +250,13 @@ class SpecialPosition(Enum):
     MAX_TIMESTAMP = "max timestamp"
 
 
-@dataclass(frozen=True, slots=True)
-class FirstFrom:
+class FirstFrom(Struct, frozen=True):
     """The first record at or after an offset: to learn when it was written."""
 
     offset: Offset
 
 
-@dataclass(frozen=True, slots=True)
-class OffsetToFind:
+class OffsetToFind(Struct, frozen=True):
     """A position: a name, a timestamp in milliseconds, or the first record from an offset on."""
 
     topic_partition: TopicPartition
@@ -273,8 +266,7 @@ class OffsetToFind:
     """The end is the last stable offset instead of the high watermark."""
 
 
-@dataclass(frozen=True, slots=True)
-class OffsetFound:
+class OffsetFound(Struct, frozen=True):
     """-1 for offset and timestamp where no record answers the question."""
 
     offset: Offset
@@ -282,8 +274,7 @@ class OffsetFound:
     leader_epoch: LeaderEpoch
 
 
-@dataclass(frozen=True, slots=True)
-class EpochToFind:
+class EpochToFind(Struct, frozen=True):
     """A leader epoch of the past whose end is asked for; ``leader_epoch`` is the present one."""
 
     topic_partition: TopicPartition
@@ -342,8 +333,7 @@ class ProducerIdsService(Protocol):
 # --- Topics -------------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
-class PartitionDescription:
+class PartitionDescription(Struct, frozen=True):
     """One partition; the last three are -1 where this broker does not lead it."""
 
     partition: int
@@ -355,8 +345,7 @@ class PartitionDescription:
     """Why it has no leader, if that is for the log that this broker has."""
 
 
-@dataclass(frozen=True, slots=True)
-class TopicDescription:
+class TopicDescription(Struct, frozen=True):
     """One topic."""
 
     topic: TopicImage
@@ -395,8 +384,7 @@ class TopicsService(Protocol):
 # --- The cluster ------------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
-class MetadataChange:
+class MetadataChange(Struct, frozen=True):
     """What is new in the cluster; the first of a watch is all there is."""
 
     image: ClusterImage
@@ -548,8 +536,7 @@ class QuotasService(Protocol):
         """Return how many connections a user may have at a time."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Services:
+class Services(Struct, frozen=True, kw_only=True):
     """Everything a server needs."""
 
     produce: ProduceService

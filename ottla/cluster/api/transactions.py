@@ -11,8 +11,9 @@ A failed part of a request is a result, as in :mod:`ottla.cluster.api.services`.
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
 from typing import Protocol
+
+from msgspec import Struct
 
 from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId, ProducerId, TopicPartition
@@ -22,8 +23,7 @@ Outcome = OttlaError | None
 """``None``: done."""
 
 
-@dataclass(frozen=True, slots=True)
-class TransactionListing:
+class TransactionListing(Struct, frozen=True):
     """A transactional id in a list."""
 
     transactional_id: str
@@ -31,8 +31,7 @@ class TransactionListing:
     state: TransactionState
 
 
-@dataclass(frozen=True, slots=True)
-class TransactionDescription:
+class TransactionDescription(Struct, frozen=True):
     """A transactional id and its transaction, if one is open."""
 
     transactional_id: str
@@ -115,8 +114,7 @@ class TransactionsService(Protocol):
         """Describe one; :exc:`TransactionalIdNotFoundError` if there is none."""
 
 
-@dataclass(frozen=True, slots=True)
-class TransactionMarker:
+class TransactionMarker(Struct, frozen=True):
     """The end of a producer's transaction, for partitions that took part."""
 
     producer: ProducerIdentity

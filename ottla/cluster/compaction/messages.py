@@ -14,16 +14,15 @@ Each side ends when the other is gone.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final, TypeAlias, get_args
 
+from msgspec import Struct, convert, to_builtins
+
 from ottla.storage.compaction.rules import (
-    Aborted,
     CompactedTo,
     CompactionRules,
-    KnownProducer,
     SegmentToCompact,
 )
 from ottla.storage.segment.damage import Damage
@@ -33,8 +32,7 @@ GO_ON: Final = b"go on\n"
 Group: TypeAlias = tuple[SegmentToCompact, ...]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CompactionJob:
+class CompactionJob(Struct, frozen=True, kw_only=True):
     """One pass over one log."""
 
     directory: str
@@ -51,15 +49,13 @@ class CompactionJob:
     """Whether to leave processors to all others that want them."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class KeysRead:
+class KeysRead(Struct, frozen=True, kw_only=True):
     """The keys up to here had room."""
 
     end_offset: int
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class GroupCompacted:
+class GroupCompacted(Struct, frozen=True, kw_only=True):
     """A group has been read, and written if it is not as it was."""
 
     number: int
@@ -68,8 +64,7 @@ class GroupCompacted:
     is_new: bool
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class JobFinished:
+class JobFinished(Struct, frozen=True, kw_only=True):
     """All has been done that had room."""
 
     offset: int
@@ -81,20 +76,17 @@ class JobFinished:
         return CompactedTo(offset=self.offset, horizon_ms=self.horizon_ms)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class JobStarved:
+class JobStarved(Struct, frozen=True, kw_only=True):
     """Others have left too little of the processors to a job that gives way."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class JobFailed:
+class JobFailed(Struct, frozen=True, kw_only=True):
     """Something could not be read or written."""
 
     reason: str
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DamageFound:
+class DamageFound(Struct, frozen=True, kw_only=True):
     """A segment is not sound."""
 
     path: str
@@ -116,7 +108,7 @@ _REPORTS: Final[Mapping[str, type[Report]]] = {kind.__name__: kind for kind in g
 
 def encode_report(report: Report) -> bytes:
     """Write a line."""
-    return _line({"is": type(report).__name__, **asdict(report)})
+    return _line({"is": type(report).__name__, **to_builtins(report)})
 
 
 def decode_report(line: bytes) -> Report:
@@ -127,35 +119,12 @@ def decode_report(line: bytes) -> Report:
 
 def encode_job(job: CompactionJob) -> bytes:
     """Write a line."""
-    return _line(asdict(job))
+    return _line(to_builtins(job))
 
 
 def decode_job(line: bytes) -> CompactionJob:
     """Read what :func:`encode_job` wrote."""
-    fields = json.loads(line)
-    return CompactionJob(
-        **{
-            **fields,
-            "rules": _rules(fields["rules"]),
-            "groups": tuple(
-                tuple(SegmentToCompact(**segment) for segment in group)
-                for group in fields["groups"]
-            ),
-        }
-    )
-
-
-def _rules(fields: Mapping[str, Any]) -> CompactionRules:
-    producers: Sequence[Mapping[str, Any]] = fields["producers"]
-    return CompactionRules(
-        now_ms=fields["now_ms"],
-        delete_retention_ms=fields["delete_retention_ms"],
-        producers=tuple(
-            KnownProducer(**{**each, "last_offsets": tuple(each["last_offsets"])})
-            for each in producers
-        ),
-        aborted=tuple(Aborted(**each) for each in fields["aborted"]),
-    )
+    return convert(json.loads(line), CompactionJob)
 
 
 def _line(fields: Mapping[str, Any]) -> bytes:

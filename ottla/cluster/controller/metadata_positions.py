@@ -10,7 +10,7 @@ alike.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from msgspec import Struct
 
 from ottla.cluster.api.admin import MetadataPosition
 from ottla.model.ids import BrokerId, MetadataOffset
@@ -20,8 +20,7 @@ NEVER_MS = -1
 """In place of a time: it has not been so in this term."""
 
 
-@dataclass(slots=True)
-class _Report:
+class _Report(Struct):
     metadata_offset: MetadataOffset
     behind: int
     at_ms: int

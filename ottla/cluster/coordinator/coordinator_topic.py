@@ -14,9 +14,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Final, Protocol
+
+from msgspec import Struct
 
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.controller.requests import CreatedTopic, NewTopic
@@ -56,8 +57,7 @@ _CONFIGS: Final[Mapping[str, str]] = MappingProxyType(
 )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CoordinatorTopicConfig:
+class CoordinatorTopicConfig(Struct, frozen=True, kw_only=True):
     """How the topic is made."""
 
     name: str = CONSUMER_OFFSETS

@@ -13,10 +13,11 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor
-from dataclasses import dataclass, field
 from functools import partial
 from itertools import groupby
 from typing import Final, NamedTuple
+
+from msgspec import Struct, field
 
 from ottla.cluster.api.transactions import TransactionMarker
 from ottla.cluster.coordinator.open_transactions import (
@@ -50,8 +51,7 @@ from ottla.runtime.purgatory import Outcome, Purgatory
 from ottla.storage.segment.damage import DamagedLogError
 
 
-@dataclass(slots=True)
-class LogContents:
+class LogContents(Struct):
     """What the records say that have been read so far."""
 
     latest: LatestValues = field(default_factory=dict)

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from typing import TypeVar, cast
 
 from ottla.cluster.coordinator.coordinator_topic import CoordinatorTopic
@@ -40,6 +39,7 @@ from ottla.model.errors import (
     UnknownTopicOrPartitionError,
 )
 from ottla.model.ids import BrokerId, TopicPartition
+from ottla.model.replacing import replace
 from ottla.model.topic_names import CONSUMER_OFFSETS
 
 T = TypeVar("T")

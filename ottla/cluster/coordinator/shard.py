@@ -31,9 +31,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from functools import partial
 from typing import Final, Generic, Protocol, TypeVar
+
+from msgspec import Struct
 
 from ottla.cluster.coordinator.loading import LogShortener, replay_log
 from ottla.cluster.coordinator.log import GroupLog
@@ -83,8 +84,7 @@ class HeldLease(Protocol):
         """Whether no other broker can lead what this one leads."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ShardContext(Generic[Machine]):
+class ShardContext(Struct, Generic[Machine], frozen=True, kw_only=True):
     """What the shards of one broker have in common."""
 
     new_machine: Callable[[], Machine]

@@ -11,8 +11,9 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Hashable, Sequence
-from dataclasses import dataclass
 from typing import Final, NamedTuple
+
+from msgspec import Struct
 
 from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, RECENT_APPENDS_BYTES_MAX
 from ottla.record.batch import RecordBatch, restamped
@@ -25,8 +26,7 @@ _UNCOPIED_BYTES_MIN: Final = 64 << 10
 """Smaller appends are copied: that costs little, and lets their requests go."""
 
 
-@dataclass(slots=True)
-class Scattered:
+class Scattered(Struct):
     """Bytes in several buffers, which are copied only once: into a message."""
 
     buffers: list[Buffer]
@@ -43,8 +43,7 @@ class RecentRead(NamedTuple):
     next_offset: int
 
 
-@dataclass(slots=True)
-class _Append:
+class _Append(Struct):
     records: Scattered
     held_bytes: int
     next_offset: int

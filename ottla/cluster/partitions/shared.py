@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, fields
+from msgspec import Struct
 
 from ottla.cluster.partitions.data_directory import DataDirectory
 from ottla.cluster.partitions.flusher import Flusher
@@ -14,8 +14,7 @@ from ottla.runtime.purgatory import Purgatory
 from ottla.storage.log.log import PartitionLog
 
 
-@dataclass(frozen=True, slots=True)
-class Waiters:
+class Waiters(Struct, frozen=True):
     """Requests that wait for the watermarks of this broker's partitions."""
 
     commits: Purgatory[TopicPartition]
@@ -30,7 +29,7 @@ class Waiters:
     @classmethod
     def none_yet(cls, clock: Clock) -> Waiters:
         """Return empty ones."""
-        return cls(*(Purgatory(clock) for _ in fields(cls)))
+        return cls(*(Purgatory(clock) for _ in cls.__struct_fields__))
 
     def wake_readers(self, log: PartitionLog, high_watermark: Offset) -> None:
         """Wake the requests for what is committed by now."""
@@ -50,8 +49,7 @@ class Waiters:
         self.stable_reads.fail_all(reason)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class SharedParts:
+class SharedParts(Struct, frozen=True, kw_only=True):
     """The parts that every role needs."""
 
     directory: DataDirectory

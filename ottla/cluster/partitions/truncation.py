@@ -16,8 +16,9 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor
-from dataclasses import dataclass
 from typing import Final
+
+from msgspec import Struct
 
 from ottla.cluster.partitions.flusher import Flusher
 from ottla.model.errors import StorageError
@@ -31,8 +32,7 @@ from ottla.storage.log.log import PartitionLog
 RECORDS_KEPT: Final = Event("replica.records_kept", Severity.ERROR)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Cut:
+class Cut(Struct, frozen=True, kw_only=True):
     """What to do with one log."""
 
     log: PartitionLog

@@ -31,8 +31,9 @@ import asyncio
 import threading
 from collections import deque
 from collections.abc import Callable
-from dataclasses import dataclass, field
 from typing import Final, Protocol, TypeVar
+
+from msgspec import Struct, field
 
 from ottla.controller.raft.consensus import Consensus, Outcome, RoleChanged
 from ottla.controller.raft.messages import Message, size_bytes
@@ -61,8 +62,7 @@ WAITS_FOR_ROOM: Final = Event("quorum.journal_waits_for_room", Severity.ERROR)
 T = TypeVar("T")
 
 
-@dataclass(frozen=True, slots=True)
-class Proposed:
+class Proposed(Struct, frozen=True):
     """How a proposal ended, and the state machine's answer if it was applied."""
 
     outcome: Outcome
@@ -87,8 +87,7 @@ class RaftObserver(Protocol):
         """The node's role, term or leader changed; every change is reported, in order."""
 
 
-@dataclass(slots=True)
-class _Notes:
+class _Notes(Struct):
     """What one round of the Raft thread passes to the event loop."""
 
     roles: list[RoleChanged] = field(default_factory=list)
@@ -100,8 +99,7 @@ class _Notes:
         return not (self.roles or self.image or self.answers)
 
 
-@dataclass(slots=True)
-class _Arrivals:
+class _Arrivals(Struct):
     """What came from one peer: counted up here by the event loop, there by the Raft thread.
 
     Each number is written by one thread only, so that none needs a lock.

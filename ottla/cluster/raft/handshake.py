@@ -23,14 +23,14 @@ Source: the same loss in Kafka's quorum is KIP-853's reason for directory ids.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from ottla.model.errors import InconsistentClusterIdError, InconsistentVoterSetError
 from ottla.model.ids import NO_METADATA, BrokerId, MetadataOffset
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Hello:
+class Hello(Struct, frozen=True, kw_only=True):
     """The first message of a node on a link."""
 
     node_id: BrokerId
@@ -54,8 +54,7 @@ class Hello:
         return self.known_directory_id == self.directory_id
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class QuorumIdentity:
+class QuorumIdentity(Struct, frozen=True, kw_only=True):
     """The quorum in the newest image of the cluster."""
 
     cluster_id: str
@@ -66,8 +65,7 @@ class QuorumIdentity:
     """How far the image reflects the metadata log."""
 
 
-@dataclass(frozen=True, slots=True)
-class RefusedVoter:
+class RefusedVoter(Struct, frozen=True):
     """A voter that was refused because it comes with another data directory."""
 
     directory_id: bytes

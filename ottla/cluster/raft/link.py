@@ -20,8 +20,9 @@ import asyncio
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
 from typing import Final, Protocol
+
+from msgspec import Struct
 
 from ottla.cluster.raft.handshake import Hello
 from ottla.controller.raft.messages import Message, size_bytes
@@ -43,13 +44,11 @@ REFUSAL_TIMEOUT_MS: Final = 500
 """For a peer to read why it is refused, and to end the call."""
 
 
-@dataclass(frozen=True, slots=True)
-class Accepted:
+class Accepted(Struct, frozen=True):
     """The sender links with the other side."""
 
 
-@dataclass(frozen=True, slots=True)
-class Refusal:
+class Refusal(Struct, frozen=True):
     """The sender does not, and this is why."""
 
     error: OttlaError

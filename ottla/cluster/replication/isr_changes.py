@@ -30,9 +30,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 from itertools import islice
 from typing import Final, Protocol, TypeVar
+
+from msgspec import Struct
 
 from ottla.cluster.partitions.partition import Partition
 from ottla.controller.requests import (
@@ -88,8 +89,7 @@ class Controller(Protocol):
         """Have the controller serve ``request``."""
 
 
-@dataclass(slots=True)
-class _Proposal:
+class _Proposal(Struct):
     """A proposal without an outcome."""
 
     effect: ProposeIsr

@@ -13,7 +13,6 @@ heartbeat, with the last acknowledgement. What the leader refuses ends the copy.
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 from typing import Final, cast
 
 from ottla.cluster.partitions.partition import Partition
@@ -23,6 +22,7 @@ from ottla.cluster.replication.follow_response import Response
 from ottla.model.errors import InvalidRequestError, OffsetOutOfRangeError, OttlaError
 from ottla.model.ids import NO_OFFSET, LeaderEpoch, Offset
 from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, ORDINARY_REQUEST_BYTES
+from ottla.model.replacing import replace
 from ottla.replication.leader import FollowerFetched, IsrMember
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.segment.damage import DamagedLogError

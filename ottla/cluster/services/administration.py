@@ -12,7 +12,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from concurrent.futures import Executor
-from dataclasses import replace
 from functools import partial
 from typing import Final, Protocol, overload
 
@@ -42,6 +41,7 @@ from ottla.model.errors import BrokerIdNotRegisteredError, InvalidRequestError, 
 from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS, PARTITIONS_PER_REQUEST_MAX
+from ottla.model.replacing import replace
 
 PLANNED_AT_ONCE_MAX: Final = 100
 """Partitions of a cluster that is planned for on the event loop: that takes some 10 ms."""

@@ -24,15 +24,15 @@ This state machine does no I/O: time comes from its caller.
 from __future__ import annotations
 
 import math
-from dataclasses import dataclass
 from typing import NamedTuple
+
+from msgspec import Struct
 
 from ottla.model.image import QuotaEntity
 from ottla.model.limits import CLIENT_RATES_MAX
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class QuotaWindows:
+class QuotaWindows(Struct, frozen=True, kw_only=True):
     """Over how long a rate is kept."""
 
     samples: int

@@ -17,7 +17,6 @@ described as clients get them, even if that is not set.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
 from typing import Final
 
 from ottla.cluster.api.admin import ConfigSynonym, DescribedConfig
@@ -56,6 +55,7 @@ from ottla.model.limits import (
     TOPIC_NAME_CHARACTERS_MAX,
     TOPICS_PER_REQUEST_MAX,
 )
+from ottla.model.replacing import replace
 
 _ADVERTISED_LISTENERS: Final = "advertised.listeners"
 _ALL_BROKERS: Final = ""

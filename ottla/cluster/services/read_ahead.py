@@ -15,8 +15,9 @@ import asyncio
 from collections import deque
 from concurrent.futures import Executor
 from contextlib import suppress
-from dataclasses import dataclass
 from typing import TypeAlias
+
+from msgspec import Struct
 
 from ottla.cluster.partitions.partition import Partition
 from ottla.model.errors import OttlaError
@@ -28,8 +29,7 @@ from ottla.storage.segment.reader import LogRead
 _Place: TypeAlias = tuple[Partition, int]
 
 
-@dataclass(slots=True)
-class _Wanted:
+class _Wanted(Struct):
     max_bytes: int
     end: Offset
     cuts: int

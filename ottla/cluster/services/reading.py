@@ -21,9 +21,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from concurrent.futures import Executor
-from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final, NamedTuple, Self
+
+from msgspec import Struct
 
 from ottla.cluster.api.services import PartitionFetched, PartitionToFetch
 from ottla.cluster.metadata_cache import MetadataCache
@@ -47,6 +48,7 @@ from ottla.model.limits import (
     FETCH_RESPONSE_BYTES_MAX,
     FETCH_WAIT_MAX_MS,
 )
+from ottla.model.replacing import replace
 from ottla.runtime.files import Buffer
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.segment.damage import DamagedLogError
@@ -263,8 +265,7 @@ def _check_follower(partition: Partition, leader_epoch: LeaderEpoch | None, offs
 _MIN_BYTES_DEFAULT: Final = 1
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class FetchLimits:
+class FetchLimits(Struct, frozen=True, kw_only=True):
     """The numbers of a fetch, checked, with the defaults that 0 stands for."""
 
     max_wait_ms: int

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import replace
 
 from ottla.cluster.api.services import PartitionDescription
 from ottla.cluster.partitions.data_directory import DataDirectory
@@ -21,6 +20,7 @@ from ottla.model.administration import (
 from ottla.model.errors import StorageError
 from ottla.model.ids import NO_BROKER, NO_OFFSET, MetadataOffset, TopicPartition
 from ottla.model.image import ClusterImage, TopicImage
+from ottla.model.replacing import replace
 from ottla.runtime.files import FileSystem
 from ottla.runtime.machine import describe_machine
 from ottla.storage.directory.kept_records import list_kept

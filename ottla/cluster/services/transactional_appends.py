@@ -17,7 +17,6 @@ will be sent again: appended in this order they would be out of order.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import NamedTuple
 
 from ottla.cluster.api.services import PartitionToAppend, WritingTransaction
@@ -29,6 +28,7 @@ from ottla.model.errors import (
     OutOfOrderSequenceError,
 )
 from ottla.model.ids import ProducerEpoch, ProducerId
+from ottla.model.replacing import replace
 from ottla.model.transactions import ProducerIdentity
 from ottla.record.batch import BatchHeader
 

@@ -23,8 +23,9 @@ the paper leaves to the reader spelled out:
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Protocol
+
+from msgspec import Struct
 
 from ottla.controller.raft.messages import AppendRequest, Entry
 
@@ -43,8 +44,7 @@ class LogView(Protocol):
     def term_at(self, index: int) -> int: ...
 
 
-@dataclass(frozen=True, slots=True)
-class Accept:
+class Accept(Struct, frozen=True):
     """The logs agree, once this is done."""
 
     truncate_from: int | None
@@ -54,15 +54,13 @@ class Accept:
     """The last entry up to which both logs are then known to be equal."""
 
 
-@dataclass(frozen=True, slots=True)
-class Refuse:
+class Refuse(Struct, frozen=True):
     """The logs are not known to agree before the entries that were sent."""
 
     next_index: int
 
 
-@dataclass(frozen=True, slots=True)
-class ConflictBelowCommit:
+class ConflictBelowCommit(Struct, frozen=True):
     """The leader contradicts an entry that is committed here."""
 
     index: int

@@ -23,9 +23,10 @@ Everything here is called, and calls back, on the thread that runs the engine.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from enum import Enum
 from typing import Protocol
+
+from msgspec import Struct
 
 from ottla.model.ids import BrokerId, MetadataOffset
 
@@ -47,8 +48,7 @@ class Outcome(Enum):
     UNKNOWN = "unknown"
 
 
-@dataclass(frozen=True, slots=True)
-class RoleChanged:
+class RoleChanged(Struct, frozen=True):
     """A node's role or its idea of the leader changed."""
 
     role: Role

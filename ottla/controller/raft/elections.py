@@ -30,7 +30,8 @@ term, so that a candidate with an old one catches up and asks again.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+
+from msgspec import Struct, field
 
 from ottla.controller.raft.consensus import Role
 from ottla.controller.raft.journal import Journal
@@ -47,8 +48,7 @@ def is_majority(some: int, voters: int) -> bool:
     return 2 * some > voters
 
 
-@dataclass(slots=True)
-class Ballot:
+class Ballot(Struct):
     """The votes for one campaign."""
 
     campaign_term: int

@@ -25,14 +25,14 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterator
-from dataclasses import dataclass
 from typing import Final
 
-from crc32c import crc32c
+from msgspec import Struct
 
 from ottla.controller.raft.messages import Entry
 from ottla.model.errors import StorageError
 from ottla.model.ids import NO_BROKER, BrokerId
+from ottla.record.checksum import crc32c
 
 FILE_HEADER: Final = b"OTTLAJ\x00\x01"
 GROUP_MARKER: Final = b"\xf5grp"
@@ -48,31 +48,27 @@ _TERM = struct.Struct("<BQq")
 _COMMITTED = struct.Struct("<BQ")
 
 
-@dataclass(frozen=True, slots=True)
-class Base:
+class Base(Struct, frozen=True):
     """The log begins after this entry, which a snapshot contains. First in every file."""
 
     index: int
     term: int
 
 
-@dataclass(frozen=True, slots=True)
-class Truncated:
+class Truncated(Struct, frozen=True):
     """Entries from this index on were taken back."""
 
     index: int
 
 
-@dataclass(frozen=True, slots=True)
-class TermBegan:
+class TermBegan(Struct, frozen=True):
     """The node is in this term, and voted for this one in it (``None``: it has not voted)."""
 
     term: int
     voted_for: BrokerId | None
 
 
-@dataclass(frozen=True, slots=True)
-class Committed:
+class Committed(Struct, frozen=True):
     """Entries up to this index are committed. Written when convenient; may lag."""
 
     index: int

@@ -21,7 +21,7 @@ Only voters count for committing, which is pysyncobj's loop; observers get the s
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from msgspec import Struct
 
 from ottla.controller.raft.consensus import Role
 from ottla.controller.raft.elections import Send
@@ -38,16 +38,14 @@ from ottla.controller.raft.state import RaftState
 from ottla.model.ids import BrokerId
 
 
-@dataclass(slots=True)
-class Transfer:
+class Transfer(Struct):
     """A snapshot on its way to one peer. One part at a time is under way."""
 
     snapshot: Snapshot
     acknowledged_bytes: int = 0
 
 
-@dataclass(slots=True)
-class Progress:
+class Progress(Struct):
     """Where one peer is."""
 
     next_index: int

@@ -20,8 +20,9 @@ Algorithm", figures 2 and 13; pre-votes: Ongaro's dissertation, section 9.6.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final, assert_never
+
+from msgspec import Struct
 
 PROPOSED: Final = b"\x00"
 """First byte of a command that was proposed; what follows is the proposal."""
@@ -30,8 +31,7 @@ NO_OPERATION: Final = b"\x01"
 """The whole command of an entry that only marks a position. pysyncobj writes it as well."""
 
 
-@dataclass(frozen=True, slots=True)
-class Entry:
+class Entry(Struct, frozen=True):
     """One entry of the log. The order of the fields is pysyncobj's."""
 
     command: bytes
@@ -39,8 +39,7 @@ class Entry:
     term: int
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class VoteRequest:
+class VoteRequest(Struct, frozen=True, kw_only=True):
     """A voter asks to lead in ``campaign_term``, or whether it would win if it asked."""
 
     campaign_term: int
@@ -50,8 +49,7 @@ class VoteRequest:
     """Only asking: no term or vote changes because of it."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class VoteResponse:
+class VoteResponse(Struct, frozen=True, kw_only=True):
     """What became of a vote request."""
 
     term: int
@@ -62,8 +60,7 @@ class VoteResponse:
     granted: bool
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class AppendRequest:
+class AppendRequest(Struct, frozen=True, kw_only=True):
     """Entries that follow ``previous_index``, or none: a heartbeat."""
 
     term: int
@@ -83,8 +80,7 @@ class AppendRequest:
             term = entry.term
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class AppendResponse:
+class AppendResponse(Struct, frozen=True, kw_only=True):
     """How far the sender's log is known to agree with the leader's."""
 
     term: int
@@ -94,8 +90,7 @@ class AppendResponse:
     the leader should go on."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class SnapshotChunk:
+class SnapshotChunk(Struct, frozen=True, kw_only=True):
     """A part of a snapshot, at ``offset`` bytes; without data it is a heartbeat."""
 
     term: int
@@ -115,8 +110,7 @@ class SnapshotChunk:
             )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class SnapshotResponse:
+class SnapshotResponse(Struct, frozen=True, kw_only=True):
     """How much of a snapshot has arrived."""
 
     term: int

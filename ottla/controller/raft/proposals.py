@@ -9,14 +9,14 @@ it is a bug, and loud -- while nothing else is affected: the rest is reported at
 from __future__ import annotations
 
 from collections import deque
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from ottla.controller.raft.consensus import Answered, Outcome
 from ottla.model.errors import OttlaError
 
 
-@dataclass(frozen=True, slots=True)
-class _Waiting:
+class _Waiting(Struct, frozen=True):
     term: int
     size_bytes: int
     answered: Answered

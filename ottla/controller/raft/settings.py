@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from msgspec import Struct
 
 from ottla.model import limits
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class RaftSettings:
+class RaftSettings(Struct, frozen=True, kw_only=True):
     """Times that all voters share, and bounds. Every default has its reason in ``limits``."""
 
     # --- Behaviour ---

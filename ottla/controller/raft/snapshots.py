@@ -23,10 +23,11 @@ from __future__ import annotations
 import re
 import struct
 from collections.abc import Callable
-from dataclasses import dataclass
 from hashlib import sha256
 from pathlib import Path
 from typing import Final
+
+from msgspec import Struct
 
 from ottla.controller.raft.fatal import Fatal, stop_on_disk_error
 from ottla.model.errors import StorageError
@@ -50,8 +51,7 @@ def run_at_once(job: Callable[[], None]) -> None:
     job()
 
 
-@dataclass(frozen=True, slots=True, order=True)
-class SnapshotId:
+class SnapshotId(Struct, frozen=True, order=True):
     """The last entry that a snapshot contains."""
 
     index: int
@@ -63,8 +63,7 @@ class SnapshotId:
         return f"{self.index:020}-{self.term:010}{SNAPSHOT_SUFFIX}"
 
 
-@dataclass(frozen=True, slots=True)
-class Snapshot:
+class Snapshot(Struct, frozen=True):
     """A whole snapshot whose checksum is right."""
 
     id: SnapshotId

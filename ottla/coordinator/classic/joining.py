@@ -22,7 +22,6 @@ Where this differs from Kafka: a member's earlier request, if it still waits, is
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 
 from ottla.coordinator.classic.group import ClassicGroup, ClassicState
 from ottla.coordinator.classic.member import ClassicMember, without_repetition
@@ -36,6 +35,7 @@ from ottla.model.errors import (
     RebalanceInProgressError,
 )
 from ottla.model.limits import CLASSIC_PENDING_MEMBERS_MAX, CLASSIC_PROTOCOLS_PER_MEMBER_MAX
+from ottla.model.replacing import replace
 
 
 class ClassicJoining:

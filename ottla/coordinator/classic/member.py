@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from ottla.coordinator.effects import Token
 from ottla.coordinator.requests import JoinedMember, MemberProtocol
@@ -12,8 +13,7 @@ PER_MEMBER_BYTES = 512
 """What a member takes in memory besides what clients send, and more than it does in a record."""
 
 
-@dataclass(slots=True, kw_only=True)
-class ClassicMember:
+class ClassicMember(Struct, kw_only=True):
     """A member, with its last JoinGroup request and what it waits for."""
 
     member_id: str

@@ -24,11 +24,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from collections.abc import Set as AbstractSet
-from dataclasses import dataclass, field, replace
 from enum import IntEnum
+
+from msgspec import Struct, field
 
 from ottla.coordinator.consumer.assignment import Assigned, Partitions
 from ottla.model.ids import TopicId
+from ottla.model.replacing import replace
 
 
 class MemberState(IntEnum):
@@ -39,8 +41,7 @@ class MemberState(IntEnum):
     UNRELEASED_PARTITIONS = 2
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CurrentAssignment:
+class CurrentAssignment(Struct, frozen=True, kw_only=True):
     """What a member has, and which epoch it is in."""
 
     member_epoch: int = 0
@@ -63,8 +64,7 @@ class CurrentAssignment:
         return epoch
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Goal:
+class Goal(Struct, frozen=True, kw_only=True):
     """Where a member is to get."""
 
     epoch: int

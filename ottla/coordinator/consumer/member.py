@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
 from typing import Final
+
+from msgspec import Struct, field
 
 from ottla.coordinator.consumer.assignment import as_lists
 from ottla.coordinator.consumer.current_assignment import CurrentAssignment
@@ -25,8 +26,7 @@ _NEVER: Final = -1
 """Of rebalance timeouts: no member sends it, but a record may have it."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class MemberProfile:
+class MemberProfile(Struct, frozen=True, kw_only=True):
     """What the heartbeats of a member have set."""
 
     group_instance_id: str | None = None
@@ -81,8 +81,7 @@ def _updated(new: str | None, old: str | None) -> str | None:
     return old if new is None else new
 
 
-@dataclass(slots=True)
-class ConsumerMember:
+class ConsumerMember(Struct):
     """A member."""
 
     member_id: str

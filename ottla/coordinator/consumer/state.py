@@ -7,7 +7,6 @@ are in :mod:`~ottla.coordinator.consumer.group`.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
 
 from ottla.coordinator.consumer import records
 from ottla.coordinator.consumer.assignment import NOTHING, Partitions
@@ -27,6 +26,7 @@ from ottla.coordinator.settings import GroupSettings
 from ottla.coordinator.timers import Timers
 from ottla.model.image import ClusterImage
 from ottla.model.limits import CONSUMER_TOPIC_CHANGES_DELAY_MS
+from ottla.model.replacing import replace
 
 
 class ConsumerGroupState:

@@ -15,10 +15,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from hashlib import blake2b
 from itertools import chain
 from typing import Final
+
+from msgspec import Struct
 
 from ottla.coordinator.consumer.member import MemberProfile
 from ottla.coordinator.consumer.topic_expressions import TopicPattern
@@ -71,8 +72,7 @@ class TopicExpression:
         return True
 
 
-@dataclass(slots=True)
-class _Subscribed:
+class _Subscribed(Struct):
     """An expression with how many members subscribe by it."""
 
     expression: TopicExpression

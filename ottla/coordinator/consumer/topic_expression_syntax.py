@@ -11,8 +11,9 @@ import string
 import sys
 import unicodedata
 from collections.abc import Iterable
-from dataclasses import dataclass
 from typing import Final, NoReturn, TypeAlias
+
+from msgspec import Struct
 
 from ottla.model.errors import InvalidRegularExpressionError
 from ottla.model.limits import TOPIC_EXPRESSION_DEPTH_MAX
@@ -51,37 +52,32 @@ _CONTROLS: Final = {"a": "\a", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": 
 # --- What an expression consists of ------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
-class CharacterSet:
+class CharacterSet(Struct, frozen=True):
     """One character out of these."""
 
     characters: Characters
 
 
-@dataclass(frozen=True, slots=True)
-class Look:
+class Look(Struct, frozen=True):
     """No character, but something that must be so at this place."""
 
     kind: str
     """``^``, ``$``, ``b`` or ``B``."""
 
 
-@dataclass(frozen=True, slots=True)
-class Sequence:
+class Sequence(Struct, frozen=True):
     """One part after the other."""
 
     parts: tuple[Node, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class Choice:
+class Choice(Struct, frozen=True):
     """Any one of the parts."""
 
     parts: tuple[Node, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class Repeat:
+class Repeat(Struct, frozen=True):
     """A part so many times; ``most`` is ``None``: as often as one likes."""
 
     part: Node

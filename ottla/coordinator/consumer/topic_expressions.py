@@ -18,11 +18,12 @@ masks are kept for each pair of them, as far as it matters: is there one, and is
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
 from functools import reduce
 from itertools import pairwise
 from operator import or_
 from typing import Final
+
+from msgspec import Struct
 
 from ottla.coordinator.consumer.topic_expression_syntax import (
     ALPHABET,
@@ -42,6 +43,7 @@ from ottla.model.limits import (
     TOPIC_EXPRESSION_POSITIONS_MAX,
     TOPIC_EXPRESSION_SETS_MAX,
 )
+from ottla.model.replacing import replace
 
 _POSITIONS_OF_LOOK: Final = 10
 """What it costs: many repetitions of something with one in it are linked each with each."""
@@ -91,8 +93,7 @@ class _Came(dict[str, "_Came"]):
         return came
 
 
-@dataclass(frozen=True, slots=True)
-class _Part:
+class _Part(Struct, frozen=True):
     """What a part of an expression may begin and end with, as masks of positions."""
 
     first: int

@@ -19,8 +19,9 @@ bits; the last one is for markers only, and who has used up the others gets anot
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
 from typing import Final
+
+from msgspec import Struct
 
 from ottla.model.ids import (
     NO_PRODUCER_ID,
@@ -29,6 +30,7 @@ from ottla.model.ids import (
     ProducerId,
     TopicPartition,
 )
+from ottla.model.replacing import replace
 from ottla.model.transactions import ProducerIdentity, TransactionState
 
 NO_EPOCH: Final = ProducerEpoch(-1)
@@ -49,8 +51,7 @@ IDLE: Final = frozenset(
 )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class TransactionMetadata:
+class TransactionMetadata(Struct, frozen=True, kw_only=True):
     """One transactional id."""
 
     producer: ProducerIdentity

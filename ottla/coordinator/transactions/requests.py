@@ -9,8 +9,9 @@ nothing, and are sent again with one.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Generic, TypeVar
+
+from msgspec import Struct
 
 from ottla.coordinator.transactions.metadata import TransactionMetadata
 from ottla.model.errors import OttlaError
@@ -20,15 +21,13 @@ from ottla.model.transactions import ProducerIdentity
 Answer_co = TypeVar("Answer_co", covariant=True)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class TransactionRequest(Generic[Answer_co]):
+class TransactionRequest(Struct, Generic[Answer_co], frozen=True, kw_only=True):
     """A request about one transactional id, by what it is answered with."""
 
     transactional_id: str
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class InitProducer(TransactionRequest[ProducerIdentity | None]):
+class InitProducer(TransactionRequest[ProducerIdentity | None], frozen=True, kw_only=True):
     """Fence earlier producers and begin with another identity.
 
     Errors: ``INVALID_TRANSACTION_TIMEOUT``, ``PRODUCER_FENCED``, and ``CONCURRENT_TRANSACTIONS``
@@ -41,8 +40,7 @@ class InitProducer(TransactionRequest[ProducerIdentity | None]):
     fresh_id: ProducerId | None = None
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ProducerRequest(TransactionRequest[Answer_co]):
+class ProducerRequest(TransactionRequest[Answer_co], frozen=True, kw_only=True):
     """A request of the id's producer.
 
     Errors: ``INVALID_PRODUCER_ID_MAPPING``, ``PRODUCER_FENCED``, and ``CONCURRENT_TRANSACTIONS``
@@ -52,22 +50,19 @@ class ProducerRequest(TransactionRequest[Answer_co]):
     producer: ProducerIdentity
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class AddPartitions(ProducerRequest[None]):
+class AddPartitions(ProducerRequest[None], frozen=True, kw_only=True):
     """Let partitions take part, which begins a transaction if none is open."""
 
     partitions: frozenset[TopicPartition]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class VerifyPartitions(ProducerRequest[Sequence[OttlaError | None]]):
+class VerifyPartitions(ProducerRequest[Sequence[OttlaError | None]], frozen=True, kw_only=True):
     """Ask of each partition whether it takes part; ``TRANSACTION_ABORTABLE``: it does not."""
 
     partitions: Sequence[TopicPartition]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class EndTransaction(ProducerRequest[ProducerIdentity | None]):
+class EndTransaction(ProducerRequest[ProducerIdentity | None], frozen=True, kw_only=True):
     """Commit or abort, and return what the producer goes on with.
 
     Errors: ``INVALID_TXN_STATE``, if nothing is open or the outcome was another.
@@ -79,26 +74,22 @@ class EndTransaction(ProducerRequest[ProducerIdentity | None]):
     fresh_id: ProducerId | None = None
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CompleteTransaction(ProducerRequest[None]):
+class CompleteTransaction(ProducerRequest[None], frozen=True, kw_only=True):
     """Take note that all markers have been written; the producer is the one in them."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class AbortOpenTransaction(TransactionRequest[None]):
+class AbortOpenTransaction(TransactionRequest[None], frozen=True, kw_only=True):
     """Abort what is open, for an operator; its producer is fenced.
 
     Errors: ``TRANSACTIONAL_ID_NOT_FOUND``, and ``INVALID_TXN_STATE`` if nothing is open.
     """
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DescribeTransaction(TransactionRequest[TransactionMetadata]):
+class DescribeTransaction(TransactionRequest[TransactionMetadata], frozen=True, kw_only=True):
     """Describe an id; ``TRANSACTIONAL_ID_NOT_FOUND`` if it is unknown."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class PreparedTransaction:
+class PreparedTransaction(Struct, frozen=True, kw_only=True):
     """A transaction whose outcome is decided and whose markers are to be written."""
 
     transactional_id: str
@@ -110,8 +101,7 @@ class PreparedTransaction:
     """Whether the markers carry the epoch of the next transaction."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class PreparedTransactions:
+class PreparedTransactions(Struct, frozen=True, kw_only=True):
     """Some of them, in the order in which they were decided."""
 
     transactions: Sequence[PreparedTransaction]

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from msgspec import Struct
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class TransactionSettings:
+class TransactionSettings(Struct, frozen=True, kw_only=True):
     """Settings of a broker's coordinator; the name of each in Kafka is with it."""
 
     timeout_max_ms: int = 900_000

@@ -23,7 +23,6 @@ Ids that were not used for ``transactional.id.expiration.ms`` are forgotten.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from dataclasses import replace
 from itertools import takewhile
 from typing import Any, Final
 
@@ -73,6 +72,7 @@ from ottla.model.limits import (
     TRANSACTION_STEPS_PER_TICK_MAX,
     TRANSACTIONAL_IDS_PER_SHARD_MAX,
 )
+from ottla.model.replacing import replace
 from ottla.model.transactions import TransactionState
 from ottla.wire.transaction_records import read_transaction_key
 

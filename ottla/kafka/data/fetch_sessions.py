@@ -22,9 +22,10 @@ This machine touches nothing: time and the numbers of sessions come from its use
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Final, TypeAlias
 from uuid import UUID
+
+from msgspec import Struct
 
 from ottla.model.errors import (
     FetchSessionIdNotFoundError,
@@ -55,8 +56,7 @@ _EPOCH_MAX: Final = 2**31 - 1
 Answers: TypeAlias = Sequence[tuple[PartitionKey, PartitionData]]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class SessionRequest:
+class SessionRequest(Struct, frozen=True, kw_only=True):
     """The session fields of a fetch."""
 
     session_id: int

@@ -12,7 +12,6 @@ gets the first offset that there is, as far as this broker has a copy of the par
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import replace
 from itertools import groupby
 from typing import Final, TypeAlias
 
@@ -29,6 +28,7 @@ from ottla.model.errors import (
     UnknownTopicIdError,
 )
 from ottla.model.ids import NO_OFFSET, Offset, TopicId, TopicPartition
+from ottla.model.replacing import replace
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.offset_fetch import (
     OffsetFetchRequest,

@@ -28,7 +28,6 @@ import time
 from collections import deque
 from collections.abc import Sequence
 from contextvars import copy_context
-from dataclasses import replace
 from typing import Final, NamedTuple, Protocol
 
 from ottla.cluster.api.access import CALLER, Caller
@@ -42,6 +41,7 @@ from ottla.model.limits import (
     KAFKA_REQUESTS_BEGUN_MAX,
     KAFKA_REQUESTS_READ_AHEAD_MAX,
 )
+from ottla.model.replacing import replace
 from ottla.runtime.files import Buffer
 from ottla.wire.api_keys import ApiKey
 

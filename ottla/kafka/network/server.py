@@ -13,7 +13,6 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -35,6 +34,7 @@ from ottla.model.limits import (
     KAFKA_SWEEP_INTERVAL_MS,
     KAFKA_UNSENT_BYTES_MAX,
 )
+from ottla.model.replacing import replace
 from ottla.runtime.network import default_gateway
 from ottla.runtime.posix import open_files_limit
 from ottla.runtime.request_memory import RequestMemory, UnsentResponses

@@ -13,8 +13,9 @@ an older value of its key is still there.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
 from pathlib import Path
+
+from msgspec import Struct
 
 from ottla.record.batch import RecordBatch
 from ottla.runtime.files import File, FileSystem
@@ -33,8 +34,7 @@ Group = Sequence[SegmentToCompact]
 """Segments that follow on each other and become one."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CompactedGroup:
+class CompactedGroup(Struct, frozen=True, kw_only=True):
     """What became of a group."""
 
     size_bytes: int

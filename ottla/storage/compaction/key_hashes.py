@@ -24,10 +24,9 @@ from struct import Struct
 from typing import Final, NamedTuple, cast
 from zlib import crc32
 
-from crc32c import crc32c
-
 from ottla.model.limits import MIB
 from ottla.record.batch import BatchHeader
+from ottla.record.checksum import crc32c
 from ottla.runtime.files import File, FileSystem
 
 FILE_NAME: Final = "log-compaction-keys"

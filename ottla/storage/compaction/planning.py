@@ -18,7 +18,8 @@ A new segment may hold what is left of several old ones, as long as these would 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from ottla.model.administration import CompactionProgress
 from ottla.model.ids import NO_TIMESTAMP_MS
@@ -27,8 +28,7 @@ from ottla.storage.format import RELATIVE_OFFSET_MAX
 from ottla.storage.log_config import CompactionConfig
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ClosedSegment(SegmentToCompact):
+class ClosedSegment(SegmentToCompact, frozen=True, kw_only=True):
     """A segment that may be compacted: committed, on disk, and not written to any more."""
 
     oldest_ms: int
@@ -37,8 +37,7 @@ class ClosedSegment(SegmentToCompact):
     """Its largest timestamp, or else when it was written; -1 if unknown."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DueCompaction:
+class DueCompaction(Struct, frozen=True, kw_only=True):
     """What should be done with one log."""
 
     start_offset: int

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from msgspec import Struct
 
 from ottla.model.ids import NO_OFFSET
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class SegmentToCompact:
+class SegmentToCompact(Struct, frozen=True, kw_only=True):
     """A closed segment, as it was when the compaction was planned."""
 
     base_offset: int
@@ -17,8 +16,7 @@ class SegmentToCompact:
     size_bytes: int
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class KnownProducer:
+class KnownProducer(Struct, frozen=True, kw_only=True):
     """What must be left of an idempotent producer, so that its retries are still recognised."""
 
     producer_id: int
@@ -27,8 +25,7 @@ class KnownProducer:
     """Of the batches that it may send again; none if only a transaction marker is known of it."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Aborted:
+class Aborted(Struct, frozen=True, kw_only=True):
     """A transaction of which nothing is kept."""
 
     producer_id: int
@@ -37,8 +34,7 @@ class Aborted:
     """Of its marker."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CompactionRules:
+class CompactionRules(Struct, frozen=True, kw_only=True):
     """What stays, and what does not."""
 
     now_ms: int
@@ -49,8 +45,7 @@ class CompactionRules:
     aborted: tuple[Aborted, ...] = ()
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CompactedTo:
+class CompactedTo(Struct, frozen=True, kw_only=True):
     """How far a log has been compacted: written down beside it."""
 
     offset: int = NO_OFFSET

@@ -18,15 +18,15 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 from uuid import UUID
 
-from crc32c import crc32c
+from msgspec import Struct
 
 from ottla.model.errors import StorageError
 from ottla.model.ids import NO_BROKER_EPOCH, BrokerEpoch, BrokerId, Offset, TopicPartition
+from ottla.record.checksum import crc32c
 from ottla.runtime.files import FileSystem
 from ottla.storage.text_checkpoint import decode_lines, encode_lines
 from ottla.storage.uuid_text import uuid_from_text, uuid_to_text
@@ -208,8 +208,7 @@ class CleanShutdownMarker:
 # --- Whose directory it is ------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class MetaProperties:
+class MetaProperties(Struct, frozen=True, kw_only=True):
     """Who writes to a data directory."""
 
     cluster_id: str

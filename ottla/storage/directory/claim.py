@@ -13,12 +13,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import replace
 from pathlib import Path
 from uuid import UUID
 
 from ottla.model.errors import StorageError
 from ottla.model.ids import BrokerId
+from ottla.model.replacing import replace
 from ottla.runtime.files import DirectoryLock, FileSystem
 from ottla.storage.directory.checkpoints import (
     META_PROPERTIES_FILE,

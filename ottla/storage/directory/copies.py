@@ -17,12 +17,12 @@ Copies of the disk below the files cannot be distinguished from the original.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from pathlib import Path
 from typing import Final
 from uuid import UUID
 
 from ottla.model.ids import BrokerEpoch
+from ottla.model.replacing import replace
 from ottla.runtime.file_errors import NO_ROOM
 from ottla.runtime.files import FileSystem
 from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE, MetaProperties

@@ -12,9 +12,10 @@ left to do; and the data directory is synced once.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
+
+from msgspec import Struct
 
 from ottla.model.ids import TopicId, TopicPartition
 from ottla.runtime.files import File, FileSystem
@@ -25,8 +26,7 @@ from ottla.storage.log_config import LogConfig
 _UNFINISHED: Final = PARTITION_METADATA_FILE + ".tmp"
 
 
-@dataclass(frozen=True, slots=True)
-class NewLog:
+class NewLog(Struct, frozen=True):
     """A log to be made."""
 
     topic_partition: TopicPartition

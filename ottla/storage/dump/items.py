@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from pathlib import Path
+
+from msgspec import Struct
 
 from ottla.record.batch import BatchHeader
 from ottla.record.records import Record
@@ -14,16 +15,14 @@ from ottla.storage.segment.time_index import TimestampOffset
 from ottla.storage.segment.transaction_index import AbortedTransaction
 
 
-@dataclass(frozen=True, slots=True)
-class FileItem:
+class FileItem(Struct, frozen=True):
     """A file begins."""
 
     path: Path
     size_bytes: int
 
 
-@dataclass(frozen=True, slots=True)
-class BatchItem:
+class BatchItem(Struct, frozen=True):
     """A batch of a log."""
 
     position: int
@@ -32,16 +31,14 @@ class BatchItem:
     """``None`` if they were not asked for, or cannot be read."""
 
 
-@dataclass(frozen=True, slots=True)
-class TextLine:
+class TextLine(Struct, frozen=True):
     """A line of a file of text."""
 
     number: int
     text: str
 
 
-@dataclass(frozen=True, slots=True)
-class Finding:
+class Finding(Struct, frozen=True):
     """Something that is wrong."""
 
     path: Path

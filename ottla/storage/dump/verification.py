@@ -12,9 +12,10 @@ start would: a log must go at least as far as its recovery point, and begin wher
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
+
+from msgspec import Struct, field
 
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import VERIFICATION_ATTEMPTS_MAX
@@ -33,8 +34,7 @@ from ottla.storage.log.truncation_note import FILE_NAME as CUT_MARK_FILE
 _UNKNOWN: Final = PartitionOffsets()
 
 
-@dataclass(slots=True)
-class Verified:
+class Verified(Struct):
     """What was looked at, and what is wrong with it."""
 
     path: Path

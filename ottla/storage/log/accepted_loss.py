@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from pathlib import Path
 
 from ottla.model.ids import Offset, TopicPartition
+from ottla.model.replacing import replace
 from ottla.runtime.files import FileSystem
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log.loss_mark import read_loss_mark, remove_loss_mark

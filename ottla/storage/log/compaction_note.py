@@ -18,8 +18,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from crc32c import crc32c
-
+from ottla.record.checksum import crc32c
 from ottla.runtime.files import FileSystem
 from ottla.storage.compaction.rules import CompactedTo
 from ottla.storage.text_checkpoint import decode_lines, encode_lines

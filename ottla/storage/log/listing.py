@@ -12,8 +12,9 @@ part of the log, but they stay, too, until the checkpoint says where the log sta
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from pathlib import Path
+
+from msgspec import Struct
 
 from ottla.runtime.files import FileSystem
 from ottla.storage.directory.partition_files import (
@@ -32,8 +33,7 @@ from ottla.storage.format import (
 from ottla.storage.log.swapping import finish_interrupted
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Listing:
+class Listing(Struct, frozen=True, kw_only=True):
     """The files of one log."""
 
     base_offsets: tuple[int, ...]

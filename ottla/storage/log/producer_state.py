@@ -37,12 +37,12 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
 from itertools import groupby, islice
 from struct import Struct
 from typing import Final, NamedTuple
 
-from crc32c import crc32c
+import msgspec
+from msgspec import field
 from sortedcontainers import SortedDict
 
 from ottla.model.errors import (
@@ -58,6 +58,7 @@ from ottla.model.limits import (
     SEQUENCE_MAX,
 )
 from ottla.record.batch import NO_SEQUENCE, BatchHeader
+from ottla.record.checksum import crc32c
 from ottla.storage.log.earlier_batches import EarlierBatch
 
 SNAPSHOT_VERSION: Final = 1
@@ -109,8 +110,7 @@ class _Batch(NamedTuple):
     timestamp_ms: int
 
 
-@dataclass(slots=True)
-class _Producer:
+class _Producer(msgspec.Struct):
     epoch: ProducerEpoch
     coordinator_epoch: int = NO_COORDINATOR_EPOCH
     timestamp_ms: int = NO_TIMESTAMP_MS

@@ -32,9 +32,10 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress
-from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
+
+from msgspec import Struct
 
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.log_condition import LogCondition
@@ -75,8 +76,7 @@ from ottla.storage.segment.segment import Extent, Segment, Segments
 from ottla.storage.troubles import storage_error
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class TailTruncation:
+class TailTruncation(Struct, frozen=True, kw_only=True):
     """What recovery took off the end of a log."""
 
     path: Path
@@ -103,8 +103,7 @@ class TailTruncation:
         )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class RecoveryReport:
+class RecoveryReport(Struct, frozen=True, kw_only=True):
     """What opening a log took."""
 
     clean: bool
@@ -122,8 +121,7 @@ class RecoveryReport:
     """Records that are gone, as an operator decided to accept."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Opening:
+class Opening(Struct, frozen=True, kw_only=True):
     """What the broker knows of a log when it opens it."""
 
     directory: Path

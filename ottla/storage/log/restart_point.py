@@ -21,8 +21,7 @@ from contextlib import closing
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from crc32c import crc32c
-
+from ottla.record.checksum import crc32c
 from ottla.runtime.files import FileSystem
 from ottla.storage.format import (
     LOG_SUFFIX,

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import closing, suppress
-from dataclasses import dataclass
 from pathlib import Path
+
+from msgspec import Struct
 
 from ottla.model.errors import PassingStorageError, StorageError
 from ottla.model.ids import TopicPartition
@@ -33,8 +34,7 @@ from ottla.storage.segment.segment import Segment, Segments
 from ottla.storage.troubles import storage_error
 
 
-@dataclass(slots=True, kw_only=True, eq=False)
-class Swap:
+class Swap(Struct, kw_only=True, eq=False):
     """Segments whose place a compacted one takes; see :mod:`ottla.storage.log.swapping`."""
 
     old: Sequence[Segment]
@@ -44,8 +44,7 @@ class Swap:
     """Open once its files have the names of the old ones."""
 
 
-@dataclass(slots=True, kw_only=True)
-class LogState:
+class LogState(Struct, kw_only=True):
     """The parts of one log."""
 
     topic_partition: TopicPartition

@@ -6,16 +6,16 @@ that is wrong with a log is, and nothing in this package steps over it.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from pathlib import Path
+
+from msgspec import Struct
 
 from ottla.model.errors import StorageError
 from ottla.runtime.files import File
 from ottla.storage.segment.batch_scan import BatchScan
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Damage:
+class Damage(Struct, frozen=True, kw_only=True):
     """Where a log is not what it should be, and how that shows."""
 
     path: Path

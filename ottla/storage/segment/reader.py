@@ -21,8 +21,9 @@ index is rebuilt (of a closed segment) or done without (of the one being written
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from typing import Final, TypeVar
+
+from msgspec import Struct
 
 from ottla.model.errors import CorruptMessageError, StorageError
 from ottla.model.limits import BATCHES_CHECKED_AT_ONCE_MAX, KIB
@@ -40,8 +41,7 @@ _HEADER_FIRST_BYTES_MIN: Final = 64 * KIB
 """Reading this much in vain, because the first batch is larger, costs more than a system call."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class LogRead:
+class LogRead(Struct, frozen=True, kw_only=True):
     """Whole batches, contiguous in the log."""
 
     records: bytes | memoryview

@@ -19,8 +19,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from crc32c import crc32c
-
+from ottla.record.checksum import crc32c
 from ottla.runtime.files import FileSystem
 from ottla.storage.format import (
     TRANSACTION_CHECKSUM,

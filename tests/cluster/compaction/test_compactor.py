@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import errno
-from dataclasses import replace
 
 from ottla.cluster.compaction.messages import GroupCompacted, Report
 from ottla.model.ids import Offset, TopicPartition
+from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch
 from tests.cluster.compactions import CONFIG, CompactionsHere, compactor_of
 from tests.cluster.world import START_MS, World

@@ -15,6 +15,7 @@ from ottla.model.errors import (
     RequestTimedOutError,
 )
 from ottla.model.ids import BrokerId
+from ottla.model.replacing import replace
 from ottla.simulation.loop import let_pass, now_ms
 from tests.cluster.controller.controllers import LONG_MS, Cluster, eventually, with_cluster
 from tests.controller.metadata import registration
@@ -91,8 +92,7 @@ def test_change_that_does_not_arrive_here_in_time_was_made_all_the_same() -> Non
 def test_refusal_of_a_far_controller_is_the_callers() -> None:
     async def scenario(cluster: Cluster) -> None:
         await cluster.start(leader=0)
-        foreign = registration(1)
-        object.__setattr__(foreign, "cluster_id", "another")
+        foreign = replace(registration(1), cluster_id="another")
 
         with pytest.raises(InconsistentClusterIdError, match="another"):
             await cluster[1].client.submit(foreign, timeout_ms=LONG_MS)

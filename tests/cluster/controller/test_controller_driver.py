@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
-from dataclasses import replace
 
 import pytest
 
@@ -28,6 +27,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import BrokerId
 from ottla.model.limits import CONTROLLER_REQUESTS_MAX
+from ottla.model.replacing import replace
 from tests.cluster.controller.control_plane import ME, TIMEOUT_MS, ControlPlane, create
 from tests.cluster.world import ManualClock, until
 from tests.controller.metadata import registration

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 from typing import Any, TypeVar, cast
 
 import pytest
@@ -20,6 +19,7 @@ from ottla.model.errors import (
     ThrottlingQuotaExceededError,
 )
 from ottla.model.ids import BrokerId, PartitionEpoch
+from ottla.model.replacing import replace
 from ottla.simulation.loop import let_pass
 from tests.cluster.controller.control_plane import ME, TIMEOUT_MS, control_plane, create
 from tests.cluster.controller.controllers import Cluster, eventually, with_cluster

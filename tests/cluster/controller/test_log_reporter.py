@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from types import SimpleNamespace
 from uuid import UUID
 
@@ -21,6 +21,7 @@ from ottla.model.ids import (
 )
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.log_condition import LogCondition
+from ottla.model.replacing import replace
 from ottla.storage.log.leader_epochs import EpochStart
 from tests.cluster.world import ME, OTHER, ManualClock, broker, partition
 

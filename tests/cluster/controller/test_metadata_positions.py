@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from ottla.cluster.controller.metadata_positions import NEVER_MS, MetadataPositions
 from ottla.model.ids import BrokerId, MetadataOffset
 from ottla.model.image import ClusterImage
+from ottla.model.replacing import replace
 from tests.cluster.world import ME, OTHER, broker
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable
-from dataclasses import replace
 
 import pytest
 
@@ -21,6 +20,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import BrokerId, LeaderEpoch, Offset, TopicPartition
 from ottla.model.limits import BATCH_BYTES_MAX
+from ottla.model.replacing import replace
 from ottla.model.topic_names import CONSUMER_OFFSETS
 from tests.cluster.coordinator.group_world import GroupWorld, commit, join
 from tests.cluster.world import ME, OTHER, BusyReaders, broker, until

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import errno
 from collections.abc import AsyncIterator
-from dataclasses import replace
 from uuid import UUID
 
 import pytest
@@ -25,6 +24,7 @@ from ottla.model.ids import (
     TopicPartition,
 )
 from ottla.model.image import BrokerImage, TopicImage
+from ottla.model.replacing import replace
 from ottla.replication.leader import FollowerFetched
 from ottla.storage.uuid_text import uuid_to_text
 from tests.cluster.world import (

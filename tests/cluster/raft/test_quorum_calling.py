@@ -6,7 +6,6 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
-from dataclasses import replace
 
 import pytest
 
@@ -20,6 +19,7 @@ from ottla.model.errors import (
     InconsistentVoterSetError,
 )
 from ottla.model.ids import BrokerId
+from ottla.model.replacing import replace
 from ottla.simulation.loop import now_ms, run_in_virtual_time
 from tests.client.waiting import until
 from tests.cluster.raft.quorum_nodes import Listening, a_message, an_id

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from ottla.cluster.raft.handshake import (
@@ -15,6 +13,7 @@ from ottla.cluster.raft.handshake import (
 )
 from ottla.model.errors import InconsistentClusterIdError, InconsistentVoterSetError
 from ottla.model.ids import BrokerId, MetadataOffset
+from ottla.model.replacing import replace
 
 ME, PEER, THIRD, OBSERVER = map(BrokerId, (1, 2, 3, 9))
 VOTERS = frozenset({ME, PEER, THIRD})

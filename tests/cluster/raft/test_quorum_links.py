@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 from collections.abc import AsyncIterator
-from dataclasses import replace
 
 import grpc
 import pytest
@@ -23,6 +22,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import BrokerId
 from ottla.model.limits import MIB
+from ottla.model.replacing import replace
 from ottla.v1 import quorum_pb2
 from tests.client.waiting import until
 from tests.cluster.raft.quorum_nodes import Quorum, a_message, an_id

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections.abc import AsyncIterator
-from dataclasses import replace
 
 import pytest
 
@@ -16,6 +15,7 @@ from ottla.model.errors import RequestTimedOutError, ThrottlingQuotaExceededErro
 from ottla.model.ids import BrokerId, MetadataOffset
 from ottla.model.image import ClusterImage
 from ottla.model.limits import METADATA_PROPOSALS_MAX, MIB, RAFT_WAITING_MESSAGES_MAX
+from ottla.model.replacing import replace
 
 EMPTY = ClusterImage(cluster_id="c")
 ME = BrokerId(1)

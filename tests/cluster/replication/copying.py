@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
-from dataclasses import replace
 from uuid import UUID
 
 from ottla.cluster.partitions.follower import PartitionFetcher
@@ -19,6 +18,7 @@ from ottla.config.addresses import Address
 from ottla.model.errors import BrokerNotAvailableError, OttlaError
 from ottla.model.ids import BrokerId, LeaderEpoch, MetadataOffset, Offset, PartitionEpoch, TopicId
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
+from ottla.model.replacing import replace
 from ottla.v1.replication_pb2 import FollowRequest
 from tests.cluster.world import ME, OTHER, SlowDisk, World, broker, partition, until
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import errno
-from dataclasses import replace
 
 import pytest
 
@@ -19,6 +18,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import BrokerEpoch, LeaderEpoch, Offset, PartitionEpoch
 from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, REQUEST_BYTES_MAX
+from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
 from ottla.storage.format import segment_file
 from tests.cluster.replication.following import (

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from dataclasses import replace
 
 import pytest
 
@@ -19,6 +18,7 @@ from ottla.model.errors import (
     UnknownTopicIdError,
 )
 from ottla.model.ids import BrokerEpoch, BrokerId, Offset
+from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
 from ottla.v1.replication_pb2 import FollowRequest
 from tests.cluster.replication.following import THIRD, Leading, append, turns

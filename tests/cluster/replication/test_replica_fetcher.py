@@ -6,12 +6,12 @@ import asyncio
 import errno
 import random
 from collections.abc import AsyncIterator
-from dataclasses import replace
 
 import pytest
 
 from ottla.model.errors import OttlaError
 from ottla.model.ids import NO_BROKER, BrokerEpoch, Offset, TopicPartition
+from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
 from tests.cluster.replication.copying import Pair
 from tests.cluster.world import DIRECTORY, ME, OTHER, batch, broker, partition, until

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -16,6 +15,7 @@ from ottla.model.acls import Acl, Operation, PatternType, Permission, ResourceTy
 from ottla.model.errors import TopicAuthorizationError
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
+from ottla.model.replacing import replace
 
 
 class Metadata:

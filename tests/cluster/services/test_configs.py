@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
-from dataclasses import replace
 
 import pytest
 
@@ -24,6 +23,7 @@ from ottla.model.errors import InvalidRequestError, NotControllerError, OttlaErr
 from ottla.model.ids import BrokerId
 from ottla.model.image import BrokerListener
 from ottla.model.limits import TOPICS_PER_REQUEST_MAX
+from ottla.model.replacing import replace
 from tests.cluster.controller.control_plane import ControlPlane, code, codes, control_plane
 
 NODE_ID = 1

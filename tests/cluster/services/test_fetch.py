@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 from uuid import UUID
 
 import pytest
@@ -20,6 +19,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import LeaderEpoch, Offset, TopicId, TopicPartition
 from ottla.model.limits import FETCH_RESPONSE_BYTES_MAX, FETCH_WAIT_MAX_MS
+from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
 from ottla.storage.format import segment_file
 from tests.cluster.world import DIRECTORY, ME, OTHER, BusyReaders, World, batch, until

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
-from dataclasses import replace
 
 import pytest
 
@@ -17,6 +16,7 @@ from ottla.model.errors import (
     UnknownLeaderEpochError,
 )
 from ottla.model.ids import BrokerId, LeaderEpoch, Offset, TopicPartition
+from ottla.model.replacing import replace
 from ottla.record.batch import HEADER_BYTES, split_batches, with_header
 from ottla.replication.follower import LinkOpened
 from tests.cluster.replication.following import THIRD, Leading

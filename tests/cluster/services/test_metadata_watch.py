@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncGenerator
-from dataclasses import replace
 from uuid import UUID
 
 import pytest
@@ -23,6 +22,7 @@ from ottla.model.ids import (
 )
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
 from ottla.model.limits import METADATA_WATCH_INTERVAL_MS
+from ottla.model.replacing import replace
 from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from uuid import UUID
 
 from ottla.cluster.metadata_cache import MetadataCache
@@ -19,6 +18,7 @@ from ottla.model.ids import (
 )
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
 from ottla.model.limits import RECENT_CHANGE_TOPICS_MAX
+from ottla.model.replacing import replace
 from tests.cluster.world import until
 
 AT_MS = 1_000

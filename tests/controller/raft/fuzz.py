@@ -10,13 +10,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import replace
 from itertools import combinations
 from random import Random
 from typing import Any, Protocol
 
 from ottla.controller.raft.consensus import Outcome, Role
 from ottla.model.ids import BrokerId
+from ottla.model.replacing import replace
 from ottla.simulation.disk import SimulatedCrash
 from ottla.simulation.wrong_files import Files, restore, save
 from tests.controller.raft.cluster import (

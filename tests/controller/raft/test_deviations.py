@@ -7,7 +7,6 @@ schedule that was found to break the stock package.
 from __future__ import annotations
 
 from contextlib import suppress
-from dataclasses import replace
 
 import pytest
 
@@ -35,6 +34,7 @@ from ottla.controller.raft.messages import (
 from ottla.controller.raft.settings import RaftSettings
 from ottla.model.errors import StorageError
 from ottla.model.ids import BrokerId, MetadataOffset
+from ottla.model.replacing import replace
 from ottla.simulation.disk import SimulatedCrash
 from tests.controller.raft.cluster import DIRECTORY, SMALL_BATCHES, Cluster, Machine
 

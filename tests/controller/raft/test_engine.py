@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import errno
 from collections.abc import Callable
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -22,6 +21,7 @@ from ottla.controller.raft.messages import (
 from ottla.controller.raft.transport import NoPeers
 from ottla.model.ids import BrokerId
 from ottla.model.limits import RAFT_TICK_PASSES_MAX
+from ottla.model.replacing import replace
 from ottla.simulation.disk import SimulatedDisk
 from tests.controller.raft.cluster import SMALL_BATCHES, Answer, Cluster, Machine
 from tests.controller.raft.network import VirtualClock

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from ottla.controller.raft.consensus import Outcome, Role
@@ -17,6 +15,7 @@ from ottla.controller.raft.messages import (
     SnapshotResponse,
 )
 from ottla.model.ids import BrokerId
+from ottla.model.replacing import replace
 from tests.controller.raft.cluster import SMALL_BATCHES, Cluster
 
 

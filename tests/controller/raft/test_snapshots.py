@@ -5,7 +5,6 @@ from __future__ import annotations
 import errno
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -17,6 +16,7 @@ from ottla.controller.raft.settings import RaftSettings
 from ottla.controller.raft.snapshots import Snapshot, SnapshotId, SnapshotStore, run_at_once
 from ottla.model.errors import StorageError
 from ottla.model.ids import BrokerId
+from ottla.model.replacing import replace
 from ottla.simulation.disk import SimulatedCrash, SimulatedDisk
 from tests.controller.raft.cluster import SMALL_BATCHES, Cluster
 

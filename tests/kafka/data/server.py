@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Sequence
-from dataclasses import replace
 from typing import Any, TypeVar
 from uuid import UUID
 
@@ -29,6 +28,7 @@ from ottla.kafka.handling import Begun, Connection, RequestContext
 from ottla.model.errors import NotControllerError
 from ottla.model.ids import BrokerEpoch, BrokerId, ProducerId
 from ottla.model.image import BrokerImage
+from ottla.model.replacing import replace
 from ottla.wire.codec import read_message, read_request, write_message, write_request
 from ottla.wire.messages.fetch import (
     FetchPartition,

@@ -4,7 +4,6 @@ waiting that long.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -12,6 +11,7 @@ import pytest
 from ottla.kafka.handling import Begun, Throttled
 from ottla.model.ids import MetadataOffset
 from ottla.model.image import QuotaEntity
+from ottla.model.replacing import replace
 from ottla.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
 from ottla.wire.messages.produce import (
     PartitionProduceData,

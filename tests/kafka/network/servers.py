@@ -6,7 +6,7 @@ import asyncio
 import struct
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Any
 
 from ottla.cluster.api.services import QuotasService
@@ -18,6 +18,7 @@ from ottla.kafka.metadata.api_versions import ApiVersionsHandler, Feature, Featu
 from ottla.kafka.network.connection import KafkaConnection
 from ottla.kafka.network.server import KafkaServer
 from ottla.model.ids import BrokerId
+from ottla.model.replacing import replace
 from ottla.security.certificate_files import CertificateFiles
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.codec import read_response

@@ -7,7 +7,6 @@ import errno
 import logging
 import socket
 import ssl
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +17,7 @@ from ottla.config.broker_config import TlsConfig
 from ottla.config.listeners import KafkaListener
 from ottla.kafka.handling import RequestContext
 from ottla.kafka.metadata.api_versions import REBOOTSTRAP_REQUIRED
+from ottla.model.replacing import replace
 from ottla.security.certificates import Authority
 from ottla.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from ottla.wire.messages.produce import (

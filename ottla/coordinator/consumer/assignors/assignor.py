@@ -7,15 +7,15 @@ begins with what the members were to have before, which is a part of what it is 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 from typing import TypeAlias
+
+from msgspec import Struct
 
 from ottla.coordinator.consumer.assignment import Partitions
 from ottla.model.ids import TopicId
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class MemberToAssign:
+class MemberToAssign(Struct, frozen=True, kw_only=True):
     """A member, as an assignor sees it."""
 
     group_instance_id: str | None

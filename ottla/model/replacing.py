@@ -1,0 +1,24 @@
+"""``copy.replace`` of Python 3.13, for both kinds of values.
+
+What users get into their hands is a dataclass. What stays inside a broker is a ``msgspec.Struct``,
+whose methods are compiled: dataclasses write and compile theirs at every start.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from typing import TYPE_CHECKING
+
+from msgspec import Struct, structs
+
+__all__ = ["replace"]
+
+if TYPE_CHECKING:
+    from dataclasses import replace  # whose keywords mypy checks, against either kind
+else:
+
+    def replace(value: object, /, **changes: object) -> object:
+        """Return a copy of ``value`` in which these fields are changed."""
+        if isinstance(value, Struct):
+            return structs.replace(value, **changes)
+        return dataclasses.replace(value, **changes)
