@@ -17,7 +17,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -77,7 +77,7 @@ def measure(directory: Path, sizes: Sizes) -> list[Figure]:
 def _drop_from_cache(folder: Path) -> None:
     os.sync()
     for path in folder.glob("0*"):
-        with path.open("rb") as file:
+        with suppress(FileNotFoundError), path.open("rb") as file:  # snapshots come and go
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
