@@ -296,7 +296,7 @@ class RaftDriver:
                 # what the journal knows to be committed.
                 engine.tick()
                 self._observe(engine)
-                wait_ms = max(TICK_INTERVAL_MS, engine.idle_ms() + TICK_INTERVAL_MS / 2)
+                wait_ms = max(TICK_INTERVAL_MS, engine.idle_ms() + 1)
                 running = self._serve(engine, (yield wait_ms / 1000))
         finally:
             engine.close()

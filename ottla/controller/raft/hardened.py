@@ -287,8 +287,10 @@ class HardenedSyncObj(SyncObj):  # type: ignore[misc]  # pysyncobj has no types
     # --- Overrides ---
 
     def _SyncObj__sendAppendEntries(self) -> None:
-        interval = self._settings.heartbeat_interval_ms / 1000
-        self._SyncObj__newAppendEntriesTime = self.now_ms() / 1000 + interval
+        # At a whole multiple of the interval, when the broker wakes for its other heartbeats.
+        interval_ms = self._settings.heartbeat_interval_ms
+        due_ms = (self.now_ms() // interval_ms + 1) * interval_ms
+        self._SyncObj__newAppendEntriesTime = due_ms / 1000
         self.leading.send_heartbeats()
 
     def _checkCommandsToApply(self) -> None:
