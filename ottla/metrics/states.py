@@ -7,7 +7,6 @@ from typing import Final
 
 from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.metrics_core import Metric
-from prometheus_client.registry import Collector
 
 from ottla.metrics.samples import (
     BrokerSample,
@@ -19,48 +18,36 @@ from ottla.metrics.samples import (
 )
 
 
-class StateCollector(Collector):
-    """The latest sample as metrics."""
-
-    def __init__(self) -> None:
-        self.latest: BrokerSample | None = None
-
-    def describe(self) -> Iterable[Metric]:
-        """Nothing yet: without this, registering would read a sample that is not there."""
-        return ()
-
-    def collect(self) -> Iterable[Metric]:
-        sample = self.latest
-        if sample is None:
-            return
-        yield GaugeMetricFamily(
-            "ottla_metadata_offset",
-            "Position in the metadata log that this broker has applied.",
-            sample.metadata_offset,
-        )
-        yield GaugeMetricFamily(
-            "ottla_offline_partitions",
-            "Partitions that belong here and whose log cannot be used; the broker's log says why.",
-            sample.offline_partitions,
-        )
-        yield GaugeMetricFamily(
-            "ottla_kept_truncations",
-            "Directories with records that were truncated here and may have been acknowledged; "
-            "the event replica.records_kept names each.",
-            sample.kept_truncations,
-        )
-        yield GaugeMetricFamily(
-            "ottla_compaction_failed_logs",
-            "Logs whose last compaction failed; the event compaction.failed says why.",
-            sample.failed_compactions,
-        )
-        yield from _cluster_gauges(sample.cluster)
-        yield from _partition_totals(sample.partitions)
-        yield from _partition_gauges(sample.partitions)
-        yield from _directory_gauges(sample.directories)
-        yield from _group_gauges(sample.groups)
-        yield from _lag_gauges(sample.groups)
-        yield from _transaction_gauges(sample.transactions)
+def state_gauges(sample: BrokerSample) -> Iterable[Metric]:
+    """Return a sample as metrics."""
+    yield GaugeMetricFamily(
+        "ottla_metadata_offset",
+        "Position in the metadata log that this broker has applied.",
+        sample.metadata_offset,
+    )
+    yield GaugeMetricFamily(
+        "ottla_offline_partitions",
+        "Partitions that belong here and whose log cannot be used; the broker's log says why.",
+        sample.offline_partitions,
+    )
+    yield GaugeMetricFamily(
+        "ottla_kept_truncations",
+        "Directories with records that were truncated here and may have been acknowledged; "
+        "the event replica.records_kept names each.",
+        sample.kept_truncations,
+    )
+    yield GaugeMetricFamily(
+        "ottla_compaction_failed_logs",
+        "Logs whose last compaction failed; the event compaction.failed says why.",
+        sample.failed_compactions,
+    )
+    yield from _cluster_gauges(sample.cluster)
+    yield from _partition_totals(sample.partitions)
+    yield from _partition_gauges(sample.partitions)
+    yield from _directory_gauges(sample.directories)
+    yield from _group_gauges(sample.groups)
+    yield from _lag_gauges(sample.groups)
+    yield from _transaction_gauges(sample.transactions)
 
 
 def _cluster_gauges(cluster: ClusterSample) -> Iterable[Metric]:

@@ -1,22 +1,19 @@
-"""Counters and histograms for what happens with every batch: plain numbers, read at a scrape.
+"""Counters, gauges and histograms as plain numbers, which are read at a scrape.
 
 Those of ``prometheus_client`` take a lock and four calls for each increment, fifteen times for a
-batch. These are changed on the event loop alone, so they need neither; any thread may collect them.
+batch. These are changed on the event loop alone, so they need neither; any thread may read them.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Iterator, Sequence
-from itertools import accumulate
-from typing import Generic, TypeVar
-
-from prometheus_client import CollectorRegistry
-from prometheus_client.core import CounterMetricFamily, HistogramMetricFamily
-from prometheus_client.metrics_core import Metric
-from prometheus_client.registry import Collector
+from collections.abc import Callable, Sequence
+from typing import Any, Generic, TypeAlias, TypeVar
 
 Series = TypeVar("Series")
+
+Registry: TypeAlias = "list[Family[Any]]"
+"""The metrics of one page, in its order."""
 
 
 class Tally:
@@ -25,11 +22,32 @@ class Tally:
     __slots__ = ("value",)
 
     def __init__(self) -> None:
-        self.value = 0
+        self.value: float = 0
 
-    def inc(self, amount: int = 1) -> None:
+    def inc(self, amount: float = 1) -> None:
         """Count."""
         self.value += amount
+
+
+class Level:
+    """One series of a gauge."""
+
+    __slots__ = ("value",)
+
+    def __init__(self) -> None:
+        self.value: float = 0
+
+    def set(self, value: float) -> None:
+        """Say what it is now."""
+        self.value = value
+
+    def inc(self) -> None:
+        """One more."""
+        self.value += 1
+
+    def dec(self) -> None:
+        """One less."""
+        self.value -= 1
 
 
 class Distribution:
@@ -49,21 +67,27 @@ class Distribution:
         self.total += value
 
 
-class _Family(Collector, Generic[Series]):
+class Family(Generic[Series]):
     """The series of one metric, by the values of their labels."""
 
     def __init__(
-        self, name: str, text: str, labels: Sequence[str], new: Callable[[], Series]
+        self,
+        name: str,
+        text: str,
+        labels: Sequence[str],
+        new: Callable[[], Series],
+        registry: Registry,
     ) -> None:
-        self._name = name
-        self._text = text
-        self._labels = labels
+        self.name = name
+        self.text = text
+        self.label_names = labels
         self._new = new
         self._series: dict[tuple[str, ...], Series] = {}
+        registry.append(self)
 
     def labels(self, *values: str) -> Series:
         """Return a series, to be kept; from now on it is on the page."""
-        assert len(values) == len(self._labels), (self._name, values)
+        assert len(values) == len(self.label_names), (self.name, values)
         if values not in self._series:
             self._series[values] = self._new()
         return self._series[values]
@@ -72,25 +96,30 @@ class _Family(Collector, Generic[Series]):
         """Take a series off the page, if it is there."""
         self._series.pop(values, None)
 
+    def series(self) -> dict[tuple[str, ...], Series]:
+        """Return those that there are now. In any thread."""
+        return self._series.copy()
 
-class Tallies(_Family[Tally]):
+
+class Tallies(Family[Tally]):
     """A counter."""
 
     def __init__(
-        self, name: str, text: str, labels: Sequence[str] = (), *, registry: CollectorRegistry
+        self, name: str, text: str, labels: Sequence[str] = (), *, registry: Registry
     ) -> None:
-        super().__init__(name, text, labels, Tally)
-        registry.register(self)
-
-    def collect(self) -> Iterator[Metric]:
-        """Called by the registry."""
-        family = CounterMetricFamily(self._name, self._text, labels=self._labels)
-        for values, tally in self._series.copy().items():
-            family.add_metric(values, tally.value)
-        yield family
+        super().__init__(name, text, labels, Tally, registry)
 
 
-class Distributions(_Family[Distribution]):
+class Levels(Family[Level]):
+    """A gauge."""
+
+    def __init__(
+        self, name: str, text: str, labels: Sequence[str] = (), *, registry: Registry
+    ) -> None:
+        super().__init__(name, text, labels, Level, registry)
+
+
+class Distributions(Family[Distribution]):
     """A histogram."""
 
     def __init__(
@@ -100,16 +129,7 @@ class Distributions(_Family[Distribution]):
         labels: Sequence[str] = (),
         *,
         buckets: Sequence[float],
-        registry: CollectorRegistry,
+        registry: Registry,
     ) -> None:
-        super().__init__(name, text, labels, lambda: Distribution(buckets))
-        self._bucket_names = [*(repr(float(bound)) for bound in buckets), "+Inf"]
-        registry.register(self)
-
-    def collect(self) -> Iterator[Metric]:
-        """Called by the registry."""
-        family = HistogramMetricFamily(self._name, self._text, labels=self._labels)
-        for values, series in self._series.copy().items():
-            buckets = zip(self._bucket_names, accumulate(series.counts.copy()), strict=True)
-            family.add_metric(values, list(buckets), series.total)
-        yield family
+        super().__init__(name, text, labels, lambda: Distribution(buckets), registry)
+        self.buckets = buckets

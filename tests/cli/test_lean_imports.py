@@ -16,3 +16,9 @@ import cryptography.x509
 
 def test_cryptography_is_loaded_only_when_it_is_asked_for():
     subprocess.run([sys.executable, "-c", PROGRAM], check=True, timeout=50)
+
+
+def test_prometheus_library_waits_for_the_first_scrape():
+    program = f"{PROGRAM}assert 'prometheus_client' not in sys.modules"
+
+    subprocess.run([sys.executable, "-c", program], check=True, timeout=50)

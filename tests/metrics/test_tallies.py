@@ -1,25 +1,37 @@
-"""Tallies give the page that the library's own counters and histograms give."""
+"""Tallies give the page that the library's own counters, gauges and histograms give."""
 
 import random
 
-from prometheus_client import CollectorRegistry, Counter, Histogram, generate_latest
+from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, generate_latest
 
+from ottla.metrics.exposition import page
 from ottla.metrics.registry import LATENCY_BUCKETS_SECONDS
-from ottla.metrics.tallies import Distributions, Tallies
+from ottla.metrics.tallies import Distributions, Levels, Tallies
 
 
-def page(counter_class, histogram_class):
-    registry, chance = CollectorRegistry(), random.Random(1)
+def filled(registry, counter_class, gauge_class, histogram_class):
+    chance = random.Random(1)
     counter = counter_class("things_total", "Things.", ["topic"], registry=registry)
+    gauge = gauge_class("open", "Open ones.", ["kind"], registry=registry)
     histogram = histogram_class(
         "took_seconds", "Times.", ["method"], buckets=LATENCY_BUCKETS_SECONDS, registry=registry
     )
     for seconds in (0, 31, *LATENCY_BUCKETS_SECONDS, *(chance.expovariate(50) for _ in range(200))):
         counter.labels(chance.choice(["web", 'a"b\n', "gone"])).inc(chance.randrange(10**9))
+        chance.choice([gauge.labels("counted").inc, gauge.labels("counted").dec])()
+        gauge.labels("set").set(seconds)
         histogram.labels(chance.choice(["Produce", "Fetch"])).observe(seconds)
+    gauge.labels("flag").set(True)
     counter.remove("gone")
-    return [line for line in generate_latest(registry).splitlines() if b"_created" not in line]
+    return registry
+
+
+def lines(text, *, without):
+    return [line for line in text.splitlines() if without not in line]
 
 
 def test_page_is_the_same_line_by_line():
-    assert page(Tallies, Distributions) == page(Counter, Histogram)
+    ours = page(filled([], Tallies, Levels, Distributions), None, shows_names=True)
+    theirs = generate_latest(filled(CollectorRegistry(), Counter, Gauge, Histogram))
+
+    assert lines(ours, without=b"process_") == lines(theirs, without=b"_created")
