@@ -1,4 +1,4 @@
-"""What do many connections and many partitions cost one broker, idle and under one client?"""
+"""What do many connections and many partitions cost a broker, idle and under one client?"""
 
 from __future__ import annotations
 
@@ -34,7 +34,9 @@ def measure(directory: Path, sizes: Sizes) -> list[Figure]:
         of_connection = _connections(broker, sizes.connections)
     with Ottla(directory, 1) as broker:
         of_partitions = _partitions(broker, sizes)
-    return [of_connection, *of_partitions, _limit(directory, sizes)]
+    with Ottla(directory, 3) as brokers:
+        of_replicas = _replicas(brokers, sizes)
+    return [of_connection, *of_partitions, _limit(directory, sizes), *of_replicas]
 
 
 def _connections(broker: Ottla, count: int) -> Figure:
@@ -88,6 +90,29 @@ def _partitions(broker: Ottla, sizes: Sizes) -> list[Figure]:
             goal=80,
         ),
         Figure(name="... if batches are as large", unit="% of that", rounds=alike, goal=80),
+    ]
+
+
+def _replicas(brokers: Ottla, sizes: Sizes) -> list[Figure]:
+    """Each of three brokers leads a third of the partitions, and follows the others."""
+    with ExitStack() as topics:
+        topics.enter_context(brokers.topic(FEW)).produce(records=1)
+        before_mb = sum(map(resident_mb, brokers.pids))
+        topics.enter_context(brokers.topic(sizes.partitions)).produce(records=1)
+        time.sleep(2 * sizes.seconds)
+        before_s = [cpu_s([pid]) for pid in brokers.pids]
+        time.sleep(4 * sizes.seconds)
+        idle = [
+            100 * (cpu_s([pid]) - earlier_s) / (4 * sizes.seconds)
+            for pid, earlier_s in zip(brokers.pids, before_s, strict=True)
+        ]
+        each_kb = (sum(map(resident_mb, brokers.pids)) - before_mb) * 1e3 / (3 * sizes.partitions)
+        for number in range(3):
+            brokers.kill(number)
+    name = f"three brokers, {sizes.partitions:,} partitions on each: memory of an idle replica"
+    return [
+        _cost(name=name, unit="KB", rounds=[each_kb], goal=15),
+        _cost(name="... idle CPU of a broker", unit="% of a core", rounds=idle, goal=1),
     ]
 
 

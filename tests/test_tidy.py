@@ -24,8 +24,10 @@ FILE_CODE_LINES_MAX = 400  # without docstrings, comments and blank lines: expla
 LONGER_FILES = {
     "ottla/broker/lifecycle.py": 548,  # the order of start and stop, which belongs in one place
     "ottla/client/consumer/fetcher.py": 450,  # what may happen to a partition that is read
+    "ottla/cluster/partitions/partition.py": 403,  # one replica, in either role
     "ottla/config/settings.py": 533,  # a table
     "ottla/config/topic_settings.py": 480,  # a table
+    "ottla/replication/leader.py": 405,  # one state machine
     "ottla/simulation/nemesis.py": 510,  # a list of faults
     "ottla/storage/directory/log_manager.py": 575,  # what must agree about the logs of a directory
     "tests/client/fake_broker.py": 480,  # one broker

@@ -73,6 +73,10 @@ class FollowerProgress:
         self.end_offset = fetch_offset
         self.log_start_offset = log_start_offset
 
+    def still_caught_up(self, now_ms: int) -> None:
+        """Note the last fetch once more, which was at the leader's end and still is."""
+        self.caught_up_at_ms = self._marked_at_ms = now_ms
+
     def forget(self) -> None:
         """Forget everything but its broker epoch."""
         self.end_offset = None

@@ -417,6 +417,25 @@ class PartitionLeader:
                 assert_never(event)
         return self._consequences(now_ms)
 
+    def fetched_again(self, event: FollowerFetched, *, now_ms: int) -> bool:
+        """Take a heartbeat that says nothing new; ``False``: it must go through :meth:`step`.
+
+        Thousands of idle partitions have one every second, and this costs a fraction of a step.
+        """
+        follower = self._followers.get(event.replica)
+        if (
+            follower is None
+            or event.replica not in self._isr
+            or event.replica not in self._replicas
+            or event.leader_epoch != self._leader_epoch
+            or event.broker_epoch != follower.broker_epoch
+            or event.log_start_offset != follower.log_start_offset
+            or not event.fetch_offset == follower.end_offset == self._log_end_offset
+        ):
+            return False
+        follower.still_caught_up(now_ms)
+        return True
+
     def _on_local_appended(self, event: LocalAppended) -> None:
         assert event.log_end_offset >= self._log_end_offset, "a leader never truncates"
         self._log_end_offset = event.log_end_offset

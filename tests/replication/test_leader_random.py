@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import deque
 from contextlib import suppress
+from copy import deepcopy
 from random import Random
 
 import pytest
@@ -236,3 +237,35 @@ def test_everything_is_committed_and_all_in_sync_after_healing(seed: int) -> Non
     assert world.high_watermark == world.log_end
     assert world.isr == world.leader.isr == world.replicas
     assert world.leader.served_high_watermark == world.log_end
+
+
+def knowledge(leader):
+    return {
+        replica: [getattr(follower, name) for name in follower.__slots__]
+        for replica, follower in leader._followers.items()
+    }
+
+
+def test_heartbeat_that_says_nothing_new_does_what_a_step_would():
+    taken = 0
+    for seed in range(100):
+        world = World(seed)
+        for _ in range(40):
+            world.act()
+        world.heal()
+        for _ in range(40):
+            world.act()
+            fetch = FollowerFetched(
+                replica=world.random.choice(sorted(FOLLOWERS)),
+                broker_epoch=world.random.choice((0, 1, 1, 1, 2)),
+                leader_epoch=world.random.choice((0, 1, 1, 1, 2)),
+                fetch_offset=world.random.choice(sorted(world.durable.values())),
+                log_start_offset=world.random.choice((None, None, 0)),
+            )
+            before = deepcopy(world.leader)
+            if world.leader.fetched_again(fetch, now_ms=world.now_ms):
+                taken += 1
+                assert before.step(fetch, now_ms=world.now_ms) == []
+            assert knowledge(world.leader) == knowledge(before)
+
+    assert taken > 50

@@ -70,6 +70,7 @@ class SendProgress:
         "_acknowledged",
         "_follower",
         "_large",
+        "_last_fetch",
         "_leader_epoch",
         "_log_start_offset",
         "_next_offset",
@@ -112,6 +113,7 @@ class SendProgress:
         self._log_start_offset = (
             Offset(requested.log_start_offset) if requested.HasField("log_start_offset") else None
         )
+        self._last_fetch: FollowerFetched | None = None
         self._sent_high_watermark = NO_OFFSET
         self._sent_log_start = NO_OFFSET
 
@@ -172,14 +174,21 @@ class SendProgress:
         Raises what :meth:`~ottla.replication.leader.PartitionLeader.step` does, and
         :exc:`NotLeaderOrFollowerError`.
         """
-        self.partition.step_leader(
-            FollowerFetched(
-                replica=self._follower.broker_id,
-                broker_epoch=self._follower.broker_epoch,
-                leader_epoch=self._leader_epoch,
-                fetch_offset=self._acknowledged,
-                log_start_offset=self._log_start_offset,
-            )
+        self._last_fetch = FollowerFetched(
+            replica=self._follower.broker_id,
+            broker_epoch=self._follower.broker_epoch,
+            leader_epoch=self._leader_epoch,
+            fetch_offset=self._acknowledged,
+            log_start_offset=self._log_start_offset,
+        )
+        self.partition.step_leader(self._last_fetch)
+
+    def fetched_again(self) -> bool:
+        """Like :meth:`fetched`, if neither end has anything new; return whether that was so."""
+        return (
+            self._last_fetch is not None
+            and self.partition.log.log_start_offset == self._sent_log_start
+            and self.partition.fetched_again(self._last_fetch)
         )
 
     # --- What is to be sent ---
