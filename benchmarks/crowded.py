@@ -12,7 +12,7 @@ from typing import Final
 
 from benchmarks.load.tool import BULK, BenchmarkError, Load
 from benchmarks.processes import cpu_s, resident_mb
-from benchmarks.report import Figure
+from benchmarks.report import Figure, percentile
 from benchmarks.sizes import Sizes
 from benchmarks.systems.bare_brokers import BareBrokers
 from benchmarks.systems.ottla_brokers import Ottla
@@ -73,6 +73,7 @@ def _partitions(broker: Ottla, sizes: Sizes) -> list[Figure]:
         rates, shares = _rates(few, many, sizes)
         # With few partitions the producer comes by again soon, and fills larger batches.
         _, alike = _rates(few.using({"batch.num.messages": str(IN_TURN)}), many, sizes)
+        of_consumer = _consumer(few, many, sizes)
         broker.kill(0)  # quicker than deleting them
     name = f"memory of an idle partition with a record, of {sizes.partitions:,}"
     return [
@@ -90,6 +91,32 @@ def _partitions(broker: Ottla, sizes: Sizes) -> list[Figure]:
             goal=80,
         ),
         Figure(name="... if batches are as large", unit="% of that", rounds=alike, goal=80),
+        *of_consumer,
+    ]
+
+
+def _consumer(few: Load, many: Load, sizes: Sizes) -> list[Figure]:
+    """Each of its requests names all partitions, whether they have something new or not."""
+
+    def rate(load: Load) -> float:
+        return load.using(BULK).consume(records=IN_TURN * sizes.partitions).records_per_s
+
+    def median_ms(load: Load) -> float:
+        return percentile(load.latencies_ms("end-to-end", seconds=sizes.seconds, rate=200), 50)
+
+    rounds = range(sizes.rounds)
+    return [
+        Figure(
+            name=f"one consumer, {sizes.partitions:,} partitions",
+            unit=f"% of its speed with {FEW}",
+            rounds=[100 * rate(many) / rate(few) for _ in rounds],
+            goal=80,
+        ),
+        _cost(
+            name="... end to end at 200 records/s, median",
+            unit="ms",
+            rounds=[median_ms(many) for _ in rounds],
+        ),
     ]
 
 
@@ -125,7 +152,8 @@ def _limit(directory: Path, sizes: Sizes) -> Figure:
         other.topic(sizes.partitions) as many,
     ):
         _, shares = _rates(few, many, sizes)
-    return Figure(name="... the machine's limit", unit="% of its own with few", rounds=shares)
+    name = f"one producer, {sizes.partitions:,} partitions, at the machine's limit"
+    return Figure(name=name, unit="% of its own with few", rounds=shares)
 
 
 def _rates(few: Load, many: Load, sizes: Sizes) -> tuple[list[float], list[float]]:

@@ -31,6 +31,7 @@ from ottla.cli.server.ports import Endpoint, check_port
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig, TlsConfig
 from ottla.model.errors import OttlaError
+from ottla.runtime.garbage import collect_all_only_after_growth
 from ottla.runtime.logging import Event, Format, Severity, configure, emit
 from ottla.runtime.memory import keep_freed_memory
 from ottla.runtime.posix import raise_open_files_limit
@@ -67,6 +68,7 @@ def serve(
         severity=Severity[config.diagnostics.level.upper()],
     )
     keep_freed_memory()
+    collect_all_only_after_growth()
     raise_open_files_limit()
     for one in config.listeners.grpc_listeners:
         check_port(Endpoint("gRPC", one.listen, by_flags=by_flags, listener=one.name))

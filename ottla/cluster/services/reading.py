@@ -22,7 +22,7 @@ import asyncio
 from collections.abc import Sequence
 from concurrent.futures import Executor
 from functools import partial
-from typing import Final, NamedTuple, Self
+from typing import Final, Self
 
 from msgspec import Struct
 
@@ -56,7 +56,7 @@ from ottla.storage.segment.reader import LogRead
 from ottla.storage.segment.transaction_index import AbortedTransaction
 
 
-class ReadLimits(NamedTuple):
+class ReadLimits(Struct, frozen=True):
     """How much one read may return."""
 
     max_bytes: int
@@ -127,14 +127,16 @@ class ConsumerReader:
         records: Buffer = b""
         next_offset = offset
         aborted: Sequence[AbortedTransaction] = ()
-        if diverging is None and (preferred is None or not requested.goes_to_preferred):
+        end_offset = last_stable_offset if requested.read_committed else high_watermark
+        stays = preferred is None or not requested.goes_to_preferred
+        if diverging is None and stays and not _gets_nothing(partition, offset, limits, end_offset):
             try:
                 if requested.read_committed:
                     read, aborted = await self._read_committed(
-                        partition, offset, limits, last_stable_offset, requested
+                        partition, offset, limits, end_offset, requested
                     )
                 else:
-                    read = await self._read_log(partition, offset, limits, high_watermark)
+                    read = await self._read_log(partition, offset, limits, end_offset)
             except DamagedLogError as error:
                 partition.damage_found(error)
                 raise
@@ -217,7 +219,8 @@ class ConsumerReader:
 
     def _find(self, requested: PartitionToFetch) -> Partition:
         partition = self._find_by_name(requested)
-        if requested.topic_id is not None and partition.topic_id != requested.topic_id:
+        # As numbers, for a UUID is compared in Python.
+        if requested.topic_id is not None and partition.topic_id.int != requested.topic_id.int:
             raise UnknownTopicIdError(
                 f"no topic has the id {requested.topic_id}; "
                 f"{requested.topic_partition.topic!r}, which had it, was created again and is "
@@ -235,6 +238,13 @@ class ConsumerReader:
             assert partition.following is not None, partition
             partition.following.is_read = True
             return partition
+
+
+def _gets_nothing(partition: Partition, offset: Offset, limits: ReadLimits, end: Offset) -> bool:
+    """Whether there is nothing new, or no room: so it is with most of thousands of partitions."""
+    return partition.log.log_start_offset <= offset <= end and (
+        offset == end or not (limits.max_bytes or limits.minimum_one)
+    )
 
 
 def _check_follower(partition: Partition, leader_epoch: LeaderEpoch | None, offset: Offset) -> None:

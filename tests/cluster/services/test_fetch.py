@@ -178,6 +178,16 @@ async def test_response_limit_leaves_later_partitions_empty(world: World) -> Non
     assert (second.next_offset, second.high_watermark) == (0, 1)
 
 
+async def test_deleted_offset_is_out_of_range_also_in_a_full_response(world: World) -> None:
+    await world.appended(batch(bytes(1_000)), number=0)
+    await world.appended(batch(b"a", b"b", b"c"), number=1)
+    await world.offsets.delete_records([(TopicPartition("web", 1), Offset(2))])
+
+    _, second = await fetch(world, at(0), at(1, number=1), max_bytes=500)
+
+    assert isinstance(second.error, OffsetOutOfRangeError)
+
+
 async def test_batch_above_every_limit_is_returned_alone(world: World) -> None:
     await world.appended(batch(bytes(100_000)), number=0)
     await world.appended(batch(bytes(100)), number=1)
