@@ -18,7 +18,6 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -31,6 +30,7 @@ from benchmarks.sizes import Sizes
 from benchmarks.storage import open_log
 from benchmarks.systems.ottla_brokers import Ottla
 from ottla.model.ids import LeaderEpoch, Offset
+from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
 from ottla.storage.log.log import PartitionLog
 

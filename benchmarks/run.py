@@ -61,7 +61,7 @@ QUESTIONS: dict[str, tuple[str, Callable[[Path], list[Figure]]]] = {
 }
 SIZED: dict[str, tuple[str, Callable[[Path, Sizes], list[Figure]]]] = {
     "large-log": ("A large log", large_log.measure),
-    "crowded": ("Many connections and partitions on one broker", crowded.measure),
+    "crowded": ("Many connections and partitions", crowded.measure),
     "scaling": ("One, two and four brokers", scaling.measure),
 }
 

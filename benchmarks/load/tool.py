@@ -11,12 +11,13 @@ import subprocess
 import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from importlib.metadata import files
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from compat.installation import NotAvailableError, ensure, need_headers, need_programs
+from ottla.model.replacing import replace
 
 BULK: Final = {
     "linger.ms": "10",

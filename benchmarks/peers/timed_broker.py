@@ -15,7 +15,6 @@ import random
 import struct
 import sys
 from collections.abc import Sequence
-from dataclasses import replace
 from pathlib import Path
 from time import thread_time_ns
 from typing import Final
@@ -25,6 +24,7 @@ from ottla.broker import wiring
 from ottla.cluster.access.authorizer import Authorizer
 from ottla.cluster.access.service import authorized
 from ottla.cluster.api.services import PartitionToAppend, PendingProduce, ProduceService, Services
+from ottla.model.replacing import replace
 
 COUNTERS: Final = struct.Struct("4q")
 """Requests and their nanoseconds: with the check, then without."""

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import Collection, Sequence
-from dataclasses import replace
 from typing import Final
 
 from starlette.responses import Response
@@ -19,6 +18,7 @@ from ottla.model.administration import (
     ConfigResource,
     ConfigSource,
 )
+from ottla.model.replacing import replace
 
 ALL: Final = "all"
 """In an address, in place of a broker's number: what holds for every broker."""

@@ -12,7 +12,7 @@ import os
 import platform
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import fields, is_dataclass, replace
+from dataclasses import fields, is_dataclass
 from enum import Enum
 from functools import partial
 from pathlib import Path
@@ -22,6 +22,7 @@ from ottla import __version__
 from ottla.cli.doctor.facts import Facts
 from ottla.cli.doctor.finding import Finding
 from ottla.model.ids import TopicPartition
+from ottla.model.replacing import replace
 
 WITHHELD: Final = "(withheld)"
 
