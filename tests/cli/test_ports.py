@@ -102,3 +102,11 @@ def test_taken_port_of_a_listener_is_answered_with_the_setting_for_another(
 
 def test_taken_port_for_kafka_is_answered_with_the_flag_for_another(taken: Address) -> None:
     assert re.search(r"--kafka-port \d+ is free", refusal(Endpoint("Kafka", taken)))
+
+
+def test_free_port_is_kept_from_others_until_a_broker_asks_for_it():
+    (port,) = free_ports("127.0.0.1", 1)
+
+    with socket.socket() as other, pytest.raises(OSError, match="in use"):
+        other.bind(("127.0.0.1", port))
+    check_port(Endpoint("Kafka", Address("127.0.0.1", port)))

@@ -11,7 +11,7 @@ from __future__ import annotations
 import errno
 import socket
 from collections.abc import Iterable
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from typing import Final, NamedTuple
 
 from ottla.cli.failure import CommandError
@@ -20,6 +20,9 @@ from ottla.runtime.listening import bind, places_of
 
 ALTERNATIVES_MAX: Final = 100
 """Ports above the wanted one that are tried; with more taken, the system's choice will do."""
+
+RESERVATION_TIMEOUT_S: Final = 0.1
+"""For a connection within this machine, which only a firewall holds up."""
 
 
 class Endpoint(NamedTuple):
@@ -57,17 +60,32 @@ def check_port(endpoint: Endpoint) -> None:
 
 
 def free_ports(host: str, count: int) -> list[int]:
-    """Return different ports that were free a moment ago.
+    """Return different ports that were free, and that the system gives to nobody for a while.
 
     Raises :exc:`CommandError` if ``host`` is not an address of this machine.
     """
     try:
         with ExitStack() as held:
             probes = [held.enter_context(_listening(Address(host, 0))) for _ in range(count)]
+            for probe in probes:
+                _reserve(probe)
             return [_port(probe) for probe in probes]
     except OSError as error:
         endpoint = Endpoint("gRPC", Address(host, 0))
         raise CommandError(_advice(endpoint, endpoint.address, error)) from error
+
+
+def _reserve(probe: socket.socket) -> None:
+    """Leave a closed connection at its port, if that can be done.
+
+    While the kernel remembers one (TIME_WAIT, a minute on Linux), it does not choose that port for
+    another program or for an outgoing connection; a server that names it still gets it.
+    """
+    probe.settimeout(RESERVATION_TIMEOUT_S)
+    with suppress(OSError), socket.socket(probe.family) as client:
+        client.settimeout(RESERVATION_TIMEOUT_S)
+        client.connect(probe.getsockname())
+        probe.accept()[0].close()  # the end that closes first is the one that is remembered
 
 
 def _row(first: Address, count: int) -> Iterable[Address]:
