@@ -1,7 +1,7 @@
 """The page for Prometheus.
 
 Imported at the first scrape: ``prometheus_client`` brings an HTTP server and client with it, which
-take 2 MB of a broker that nobody scrapes.
+take nearly 3 MB of a broker that nobody scrapes.
 """
 
 from __future__ import annotations

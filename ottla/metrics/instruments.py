@@ -67,7 +67,7 @@ class _Transferred:
 
 
 class MetricsOfTopic:
-    """Counters of one topic, in Prometheus' registry."""
+    """Counters of one topic, for ``/metrics``."""
 
     __slots__ = ("_all", "_batches", "_fetched", "_records", "_size")
 
@@ -92,7 +92,7 @@ class MetricsOfTopic:
 
 
 class MetricsInstruments:
-    """Counters of one broker, in Prometheus' registry."""
+    """Counters of one broker, for ``/metrics``."""
 
     def __init__(self, metrics: BrokerMetrics) -> None:
         self._metrics = metrics

@@ -45,7 +45,7 @@ class KafkaInstruments(Protocol):
 
 
 class MetricsOfApi:
-    """In Prometheus' registry."""
+    """Counted for ``/metrics``."""
 
     __slots__ = ("_method", "_metrics", "_ok", "_seconds")
 
@@ -77,7 +77,7 @@ class MetricsOfApi:
 
 
 class KafkaMetrics:
-    """In Prometheus' registry."""
+    """Counted for ``/metrics``."""
 
     def __init__(self, metrics: BrokerMetrics) -> None:
         self._metrics = metrics
