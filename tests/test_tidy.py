@@ -35,7 +35,6 @@ LONGER_FILES = {
     "tests/controller/raft/test_engine.py": 405,  # facts of one component
     "tests/grpc_api/fakes.py": 435,  # one broker's services
     "tests/integration/test_command_line.py": 470,  # a list of commands
-    "tests/kafka/network/test_connection.py": 405,  # facts of one component
     "tests/storage/test_log_manager.py": 410,  # facts of one component
     "tests/upgrade/programs/0.1.0/client_async.py": 414,  # never edited
 }

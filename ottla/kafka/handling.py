@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from ottla.config.addresses import Address
 from ottla.model.errors import OttlaError, ThrottlingQuotaExceededError
@@ -35,6 +35,13 @@ class DisconnectError(OttlaError):
     """The connection must be closed: no response can have the error."""
 
 
+class Awaited(Struct):
+    """What the client has announced, and may be stuck with; handlers note it here."""
+
+    offsets_are_missing: Callable[[], bool] | None = None
+    """See :mod:`ottla.kafka.transactions.add_offsets_to_txn`."""
+
+
 class Connection(Struct, frozen=True, kw_only=True):
     """The client, and its listener."""
 
@@ -49,6 +56,7 @@ class Connection(Struct, frozen=True, kw_only=True):
     """Of this connection, never used again while the broker runs."""
     sasl: SaslSession | None = None
     """On listeners where clients prove who they are."""
+    awaited: Awaited = field(default_factory=Awaited)
 
 
 class RequestContext(Struct, frozen=True, kw_only=True):

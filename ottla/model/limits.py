@@ -397,6 +397,10 @@ KAFKA_STALLED_CROWDED_TIME_MAX_MS: Final = 5_000
 """The same while all such responses together take too much memory. A reader that is only slow takes
 a little every second."""
 
+KAFKA_ANNOUNCED_OFFSETS_TIME_MAX_MS: Final = 2_000
+"""A producer that has announced offsets, and then is silent for so long without sending them, is
+hung up on. It must exceed the second in which librdkafka does not ask for a coordinator again."""
+
 KAFKA_SWEEP_INTERVAL_MS: Final = 1_000
 """How often connections are looked at for the times above."""
 

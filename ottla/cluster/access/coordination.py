@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any, Final, TypeVar, cast
 
 from ottla.cluster.access.authorizer import Authorizer, allowed, merged
@@ -175,10 +175,10 @@ class AuthorizedTransactionsService:
 
     async def add_group(
         self, transactional_id: str, producer: ProducerIdentity, group_id: str
-    ) -> None:
+    ) -> Callable[[], bool]:
         self._check(Operation.WRITE, transactional_id)
         self._authorizer.check(Operation.READ, Resource(ResourceType.GROUP, group_id))
-        await self._inner.add_group(transactional_id, producer, group_id)
+        return await self._inner.add_group(transactional_id, producer, group_id)
 
     async def end(
         self,

@@ -10,7 +10,7 @@ A failed part of a request is a result, as in :mod:`ottla.cluster.api.services`.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Protocol
 
 from msgspec import Struct
@@ -72,8 +72,11 @@ class TransactionsService(Protocol):
 
     async def add_group(
         self, transactional_id: str, producer: ProducerIdentity, group_id: str
-    ) -> None:
-        """Let the partition of ``__consumer_offsets`` that has the group's offsets take part."""
+    ) -> Callable[[], bool]:
+        """Let the partition of ``__consumer_offsets`` that has the group's offsets take part.
+
+        Returns what tells whether the offsets have yet to reach the group's coordinator.
+        """
 
     async def end(
         self,

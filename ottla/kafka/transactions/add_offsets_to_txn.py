@@ -1,4 +1,11 @@
-"""``AddOffsetsToTxn``: a group whose offsets a producer is about to commit in its transaction."""
+"""``AddOffsetsToTxn``: a group whose offsets a producer is about to commit in its transaction.
+
+If the group's last coordinator has left the cluster, however briefly, librdkafka (seen with 2.12
+and 2.16) does not look for the new one: ``send_offsets_to_transaction`` waits, past any timeout,
+until one of the producer's connections changes (its issues 5511 and 5456). So this connection is
+closed if the offsets do not arrive; the producer connects again, finds the coordinator and goes on
+with the same transaction.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +28,7 @@ class AddOffsetsToTxnHandler:
     ) -> AddOffsetsToTxnResponse:
         """Let the group's offsets take part."""
         try:
-            await self._transactions.add_group(
+            context.connection.awaited.offsets_are_missing = await self._transactions.add_group(
                 request.transactional_id,
                 identity(request.producer_id, request.producer_epoch),
                 request.group_id,

@@ -110,6 +110,7 @@ class Server:
         *,
         heartbeat: Handler = alive,
         produce: Handler | None = None,
+        others: Sequence[ServedApi] = (),
         listeners: Sequence[KafkaListener] = (),
         tls: TlsConfig = PLAIN,
         quotas: QuotasService | None = None,
@@ -124,7 +125,7 @@ class Server:
             machine="this-machine",
             instruments=self.counted,
         )
-        apis = [served(ApiKey.HEARTBEAT, (0, HEARTBEAT_VERSION), heartbeat)]
+        apis = [served(ApiKey.HEARTBEAT, (0, HEARTBEAT_VERSION), heartbeat), *others]
         if produce is not None:
             apis.append(served(ApiKey.PRODUCE, (3, PRODUCE_VERSION), produce))
         features = Features(7, {"group.version": Feature(0, 1, 1), "other": Feature(1, 3, 2)})
@@ -231,6 +232,16 @@ class Client:
         except ConnectionError:
             pass
         return True
+
+
+async def hung_up_after(kafka_server: Server, client: Client, elapsed_ms: int) -> bool:
+    """Whether the client is hung up on when so much time has passed, and not much before."""
+    await kafka_server.kafka_server.check_timeouts(0)
+    await kafka_server.kafka_server.check_timeouts(elapsed_ms - 1)
+    await asyncio.sleep(0)
+    assert not client.reader.at_eof()
+    await kafka_server.kafka_server.check_timeouts(2)
+    return await client.is_hung_up_on()
 
 
 def answering(work: Callable[[Any], Awaitable[Any]]) -> Handler:

@@ -31,11 +31,11 @@ from ottla.wire.messages.produce import (
 from tests.cluster.world import until
 from tests.kafka.network.servers import (
     PRODUCE_VERSION,
-    Client,
     MakeServer,
     Server,
     alive,
     answering,
+    hung_up_after,
 )
 
 
@@ -434,16 +434,6 @@ def produce_topic(name: str) -> Any:
 
 
 # --- Time ---
-
-
-async def hung_up_after(kafka_server: Server, client: Client, elapsed_ms: int) -> bool:
-    """Whether the client is hung up on when so much time has passed, and not much before."""
-    await kafka_server.kafka_server.check_timeouts(0)
-    await kafka_server.kafka_server.check_timeouts(elapsed_ms - 1)
-    await asyncio.sleep(0)
-    assert not client.reader.at_eof()
-    await kafka_server.kafka_server.check_timeouts(2)
-    return await client.is_hung_up_on()
 
 
 async def test_client_that_asks_for_nothing_is_hung_up_on(make: MakeServer) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import TypeVar
 
 from ottla.cluster.api.transactions import (
@@ -29,6 +29,7 @@ class ScriptedTransactions:
         )
         self.outcomes: list[Outcome] | OttlaError = []
         self.group: OttlaError | None = None
+        self.offsets_are_missing = True
         self.listed: list[TransactionListing] | OttlaError = []
         self.described: dict[str, TransactionDescription] = {}
 
@@ -55,9 +56,10 @@ class ScriptedTransactions:
 
     async def add_group(
         self, transactional_id: str, producer: ProducerIdentity, group_id: str
-    ) -> None:
+    ) -> Callable[[], bool]:
         self.requested.append(("group", transactional_id, producer, group_id))
         _given(self.group)
+        return lambda: self.offsets_are_missing
 
     async def end(
         self,
