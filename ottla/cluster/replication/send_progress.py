@@ -255,9 +255,20 @@ class SendProgress:
         cached = self._read_cached(max_bytes)
         if cached is None or cached.records or not (minimum_one and self.has_more):
             return cached
-        # Its next batch is larger than that. A thread reads it if it is larger than any message.
-        cached = self._read_cached(FOLLOW_MESSAGE_BYTES_MAX)
-        return None if cached is None or not cached.records else cached
+        return self._read_larger_than(max_bytes)
+
+    def _read_larger_than(self, max_bytes: int) -> LogRead | RecentRead | None:
+        """Read from a batch that does not fit; a thread does if it is larger than any message.
+
+        Those behind may be throttled, so they get less than twice its size.
+        """
+        while max_bytes < FOLLOW_MESSAGE_BYTES_MAX:
+            twice = min(2 * max_bytes, FOLLOW_MESSAGE_BYTES_MAX)
+            max_bytes = twice if self.is_behind else FOLLOW_MESSAGE_BYTES_MAX
+            cached = self._read_cached(max_bytes)
+            if cached is None or cached.records:
+                return cached
+        return None
 
     def _read_cached(self, max_bytes: int) -> LogRead | RecentRead | None:
         log = self.partition.log

@@ -58,6 +58,11 @@ class ByteRate:
         return max(0.0, (self._portion - self._bytes) / self._bytes_per_second)
 
     @property
+    def burst_bytes(self) -> int | None:
+        """How much to spend at once where the size is chosen in advance; ``None``: any number."""
+        return None if self._bytes_per_second is None else max(1, int(self._size / 2))
+
+    @property
     def _size(self) -> float:
         assert self._bytes_per_second is not None
         return max(1.0, self._bytes_per_second * FILL_S)

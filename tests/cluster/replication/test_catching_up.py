@@ -12,9 +12,11 @@ from ottla.cluster.replication.replica_fetcher import share_of
 from ottla.cluster.replication.throttle import FILL_S, PORTION_BYTES, ByteRate
 from ottla.model.errors import InvalidRequestError
 from ottla.model.limits import FOLLOW_CREDIT_BYTES
+from ottla.record.batch import split_batches
+from ottla.storage.format import segment_file
 from tests.cluster.replication.copying import Pair
 from tests.cluster.replication.following import Leading
-from tests.cluster.world import ME, OTHER, batch, partition, until
+from tests.cluster.world import DIRECTORY, ME, OTHER, batch, partition, until
 
 RATE = 2_000_000
 BATCH_BYTES = 100_000
@@ -81,8 +83,14 @@ def append(leading: Leading, count: int, *, number: int = 0) -> None:
         leading.begin(("orders", number, batch(bytes(BATCH_BYTES))), acks=1)
 
 
-async def test_who_catches_up_is_sent_what_it_wants_in_a_second(leading: Leading) -> None:
+@pytest.mark.parametrize("is_cold", [False, True], ids=["from memory", "from the disk"])
+async def test_who_catches_up_is_sent_what_it_wants_in_a_second(
+    leading: Leading, *, is_cold: bool
+) -> None:
     append(leading, 8)
+    if is_cold:
+        await leading.flushed()
+        leading.disk.make_cold(segment_file(DIRECTORY / "orders-0", 0, ".log"))
     follower = leading.follower()
     follower.say(catch_up_bytes_per_second=RATE)
     began_s = asyncio.get_running_loop().time()
@@ -93,6 +101,18 @@ async def test_who_catches_up_is_sent_what_it_wants_in_a_second(leading: Leading
     # A bucket and a batch are ahead of the rate.
     least_s = (8 * BATCH_BYTES - RATE * FILL_S - BATCH_BYTES) / RATE
     assert asyncio.get_running_loop().time() - began_s >= least_s
+
+
+async def test_batch_that_is_larger_than_the_bucket_goes_alone(leading: Leading) -> None:
+    append(leading, 8)
+    follower = leading.follower()
+    follower.say(catch_up_bytes_per_second=BATCH_BYTES)
+
+    follower.begin(0, catching_up=True)
+    await follower.has(1)
+
+    first = next(entry.records for entry in follower.of(0) if entry.records)
+    assert len(split_batches(first)) == 1
 
 
 async def test_those_in_step_are_not_held_back(leading: Leading) -> None:
