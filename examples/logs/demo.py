@@ -153,6 +153,9 @@ def run(directory: Path, cluster: ClusterProcesses, pause_s: float) -> bool:
     say(f"found {len(documents):,} requests: {lost} are missing, {twice} there twice")
     again = alerts.total() - len(alerts)
     say(f"alerts for {len(alerts)} errors: {silent} are missing, {again} came again")
+    if lost or twice or silent:
+        for log in ("search.log", "alerts.log", "shipper.log"):
+            say(f"the end of {log}:\n{(directory / log).read_text(errors='replace')[-1500:]}")
     return not (lost or twice or silent)
 
 
