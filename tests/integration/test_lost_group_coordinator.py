@@ -45,7 +45,7 @@ def test_offsets_reach_the_next_coordinator(tmp_path: Path, *, comes_back: bool)
         commit(1)
         cluster.brokers[lost].kill()
         while lost in producer.list_topics(timeout=PATIENCE_S).brokers:
-            pass  # each answer takes its time
+            pass  # until it is fenced, and the producer has forgotten it
         if comes_back:
             cluster.brokers[lost].start()
 

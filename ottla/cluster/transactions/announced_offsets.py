@@ -33,7 +33,7 @@ class AnnouncedOffsets:
         self._latest: WeakValueDictionary[str, _Announcement] = WeakValueDictionary()
 
     def announced(self, transactional_id: str, partition: TopicPartition) -> Callable[[], bool]:
-        """Note offsets for a partition of ``__consumer_offsets``; return if they are missing."""
+        """Note offsets for a group's partition; return what tells if they are still missing."""
         latest = self._latest.get(transactional_id)
         if latest is None or latest.partition != partition:
             self.ended(transactional_id)
