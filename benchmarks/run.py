@@ -39,7 +39,9 @@ from benchmarks import (
 from benchmarks.load.tool import BenchmarkError
 from benchmarks.report import HEADING, Figure
 from benchmarks.sizes import Sizes
-from compat.installation import NotAvailableError
+from compat.checkout import commit_if_clean
+from compat.installation import ROOT
+from compat.verdict import NotAvailableError, SetupFailedError, conclude
 
 RESULTS = Path(__file__).parent / "results"
 QUESTIONS: dict[str, tuple[str, Callable[[Path], list[Figure]]]] = {
@@ -67,7 +69,7 @@ SIZED: dict[str, tuple[str, Callable[[Path, Sizes], list[Figure]]]] = {
 
 
 def main() -> int:
-    """Measure what was asked for; 1 if a goal was missed, or something could not be measured."""
+    """Measure what was asked for; 1 for a missed goal or a failure, 77 if a part was not run."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--only", choices=sorted(QUESTIONS | SIZED), action="append")
     parser.add_argument("--data", type=Path, help="a directory on the disk to measure")
@@ -85,10 +87,15 @@ def main() -> int:
         name: (title, partial(measure, sizes=sizes)) for name, (title, measure) in SIZED.items()
     }
     now = datetime.now(UTC)
-    lines = [f"# Benchmarks, {now:%Y-%m-%d %H:%M} UTC", "", machine.describe(), ""]
+    commit = commit_if_clean(ROOT)
+    if options.keep and commit is None:
+        parser.error("--keep needs an unmodified git checkout; commit your changes first")
+    code = f"commit {commit}" if commit else "commit unknown (modified checkout)"
+    lines = [f"# Benchmarks, {now:%Y-%m-%d %H:%M} UTC, {code}", "", machine.describe(), ""]
     print("\n".join(lines))
     figures: list[Figure] = []
     has_failed = False
+    not_run = []
     with tempfile.TemporaryDirectory(dir=options.data) as directory:
         sections: list[tuple[str, Callable[[Path], list[Figure]]]] = [
             ("Physical limits", machine.limits)
@@ -98,7 +105,10 @@ def main() -> int:
             print(f"... {title.lower()}", file=sys.stderr)
             try:
                 found = measure(Path(directory))
-            except (BenchmarkError, NotAvailableError) as error:
+            except NotAvailableError as error:
+                not_run.append(f"{title}: {error}")
+                continue
+            except (BenchmarkError, SetupFailedError) as error:
                 print(f"no figures: {error}", file=sys.stderr)
                 has_failed = True
                 continue
@@ -106,10 +116,14 @@ def main() -> int:
             section = [f"## {title}", "", HEADING, *(figure.row() for figure in found), ""]
             print("\n".join(section), flush=True)
             lines += section
-    if options.keep:
+    if options.keep and commit_if_clean(ROOT) != commit:
+        print("the checkout changed during the run, so the result is not kept", file=sys.stderr)
+        has_failed = True
+    elif options.keep:
         RESULTS.mkdir(exist_ok=True)
         (RESULTS / f"{now:%Y-%m-%d-%H%M}.md").write_text("\n".join(lines))
-    return int(has_failed or any(figure.reached is False for figure in figures))
+    has_failed |= any(figure.reached is False for figure in figures)
+    return conclude(has_failed=has_failed, not_run=not_run)
 
 
 if __name__ == "__main__":

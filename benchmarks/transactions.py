@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import sys
 import time
 from collections import defaultdict, deque
 from collections.abc import Iterator, Mapping
@@ -25,7 +24,6 @@ from benchmarks.load.tool import BULK, Load, build_for_kafka
 from benchmarks.report import Figure
 from benchmarks.systems.apache_kafka import ApacheKafka
 from benchmarks.systems.system import addresses_of
-from compat.installation import NotAvailableError
 from ottla.testing.cluster_processes import ClusterProcesses
 
 PARTITIONS: Final = 3
@@ -55,22 +53,18 @@ def measure(directory: Path) -> list[Figure]:
     with _systems(directory) as systems:
         found: Rounds = defaultdict(list)
         _commit_transactions(systems, found)
-        with contextlib.suppress(NotAvailableError):
-            _produce(systems, build_for_kafka(directory), found)
+        _produce(systems, build_for_kafka(directory), found)
     return [figure for system in systems for figure in _figures(system, found)]
 
 
 @contextmanager
 def _systems(directory: Path) -> Iterator[Mapping[str, str]]:
-    """Run what can be run here; give the addresses of each by its name."""
+    """Run both systems; give the addresses of each by its name."""
     with contextlib.ExitStack() as running:
         cluster = ClusterProcesses(data_directory=directory / "transactions")
         systems = {"Ottla": running.enter_context(cluster).kafka_bootstrap}
-        try:
-            other = running.enter_context(ApacheKafka(directory, 3))
-            systems[f"{other.name} {other.version}"] = addresses_of(other.ports)
-        except NotAvailableError as error:
-            print(error, file=sys.stderr)
+        other = running.enter_context(ApacheKafka(directory, 3))
+        systems[f"{other.name} {other.version}"] = addresses_of(other.ports)
         yield systems
 
 
@@ -134,5 +128,4 @@ def _figures(system: str, found: Rounds) -> Iterator[Figure]:
     yield figure(f"{transaction}, p50", "p50", "ms")
     yield figure("... p99", "p99", "ms")
     for kind in PRODUCERS:
-        if found[system, kind]:
-            yield figure(f"{system}: 100-byte records, {kind}", kind, "records/s")
+        yield figure(f"{system}: 100-byte records, {kind}", kind, "records/s")

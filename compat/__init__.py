@@ -8,6 +8,8 @@ Every Kafka client should work with Ottla unchanged. This package shows how far 
 - :mod:`compat.suites` has one module for each kind of suite: it runs cases and reports each result;
 - ``compat/clients`` has one scenario for each client, in its own language, good as examples too;
 - :mod:`compat.expectations` reads ``expectations.toml``: every case that may fail, with a reason;
+- :mod:`compat.verdict` tells a failure from a check that could not be run, also for the
+  demonstrations, benchmarks and setup scripts;
 - :mod:`compat.page` writes ``docs/compatibility.md`` from what a run recorded.
 
 A case that is not excused must pass, or ``make compat`` fails. Running everything against Apache

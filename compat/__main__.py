@@ -1,60 +1,93 @@
 """``python -m compat``: run the suites, print a score for each, and a conclusion.
 
-Exit status 0 if nothing failed but what ``expectations.toml`` excuses, 1 otherwise.
+The exit status is 1 if a case failed that ``expectations.toml`` does not excuse. Otherwise it is
+77 if a suite or a case could not be run, and 0 if all were run.
 """
 
 from __future__ import annotations
 
 import argparse
+import datetime as dt
 import signal
 import sys
 import time
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
-from functools import partial
 from pathlib import Path
 from types import FrameType
 
-from compat import expectations, page, record, results
-from compat.expectations import Expectations
-from compat.installation import CACHE, NotAvailableError, ensure
-from compat.results import CaseResult, Outcome
+from compat import expectations, page, record
+from compat.checkout import NoCommitError, clean_commit
+from compat.installation import CACHE, ROOT
+from compat.record import Measured, Record
+from compat.runner import Runner
 from compat.scores import Score
 from compat.suites import SUITES
-from compat.suites.suite import Run, Suite
-from compat.targets import Start, external, kafka, ottla
+from compat.suites.suite import Suite
+from compat.targets import external, kafka, ottla
+from compat.verdict import conclude
 
 
-def main(arguments: Sequence[str] | None = None) -> int:
+def main(arguments: Sequence[str] | None = None, root: Path = ROOT) -> int:
     """Do what the command line asks; see ``--help``."""
-    asked = _parser().parse_args(arguments)
-    suites = _chosen(asked)
+    parser = _parser()
+    asked = parser.parse_args(arguments)
+    target: str = "external" if asked.bootstrap else asked.target
+    suites = _chosen(asked, target)
     if asked.list:
         for suite in suites:
             print(f"{suite.name:28} {suite.title}")
         return 0
-    start: Start = {"ottla": ottla, "kafka": kafka}[asked.target]
-    target_name: str = asked.target
-    if asked.bootstrap:
-        start, target_name = external(asked.bootstrap), "external"
-    directory = CACHE / "runs" / target_name
-    directory.mkdir(parents=True, exist_ok=True)
-    expected = expectations.read(target_name)
-    started_s = time.monotonic()
-    found, version = _run_all(suites, start, directory, expected, asked)
-    print(f"\n{time.monotonic() - started_s:.0f} s; output of every case in {directory}")
-    scores = [Score.of(suite, found, expected) for suite in suites]
-    for score in scores:
-        print(score)
-    bad = [line for score in scores for line in score.unexpected]
-    for line in bad:
-        print(f"UNEXPECTED {line}")
-    if asked.record or asked.update_docs:
-        whole = not asked.case and not asked.quick
-        record.merge(record.path(target_name), version, found, whole=whole)
+    is_recorded = asked.record or asked.update_docs
+    if is_recorded and (asked.case or asked.quick or asked.bootstrap):
+        parser.error("only whole suites are recorded; omit --case, --quick and --bootstrap")
+    starts = {"ottla": ottla, "kafka": kafka, "external": external(asked.bootstrap)}
+    runner = Runner(
+        start=starts[target],
+        directory=CACHE / "runs" / target,
+        expected=expectations.read(target),
+        quick=asked.quick,
+        case=asked.case,
+        jobs=asked.jobs,
+    )
+    try:
+        commit = clean_commit(root) if is_recorded else None
+        runner.directory.mkdir(parents=True, exist_ok=True)
+        started_s = time.monotonic()
+        runner.run(suites)
+        print(f"\n{time.monotonic() - started_s:.0f} s; output of every case in {runner.directory}")
+        status = report(runner, suites)
+        if commit is not None:
+            keep(runner, record.path(target), root, commit)
+    except NoCommitError as error:
+        print(f"compat: results cannot be recorded: {error}", file=sys.stderr)
+        return 1
     if asked.update_docs:
         page.write()
-    return 1 if bad else 0
+    return status
+
+
+def report(runner: Runner, suites: Sequence[Suite]) -> int:
+    """Print the score of each suite, and return the exit status."""
+    scores = [Score.of(suite, runner.found, runner.expected) for suite in suites]
+    for score in scores:
+        print(score)
+    unexpected = [line for score in scores for line in score.unexpected]
+    for line in unexpected:
+        print(f"UNEXPECTED {line}")
+    not_run = [f"{score.name}: {score.not_run}" for score in scores if score.not_run]
+    return conclude(has_failed=bool(unexpected), not_run=not_run)
+
+
+def keep(runner: Runner, file: Path, root: Path, commit: str) -> None:
+    """Record the suites that ran to their end, if the checkout is still at that commit."""
+    if (current := clean_commit(root)) != commit:
+        raise NoCommitError(f"the checkout moved from {commit} to {current}; run the suites again")
+    date = dt.datetime.now(tz=dt.UTC).date().isoformat()
+    suites = {
+        name: Measured(date=date, commit=commit, version=runner.version, seconds=round(seconds))
+        for name, seconds in runner.seconds.items()
+    }
+    record.merge(file, Record(suites=suites, results=runner.found))
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -78,7 +111,7 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
-def _chosen(asked: argparse.Namespace) -> list[Suite]:
+def _chosen(asked: argparse.Namespace, target: str) -> list[Suite]:
     names = asked.only.split(",") if asked.only else list(SUITES)
     unknown = sorted(set(names) - SUITES.keys())
     if unknown:
@@ -88,82 +121,8 @@ def _chosen(asked: argparse.Namespace) -> list[Suite]:
     return [
         suite
         for suite in SUITES.values()
-        if not suite.on_request and (suite.in_quick or not asked.quick)
+        if target in suite.targets and not suite.on_request and (suite.in_quick or not asked.quick)
     ]
-
-
-def _run_all(
-    suites: Sequence[Suite],
-    start: Start,
-    directory: Path,
-    expected: Expectations,
-    asked: argparse.Namespace,
-) -> tuple[list[CaseResult], str]:
-    """Run the suites, those that want the same kind of cluster on one cluster."""
-    found: list[CaseResult] = []
-    version = ""
-    for shape in dict.fromkeys(suite.shape for suite in suites):
-        runnable = []
-        for suite in suites:
-            if suite.shape != shape:
-                continue
-            reason = _why_not(suite, expected.target)
-            if reason is None:
-                runnable.append(suite)
-            else:
-                found.append(_told(_not_run(suite, reason)))
-        if not runnable:
-            continue
-        with start(shape, directory) as target:
-            version = target.version
-            runs = [
-                Run(
-                    suite=suite.name,
-                    target=target,
-                    directory=directory,
-                    quick=asked.quick,
-                    wanted=asked.case,
-                    why_left_out=partial(expected.why_left_out, suite.name),
-                    jobs=asked.jobs,
-                )
-                for suite in runnable
-            ]
-            # A full run has all of the machine for one suite; a quick one, for as many as jobs.
-            with ThreadPoolExecutor(asked.jobs if asked.quick else 1) as pool:
-                for some in pool.map(_run_one, runnable, runs):
-                    found.extend(some)
-                    results.save(found, directory / "results.jsonl")
-    return found, version
-
-
-def _run_one(suite: Suite, run: Run) -> list[CaseResult]:
-    print(f"\n== {suite.name}: {suite.title}, against {run.target.name}", flush=True)
-    started_s = time.monotonic()
-    found = [_told(result) for result in suite.cases(run)]
-    print(f"== {suite.name}: {time.monotonic() - started_s:.0f} s", flush=True)
-    return found
-
-
-def _why_not(suite: Suite, target: str) -> str | None:
-    if target not in suite.targets:
-        return "only for Ottla itself"
-    try:
-        for component in suite.needs:
-            ensure(component)
-    except NotAvailableError as error:
-        return str(error)
-    return None
-
-
-def _not_run(suite: Suite, reason: str) -> CaseResult:
-    return CaseResult(suite=suite.name, case="all", outcome=Outcome.NOT_RUN, detail=reason)
-
-
-def _told(result: CaseResult) -> CaseResult:
-    words = f": {result.detail}" if result.detail else ""
-    took = f" ({result.seconds:.1f} s)" if result.seconds else ""
-    print(f"{result.outcome:9} {result.suite}: {result.case}{took}{words}", flush=True)
-    return result
 
 
 def _stop(signum: int, frame: FrameType | None) -> None:

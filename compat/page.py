@@ -1,4 +1,4 @@
-"""``docs/compatibility.md``, written from what was recorded last."""
+"""``docs/compatibility.md``, written from the records; ``python -m compat.page`` rewrites it."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from compat import expectations, record
-from compat.installation import ROOT
-from compat.record import Record
+from compat.installation import KAFKA_VERSION, ROOT
+from compat.record import Measured, Record
 from compat.results import Outcome
 from compat.scores import Score
 from compat.suites import SUITES
@@ -18,14 +18,15 @@ PATH: Final = ROOT / "docs" / "compatibility.md"
 _HEAD: Final = """\
 # Compatibility with Kafka
 
-Scores of Kafka clients, and of their own test suites, against three brokers. The same cases were
-run against one node of Apache Kafka {kafka}, because some fail there too.
+Scores of Kafka clients, and of their own test suites, against three brokers. Some suites were also
+run against one node of Apache Kafka {kafka}, because some cases fail there too.
 
-`make compat DOCS=1` runs them and writes this page; `make compat ONLY=NAME` runs one suite. Last
-run: {date}. Every case: [`compat/recorded/ottla.json`](../compat/recorded/ottla.json).
+`make compat ONLY=NAME` runs one suite. With `DOCS=1` it records the result and writes this page;
+that needs an unmodified checkout and a run of the whole suite. A score holds for the date and the
+commit in its row. Every case: [`compat/recorded/ottla.json`](../compat/recorded/ottla.json).
 
-| suite | name | passed | run | left out | Apache Kafka |
-| --- | --- | --: | --: | --: | --: |
+| suite | name | passed | run | left out | measured | Apache Kafka | measured |
+| --- | --- | --: | --: | --: | --- | --: | --- |
 """
 
 _FAILED: Final = """
@@ -44,31 +45,31 @@ _LEFT_OUT: Final = """
 
 
 def write() -> None:
-    """Write the page; without a record of Ottla there is none."""
-    PATH.write_text(text())
+    """Write the page."""
+    PATH.write_text(text(record.read(record.path("ottla")), record.read(record.path("kafka"))))
 
 
-def text() -> str:
-    """Return the page."""
-    ours, theirs = record.read(record.path("ottla")), record.read(record.path("kafka"))
+def text(ours: Record, theirs: Record) -> str:
+    """Return the page for the records of Ottla and of Apache Kafka."""
     expected = {name: expectations.read(name) for name in ("ottla", "kafka")}
-    empty = Record(version="unknown", date="", results=())
-    ours, theirs = ours or empty, theirs or empty
     rows, scores = [], []
     for suite in SUITES.values():
         score = Score.of(suite, ours.results, expected["ottla"])
         reference = Score.of(suite, theirs.results, expected["kafka"])
-        if score.not_run or not score.run:
-            continue
         scores.append(score)
-        there = f"{len(reference.passed)} of {reference.run}" if reference.run else "-"
-        rows.append(
-            f"| {suite.title} | `{suite.name}` | {len(score.passed)} | {score.run} "
-            f"| {len(score.left_out)} | {there} |\n"
-        )
+        here = "- | - | - | never recorded"
+        if score.run:
+            counts = f"{len(score.passed)} | {score.run} | {len(score.left_out)}"
+            here = f"{counts} | {_when(ours.suites[suite.name])}"
+        there = "- | -"
+        if reference.run:
+            counts = f"{len(reference.passed)} of {reference.run}"
+            there = f"{counts} | {_when(theirs.suites[suite.name])}"
+        rows.append(f"| {suite.title} | `{suite.name}` | {here} | {there} |\n")
+    versions = {each.version for each in theirs.suites.values() if each.version}
     return "".join(
         [
-            _HEAD.format(date=ours.date, kafka=theirs.version),
+            _HEAD.format(kafka=" or ".join(sorted(versions)) or KAFKA_VERSION),
             *rows,
             _FAILED,
             *_failed(scores, ours, theirs),
@@ -78,6 +79,12 @@ def text() -> str:
     )
 
 
+def _when(measured: Measured) -> str:
+    commit = f"`{measured.commit}`" if measured.commit else "commit unknown"
+    note = f" ({measured.note})" if measured.note else ""
+    return f"{measured.date}, {commit}{note}"
+
+
 def _failed(scores: Sequence[Score], ours: Record, theirs: Record) -> Iterator[str]:
     """Yield a row for each case that did not pass, with its reason."""
     there = {(each.suite, each.case): each.outcome for each in theirs.results}
@@ -85,7 +92,7 @@ def _failed(scores: Sequence[Score], ours: Record, theirs: Record) -> Iterator[s
         excused = {each.case: reason for each, reason in score.excused}
         for each in ours.results:
             if each.suite == score.name and each.outcome not in (Outcome.PASSED, Outcome.LEFT_OUT):
-                why = excused.get(each.case) or f"a fault of Ottla: {each.detail}"
+                why = excused.get(each.case) or f"unexpected: {each.detail}"
                 other = there.get((each.suite, each.case), "-")
                 yield (
                     f"| `{score.name}` | {_cell(each.case)} | {each.outcome} | {other} "
@@ -102,3 +109,7 @@ def _left_out(scores: Sequence[Score]) -> Iterator[str]:
 
 def _cell(text: str) -> str:
     return text.replace("|", r"\|").replace("_", r"\_").replace("<", "&lt;").replace("\n", " ")
+
+
+if __name__ == "__main__":
+    write()

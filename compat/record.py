@@ -1,14 +1,13 @@
-"""What was found last, for each target, kept in the repository for the page.
+"""The latest complete run of each suite on each target, kept in the repository for the page.
 
-``compat/recorded/<target>.json`` has the newest result of every case; a run of some suites replaces
-the results of those and leaves the others.
+``compat/recorded/<target>.json`` has the results of every case, and for each suite the date and
+the commit of its run. A run replaces the suites that it completed and leaves the others.
 """
 
 from __future__ import annotations
 
-import datetime as dt
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Final
@@ -19,11 +18,25 @@ DIRECTORY: Final = Path(__file__).with_name("recorded")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Record:
-    """The newest results on one target."""
+class Measured:
+    """When a suite was run, and on which code."""
 
-    version: str
     date: str
+    commit: str | None
+    """Of this repository; ``None`` if it is unknown."""
+    version: str | None = None
+    """Of the target."""
+    seconds: int | None = None
+    """For the whole suite, without installation and without the start of the cluster."""
+    note: str = ""
+    """Why the commit is unknown."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Record:
+    """The latest results on one target."""
+
+    suites: Mapping[str, Measured]
     results: Sequence[CaseResult]
 
 
@@ -32,32 +45,30 @@ def path(target: str) -> Path:
     return DIRECTORY / f"{target}.json"
 
 
-def read(file: Path) -> Record | None:
-    """Read a record; ``None`` if there is none yet."""
+def read(file: Path) -> Record:
+    """Read a record; it is empty if the file does not exist."""
     if not file.exists():
-        return None
-    told = json.loads(file.read_text())
-    found = [
-        CaseResult(**{**each, "outcome": Outcome(each["outcome"])}) for each in told["results"]
-    ]
-    return Record(version=told["version"], date=told["date"], results=found)
-
-
-def merge(file: Path, version: str, found: Sequence[CaseResult], *, whole: bool) -> None:
-    """Replace what ran and keep the rest; ``whole`` says that suites were run with all cases."""
-    before = read(file)
-    ran = {(result.suite, "" if whole else result.case) for result in found}
-    kept = [
-        result
-        for result in (before.results if before else ())
-        if (result.suite, "" if whole else result.case) not in ran
-    ]
-    told = {
-        "version": version or (before.version if before else ""),
-        "date": dt.datetime.now(tz=dt.UTC).date().isoformat(),
-        "results": [
-            asdict(result) | {"seconds": round(result.seconds)} for result in (*kept, *found)
+        return Record(suites={}, results=())
+    stored = json.loads(file.read_text())
+    return Record(
+        suites={name: Measured(**each) for name, each in stored["suites"].items()},
+        results=[
+            CaseResult(**{**each, "outcome": Outcome(each["outcome"])})
+            for each in stored["results"]
         ],
+    )
+
+
+def merge(file: Path, new: Record) -> None:
+    """Replace the suites of ``new``, except those with a case that could not be run."""
+    before = read(file)
+    incomplete = {each.suite for each in new.results if each.outcome is Outcome.NOT_RUN}
+    replaced = {name: each for name, each in new.suites.items() if name not in incomplete}
+    results = [each for each in before.results if each.suite not in replaced]
+    results += [each for each in new.results if each.suite in replaced]
+    stored = {
+        "suites": {name: asdict(each) for name, each in {**before.suites, **replaced}.items()},
+        "results": [asdict(each) | {"seconds": round(each.seconds)} for each in results],
     }
     file.parent.mkdir(exist_ok=True)
-    file.write_text(json.dumps(told, indent=1) + "\n")
+    file.write_text(json.dumps(stored, indent=1) + "\n")

@@ -24,13 +24,13 @@ class Score:
     surprising: Sequence[CaseResult]
     """Passed although a failure would be excused."""
     not_run: str = ""
-    """Why there is no score."""
+    """Why the suite, or some of its cases, could not be run."""
 
     @classmethod
     def of(cls, suite: Suite, results: Sequence[CaseResult], expected: Expectations) -> Score:
         """Judge the results of one suite."""
         passed, excused, left_out, unexpected, surprising = [], [], [], [], []
-        not_run = ""
+        not_run = []
         for result in results:
             if result.suite != suite.name:
                 continue
@@ -42,7 +42,7 @@ class Score:
             elif result.outcome is Outcome.LEFT_OUT:
                 left_out.append(result)
             elif result.outcome is Outcome.NOT_RUN:
-                not_run = result.detail
+                not_run.append(result.detail or result.case)
             elif reason is not None:
                 excused.append((result, reason))
             elif result.outcome is Outcome.SKIPPED and suite.skips_by_itself:
@@ -58,7 +58,7 @@ class Score:
             left_out=left_out,
             unexpected=unexpected,
             surprising=surprising,
-            not_run=not_run,
+            not_run="; ".join(dict.fromkeys(not_run)),
         )
 
     @property
@@ -67,13 +67,15 @@ class Score:
         return len(self.passed) + len(self.excused) + len(self.unexpected)
 
     def __str__(self) -> str:
-        if self.not_run:
-            return f"{self.name:28} not run: {self.not_run}"
+        if self.not_run and not self.run:
+            return f"{self.name:28} no score"
         parts = [f"{self.name:28} {len(self.passed):3} of {self.run:3} passed"]
         if self.excused:
             parts.append(f"{len(self.excused)} excused")
         if self.unexpected:
             parts.append(f"{len(self.unexpected)} unexpected")
+        if self.not_run:
+            parts.append("incomplete")
         if self.left_out:
             parts.append(f"{len(self.left_out)} left out")
         if self.surprising:

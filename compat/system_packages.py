@@ -8,14 +8,13 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Final
 
+from compat.verdict import NotAvailableError, build_error, download_error
+
 _DAY_S: Final = 24 * 3600
-
-
-class NotAvailableError(Exception):
-    """A component cannot be had on this machine; the message says why."""
 
 
 def say(text: str) -> None:
@@ -24,26 +23,30 @@ def say(text: str) -> None:
 
 
 def run(
-    *command: str | Path, cwd: Path | None = None, environment: Mapping[str, str] | None = None
+    *command: str | Path,
+    cwd: Path | None = None,
+    environment: Mapping[str, str] | None = None,
+    error_of: Callable[[str, str], Exception] = build_error,
 ) -> str:
-    """Run a command politely and return its output; :exc:`NotAvailableError` if it fails."""
-    try:
-        done = subprocess.run(
-            ["nice", "-n", "15", *map(str, command)],
-            cwd=cwd,
-            env={**os.environ, **(environment or {})},
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            check=False,
-        )
-    except OSError as error:
-        raise NotAvailableError(f"{command[0]}: {error}") from error
+    """Run a command at low priority and return its output; a failure fails the check."""
+    done = subprocess.run(
+        ["nice", "-n", "15", *map(str, command)],
+        cwd=cwd,
+        env={**os.environ, **(environment or {})},
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        errors="replace",
+        check=False,
+    )
     if done.returncode:
-        last = (done.stderr.strip() or done.stdout.strip()).splitlines()[-8:]
         shown = " ".join(str(part) for part in command[:6])
-        raise NotAvailableError(f"`{shown}` failed: " + " / ".join(last))
+        raise error_of(f"`{shown}`", f"{done.stdout}\n{done.stderr}".strip())
     return done.stdout
+
+
+download: Final = partial(run, error_of=download_error)
+"""As :func:`run`, but an unreachable registry raises :exc:`NotAvailableError`."""
 
 
 def need_programs(packages: Mapping[str, str]) -> None:
@@ -72,7 +75,7 @@ def _install_debian(packages: Sequence[str]) -> None:
     say(f"apt-get install {names}")
     quiet = {"DEBIAN_FRONTEND": "noninteractive"}
     install = ("apt-get", "install", "-y", "-qq", "--no-install-recommends")
-    run(*as_root, *install, *packages, environment=quiet)
+    download(*as_root, *install, *packages, environment=quiet)
 
 
 def _update_debian_lists(names: str) -> Sequence[str]:
@@ -85,7 +88,7 @@ def _update_debian_lists(names: str) -> Sequence[str]:
     lists = Path("/var/lib/apt/lists")
     newest = max((path.stat().st_mtime for path in lists.glob("*_Packages*")), default=0.0)
     if time.time() - newest > _DAY_S:
-        run(*as_root, "apt-get", "update", "-qq")
+        download(*as_root, "apt-get", "update", "-qq")
     return as_root
 
 
@@ -95,7 +98,7 @@ def unpacked_debian(*packages: str) -> Callable[[Path], None]:
     def install(directory: Path) -> None:
         _update_debian_lists(" ".join(packages))
         directory.mkdir(parents=True)
-        run("apt-get", "download", "-qq", *packages, cwd=directory)
+        download("apt-get", "download", "-qq", *packages, cwd=directory)
         for archive in directory.glob("*.deb"):
             run("dpkg-deb", "-x", archive, directory)
             archive.unlink()

@@ -21,6 +21,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass
+from importlib import metadata
 from pathlib import Path
 from typing import Final
 
@@ -124,7 +125,7 @@ def ottla(shape: Shape, directory: Path) -> Iterator[Target]:
         try:
             yield Target(
                 name="ottla",
-                version=_ottla_version(),
+                version=metadata.version("ottla"),
                 bootstrap=cluster.kafka_bootstrap
                 if logins is None
                 else logins.bootstrap["SASL_PLAINTEXT"],
@@ -138,19 +139,6 @@ def ottla(shape: Shape, directory: Path) -> Iterator[Target]:
             for number, text in enumerate(words):
                 (directory / f"broker-{number}.log").write_text(text)
     shutil.rmtree(data, ignore_errors=True)
-
-
-def _ottla_version() -> str:
-    git = shutil.which("git")
-    if git is None:
-        return "working tree"
-    told = subprocess.run(
-        [git, "-C", str(Path(__file__).parent), "describe", "--always", "--dirty"],
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    return told.stdout.strip() or "working tree"
 
 
 def kafka(shape: Shape, directory: Path) -> AbstractContextManager[Target]:

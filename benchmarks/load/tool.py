@@ -16,7 +16,9 @@ from importlib.metadata import files
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from compat.installation import NotAvailableError, ensure, need_headers, need_programs
+from compat.installation import ensure
+from compat.system_packages import need_headers, need_programs, run
+from compat.verdict import NotAvailableError
 from ottla.model.replacing import replace
 
 BULK: Final = {
@@ -75,7 +77,7 @@ def _build(directory: Path, driver: str, *flags: str) -> Path:
     if not program.exists():
         need_programs({"cc": "gcc"})
         sources = (_HERE / "main.c", _HERE / f"{driver}.c")
-        subprocess.run(["cc", "-O2", "-pthread", "-o", program, *sources, *flags], check=True)
+        run("cc", "-O2", "-pthread", "-o", program, *sources, *flags)
     return program
 
 

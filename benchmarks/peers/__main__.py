@@ -7,7 +7,9 @@ make bench-peers WARM=90 SCALE=3        # a longer warm-up at most, in seconds; 
 make bench-peers ROUNDS=0 DOCS=1        # install, measure nothing; kept results into the manual
 make bench-peers QUICK=1                # whether it works, with Ottla; the figures mean nothing
 
-The status is 1 if something could not be measured, whatever the figures are.
+The status is 1 if a measurement or an installation failed, whatever the figures are. Otherwise it
+is 77 if a system is not available here; the others are measured. DOCS=1 takes only rounds that
+were all measured at one commit, in an unmodified checkout.
 """
 
 from __future__ import annotations
@@ -17,7 +19,7 @@ import signal
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -29,7 +31,10 @@ from benchmarks.systems.apache_kafka import ApacheKafka
 from benchmarks.systems.bare_brokers import BareBrokers
 from benchmarks.systems.jetstream import JetStream
 from benchmarks.systems.ottla_brokers import Ottla
-from compat.installation import ROOT, NotAvailableError
+from benchmarks.systems.system import System
+from compat.checkout import NoCommitError, clean_commit
+from compat.installation import ROOT
+from compat.verdict import NotAvailableError, SetupFailedError, conclude, status_of
 
 SCENARIOS: Final = {
     "secure": throughput.secured,
@@ -52,43 +57,63 @@ def main() -> int:
     """Measure, then report all that is kept."""
     options = _options()
     results = Results(options.out)
-    failures = _measure(options, results)
+    if options.docs and options.rounds:
+        clean_commit(ROOT)  # fail now, not after the measurements
+    failures, not_run = _measure(options, results)
     if rounds := results.read():
         text = page.report(rounds, plots.draw(rounds, options.out), with_goals=True)
         (options.out / "report.md").write_text(text)
         print(page.report(rounds, {}, with_goals=True))
         say(f"rounds, report and plots are in {options.out}")
-    if options.docs and (failures or not rounds):
-        failures.append(f"{MANUAL.name} is unchanged; ROUNDS=0 DOCS=1 writes what was measured")
+    if options.docs and (failures or not_run):
+        say(f"{MANUAL.name} is unchanged; ROUNDS=0 DOCS=1 writes what was measured")
+    elif options.docs and (reason := page.why_not_publishable(rounds)):
+        failures.append(f"{MANUAL.name} is unchanged: {reason}")
     elif options.docs:
         text = page.report(rounds, plots.draw(rounds, MANUAL.parent), with_goals=False)
         MANUAL.write_text(page.with_report(MANUAL.read_text(), text))
     for failure in failures:
         say(f"FAILED {failure}")
-    return int(bool(failures))
+    return conclude(has_failed=bool(failures), not_run=not_run)
 
 
-def _measure(options: argparse.Namespace, results: Results) -> list[str]:
+def _install(
+    kinds: Sequence[type[System]], directory: Path
+) -> tuple[list[type[System]], list[str]]:
+    """Return the systems that are available here, and the reason for each that is not."""
+    available, not_run = [], []
+    for kind in kinds:
+        try:
+            kind.install(directory)
+        except NotAvailableError as error:
+            not_run.append(f"{kind.name}: {error}")
+        else:
+            available.append(kind)
+    return available, not_run
+
+
+def _measure(options: argparse.Namespace, results: Results) -> tuple[list[str], list[str]]:
+    """Return the failures, and the reason for each system that was not run."""
     with tempfile.TemporaryDirectory(dir=options.data) as directory:
+        wanted = [KINDS[name] for name in options.systems]
+        kinds, not_run = _install(wanted, Path(directory).resolve())
         bench = Bench(
             directory=Path(directory).resolve(),
             results=results,
-            kinds=[KINDS[name] for name in options.systems],
+            kinds=kinds,
             rounds=options.rounds,
             scale=options.scale,
             warm_up_max_s=options.warm,
         )
-        for kind in bench.kinds:
-            kind.install(bench.directory)
         began_s = time.monotonic()
         try:
-            for bench.scenario in options.only if options.rounds else ():
+            for bench.scenario in options.only if options.rounds and kinds else ():
                 say(f"{bench.scenario}, after {time.monotonic() - began_s:.0f} s")
                 with bench.attempt("all systems"):
                     SCENARIOS[bench.scenario](bench)
         finally:
             bench.stop()
-        return bench.failures
+        return bench.failures, not_run
 
 
 def _options() -> argparse.Namespace:
@@ -131,9 +156,9 @@ if __name__ == "__main__":
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that brokers are ended
     try:
         sys.exit(main())
-    except NotAvailableError as error:
-        sys.exit(f"{error}\nSYSTEMS= leaves out a system that cannot be had here")
-    except BenchmarkError as error:
+    except (NotAvailableError, SetupFailedError) as error:
+        sys.exit(status_of(error))
+    except (BenchmarkError, NoCommitError) as error:
         sys.exit(str(error))
     except KeyboardInterrupt:
         sys.exit("interrupted; ROUNDS=0 reports the rounds that were finished")

@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final, TypeVar
 
@@ -19,6 +20,8 @@ from benchmarks import machine, processes
 from benchmarks.load.tool import BenchmarkError
 from benchmarks.peers.results import Results, Round
 from benchmarks.systems.system import System
+from compat.checkout import commit_if_clean
+from compat.installation import ROOT
 
 T = TypeVar("T")
 
@@ -83,6 +86,8 @@ class Bench:
     scale: float
     """Of every duration."""
     warm_up_max_s: float
+    commit: str | None = field(default_factory=lambda: commit_if_clean(ROOT))
+    """At the start of the run; a round names it only if the checkout is still the same."""
     scenario: str = ""
     failures: list[str] = field(default_factory=list)
     _running: list[System] = field(default_factory=list)
@@ -165,6 +170,8 @@ class Bench:
             doubts=doubts,
             version=system.version,
             machine=machine.describe(),
+            date=datetime.now(UTC).date().isoformat(),
+            commit=self.commit if commit_if_clean(ROOT) == self.commit else None,
         )
         self.results.add(self.scenario, found)
         say(f"  {found}")

@@ -14,7 +14,8 @@ BEGIN: Final = "<!-- begin: make bench-peers DOCS=1 -->"
 END: Final = "<!-- end: make bench-peers DOCS=1 -->"
 
 _METHOD: Final = """\
-Measured by `make bench-peers` on {machines}.
+Measured by `make bench-peers` on {machines},
+{origins}.
 A figure is the median of its rounds, with the lowest and the highest. The systems take turns, after
 a warm-up, and share the cores with one load tool: librdkafka with `acks=all`, or nats.c with a
 stream for each partition. Ottla syncs before it acknowledges; the others, by default, do not.
@@ -32,10 +33,29 @@ _MARKS: Final = f"""\
 def report(rounds: Sequence[Round], plots: Mapping[str, str], *, with_goals: bool) -> str:
     """Return Markdown; ``plots`` has the title of each by its file."""
     machines = " and on ".join(sorted({each.machine for each in rounds}))
-    parts = [_METHOD.format(machines=machines), table(rounds, with_goals=with_goals)]
+    origins = " and ".join(sorted({_origin(each) for each in rounds}))
+    method = _METHOD.format(machines=machines, origins=origins)
+    parts = [method, table(rounds, with_goals=with_goals)]
     if any(each.doubts for each in rounds):
         parts.append(_MARKS)
     return "\n".join([*parts, *(f"![{title}]({file})\n" for file, title in plots.items())])
+
+
+def _origin(found: Round) -> str:
+    commit = f"at commit `{found.commit}`" if found.commit else "at an unknown commit"
+    return f"{commit} on {found.date}" if found.date else commit
+
+
+def why_not_publishable(rounds: Sequence[Round]) -> str | None:
+    """Return why rounds may not go into the manual; ``None`` if they are all of one commit."""
+    commits = {each.commit for each in rounds}
+    if not commits:
+        return "nothing was measured"
+    if None in commits:
+        return "some rounds are of a modified checkout; measure them again in a clean one"
+    if len(commits) > 1:
+        return f"the rounds are of {len(commits)} commits; measure all scenarios at one"
+    return None
 
 
 def with_report(page: str, text: str) -> str:

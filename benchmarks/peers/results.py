@@ -32,6 +32,9 @@ class Round:
     """Why it cannot be trusted."""
     version: str = ""
     machine: str = ""
+    date: str = ""
+    commit: str | None = None
+    """Of this repository; ``None`` if the checkout was modified."""
 
     def __str__(self) -> str:
         shown = ", ".join(f"{name} {value:,.2f}" for name, value in self.figures.items())

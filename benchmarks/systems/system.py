@@ -33,7 +33,7 @@ class System(ABC):
     """Whether it acknowledges only what is synced, unless a topic has ``write.caching``."""
 
     def __init__(self, directory: Path, size: int) -> None:
-        """Install what is missing, or raise :exc:`~compat.installation.NotAvailableError`."""
+        """Install what is missing, or raise :exc:`~compat.verdict.NotAvailableError`."""
         self.program = self.install(directory)
         self.size = size
         self.home = Path(tempfile.mkdtemp(dir=directory))

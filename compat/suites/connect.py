@@ -22,10 +22,12 @@ import confluent_kafka
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from compat.connect_jars import ensure_connect
 from compat.installation import ROOT
 from compat.results import CaseResult, Outcome
-from compat.suites.suite import LAST_WORDS_MAX, Run, Suite, run_program
+from compat.suites.suite import LAST_WORDS_MAX, Run, Suite, run_program, setup_result
 from compat.targets import Shape, Start, kafka, ottla
+from compat.verdict import NOT_RUN_STATUS, NotAvailableError
 from ottla.testing.broker_process import free_port
 
 OTTLA: Final = (sys.executable, "-m", "ottla", "connect")
@@ -188,7 +190,10 @@ def _capture(run: Run, directory: Path) -> str:
     output = directory / "demo.out"
     program = (sys.executable, ROOT / "examples" / "cdc" / "demo.py")
     ended = run_program(program, output=output, time_limit_s=DEMONSTRATED_WITHIN_S, cwd=ROOT)
-    return "" if ended.status == 0 else output.read_text().strip().rpartition("\n")[2]
+    last_line = output.read_text().strip().rpartition("\n")[2]
+    if ended.status == NOT_RUN_STATUS:
+        raise NotAvailableError(last_line.removeprefix("not run: "))
+    return f"exit status {ended.status}: {last_line}" if ended.status else ""
 
 
 CASES: Final[dict[str, Callable[[Run, Path], str]]] = {
@@ -201,6 +206,7 @@ CASES: Final[dict[str, Callable[[Run, Path], str]]] = {
 
 def cases(run: Run) -> Iterator[CaseResult]:
     """Run one case after the other."""
+    ensure_connect(os.environ, print)
     for number, (case, trial) in enumerate(CASES.items()):
         if not run.wants(case):
             continue
@@ -208,7 +214,11 @@ def cases(run: Run) -> Iterator[CaseResult]:
         shutil.rmtree(directory, ignore_errors=True)
         directory.mkdir()
         began_s = time.monotonic()
-        wrong = trial(run, directory)
+        try:
+            wrong = trial(run, directory)
+        except NotAvailableError as error:
+            yield setup_result(run.suite, error, case)
+            continue
         yield CaseResult(
             suite=run.suite,
             case=case,

@@ -3,28 +3,18 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
 from typing import Final
 
-from compat.installation import ROOT
-from compat.results import CaseResult, Outcome
-from compat.suites.scenarios import TIME_LIMIT_S, parse
-from compat.suites.suite import LAST_WORDS_MAX, Run, Suite, run_program
+from compat.results import CaseResult
+from compat.suites.scenarios import run_scenario
+from compat.suites.suite import Run, Suite
 
 
-def cases(run: Run) -> Iterator[CaseResult]:
+def cases(run: Run) -> list[CaseResult]:
     """Run the scenario with the project's own interpreter, which has both clients."""
-    assert run.target.grpc is not None, "only Ottla has a gRPC door"
-    output = run.directory / "grpc.log"
+    assert run.target.grpc is not None, "only Ottla has a gRPC listener"
     command = (sys.executable, "-m", "compat.clients.grpc.scenario")
-    addresses = (run.target.bootstrap, run.target.grpc)
-    run_program((*command, *addresses), output=output, time_limit_s=TIME_LIMIT_S, cwd=ROOT)
-    text = output.read_text(errors="replace")
-    results = parse(run.suite, text)
-    yield from results
-    if not results:
-        last = " / ".join(text.strip().splitlines()[-2:])[:LAST_WORDS_MAX]
-        yield CaseResult(suite=run.suite, case="the end", outcome=Outcome.FAILED, detail=last)
+    return run_scenario(run, (*command, run.target.bootstrap, run.target.grpc))
 
 
 SUITE: Final = Suite(
@@ -32,5 +22,6 @@ SUITE: Final = Suite(
     title="Kafka's protocol and Ottla's gRPC API on the same topics",
     needs=(),
     cases=cases,
+    is_light=True,
     targets=frozenset({"ottla"}),
 )

@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import Final
 
 from compat.installation import CACHE, ROOT, node, python_of
-from compat.results import CaseResult, Outcome
+from compat.results import CaseResult
 from compat.secured import PASSWORD, USER
-from compat.suites.scenarios import parse
-from compat.suites.suite import Run, Suite, run_program
+from compat.suites.scenarios import run_scenario
+from compat.suites.suite import Run, Suite
 from compat.targets import Shape
 
 CLIENTS: Final = ROOT / "compat" / "clients"
@@ -59,19 +59,8 @@ def _programs(given: Path) -> dict[str, Sequence[str | Path]]:
 def cases(run: Run) -> Iterator[CaseResult]:
     """Run one program after another."""
     for name, program in _programs(_given(run)).items():
-        if not run.wants(name):
-            continue
-        output = run.directory / f"{run.suite}-{name}.log"
-        ended = run_program(program, output=output, time_limit_s=TIME_LIMIT_S, cwd=ROOT)
-        results = parse(run.suite, output.read_text(errors="replace"))
-        yield from results
-        if ended.timed_out or not results:
-            yield CaseResult(
-                suite=run.suite,
-                case=f"{name}: the end",
-                outcome=Outcome.TIMED_OUT if ended.timed_out else Outcome.FAILED,
-                detail="no step was done" if not results else "stopped",
-            )
+        if run.wants(name):
+            yield from run_scenario(run, program, name)
 
 
 SUITE: Final = Suite(

@@ -1,16 +1,16 @@
 """The scenarios of ``compat/clients``: programs that print a line for each step.
 
-One with a step that fails is run once more, for clients have races of their own (kafka-python 3 now
-and then does not end joining a group, with Apache Kafka too). A step that passes then says so.
+A step that fails is not retried. The scenarios of confluent-kafka, kafka-python and aiokafka use
+the clients that ``make setup`` has installed, so they download nothing.
 """
 
 from __future__ import annotations
 
-import dataclasses
 import os
 import re
 import shutil
-from collections.abc import Callable, Iterator, Sequence
+import sys
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -58,49 +58,30 @@ def parse(suite: str, output: str) -> list[CaseResult]:
     return results
 
 
-def _cases(command: Callable[[str], Sequence[str | Path]]) -> Callable[[Run], Iterator[CaseResult]]:
-    def run(this: Run) -> Iterator[CaseResult]:
-        program = command(this.target.bootstrap)
-        first = _run_once(this, program, f"{this.suite}.log")
-        if any(result.outcome in _BAD for result in first):
-            second = _run_once(this, program, f"{this.suite}-again.log")
-            yield from better(first, second)
-        else:
-            yield from first
-
-    return run
+def _cases(command: Callable[[str], Sequence[str | Path]]) -> Callable[[Run], list[CaseResult]]:
+    return lambda run: run_scenario(run, command(run.target.bootstrap))
 
 
-def better(first: Sequence[CaseResult], second: Sequence[CaseResult]) -> list[CaseResult]:
-    """Return the steps of a second run; one that failed in the first says so in its detail."""
-    before = {result.case: result for result in first if result.outcome in _BAD}
-    told = []
-    for result in second:
-        if result.outcome is Outcome.PASSED and result.case in before:
-            words = f"in a second run only; in the first: {before[result.case].detail}"
-            told.append(dataclasses.replace(result, detail=words))
-        else:
-            told.append(result)
-    return told
-
-
-def _run_once(this: Run, program: Sequence[str | Path], log: str) -> list[CaseResult]:
-    output = this.directory / log
+def run_scenario(this: Run, program: Sequence[str | Path], part: str = "") -> list[CaseResult]:
+    """Return the result of each step, and a failure if the program did not end cleanly."""
+    output = this.directory / (f"{this.suite}-{part}.log" if part else f"{this.suite}.log")
+    case = f"{part}: the end" if part else "the end"
     ended = run_program(program, output=output, time_limit_s=TIME_LIMIT_S, cwd=ROOT)
     text = output.read_text(errors="replace")
     results = parse(this.suite, text)
     if ended.timed_out:
         words = f"the scenario was stopped after {TIME_LIMIT_S:.0f} s"
-        end = CaseResult(suite=this.suite, case="the end", outcome=Outcome.TIMED_OUT, detail=words)
+        end = CaseResult(suite=this.suite, case=case, outcome=Outcome.TIMED_OUT, detail=words)
         return [*results, end]
     if not results or (ended.status and all(result.outcome not in _BAD for result in results)):
         last = " / ".join(text.strip().splitlines()[-2:])[:LAST_WORDS_MAX]
-        end = CaseResult(suite=this.suite, case="the end", outcome=Outcome.FAILED, detail=last)
+        end = CaseResult(suite=this.suite, case=case, outcome=Outcome.FAILED, detail=last)
         return [*results, end]
     return results
 
 
-def _python(module: str, component: str = "python-clients") -> Suite:
+def _python(module: str, component: str | None = None) -> Suite:
+    python = python_of(component) if component else sys.executable
     versions = {
         "confluent_kafka": f"confluent-kafka {_pinned('confluent-kafka')}, which is librdkafka",
         "kafka_python": f"kafka-python {KAFKA_PYTHON_VERSION}",
@@ -111,13 +92,12 @@ def _python(module: str, component: str = "python-clients") -> Suite:
     return Suite(
         name=module.replace("_", "-") + ("-client" if module == "kafka_python" else ""),
         title=versions[module],
-        needs=(component,),
+        needs=(component,) if component else (),
         cases=_cases(
-            lambda bootstrap: (
-                python_of(component), "-m", f"compat.clients.{module}.scenario", bootstrap,
-            )
+            lambda bootstrap: (python, "-m", f"compat.clients.{module}.scenario", bootstrap)
         ),
-    )  # fmt: skip
+        is_light=component is None,
+    )
 
 
 def _pinned(package: str) -> str:
@@ -200,6 +180,6 @@ SUITES: Final = (
         cases=_cases(_java_tools),
         in_quick=False,  # each of its commands starts a JVM
     ),
-    _python("faststream"),
+    _python("faststream", "python-clients"),
     _python("quixstreams", "quixstreams"),
 )

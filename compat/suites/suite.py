@@ -12,8 +12,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
-from compat.results import CaseResult
+from compat.results import CaseResult, Outcome
 from compat.targets import Shape, Target
+from compat.verdict import NotAvailableError, SetupFailedError
 
 LAST_WORDS_MAX: Final = 300
 """Characters of a failure's explanation that are kept; the whole is in the case's output."""
@@ -53,11 +54,21 @@ class Suite:
     """Of the cluster it wants."""
     in_quick: bool = True
     """Whether a quick run has it."""
+    is_light: bool = False
+    """Whether it mostly waits and disturbs no other suite; all such suites run at once."""
     on_request: bool = False
     """Whether it runs only when it is named: what it needs is large."""
     skips_by_itself: bool = False
     """Whether a case that it skips, with its own reason, needs no exemption."""
     targets: frozenset[str] = field(default=frozenset({"ottla", "kafka", "external"}))
+
+
+def setup_result(
+    suite: str, error: NotAvailableError | SetupFailedError, case: str = "setup"
+) -> CaseResult:
+    """Return the result of a suite or a case that could not be set up."""
+    outcome = Outcome.NOT_RUN if isinstance(error, NotAvailableError) else Outcome.FAILED
+    return CaseResult(suite=suite, case=case, outcome=outcome, detail=str(error))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -12,13 +12,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from compat.verdict import NotAvailableError
 from ottla.testing.broker_process import free_port
 
 PATIENCE_S = 30
-
-
-class MissingPartError(Exception):
-    """Something has to be installed first; the message says what."""
 
 
 class Database:
@@ -41,7 +38,7 @@ def postgres() -> Iterator[Database]:
     path = os.pathsep.join([os.environ["PATH"], *map(str, reversed(folders))])
     programs = [shutil.which(name, path=path) for name in ("initdb", "postgres", "psql")]
     if None in programs:
-        raise MissingPartError("needs PostgreSQL: sudo apt install postgresql")
+        raise NotAvailableError("needs PostgreSQL: sudo apt install postgresql")
     initdb, server, psql = map(str, programs)
     user = _user()
     with tempfile.TemporaryDirectory(prefix="ottla-cdc-") as directory:

@@ -22,12 +22,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
 from copy_table import Row, follow
-from database import Database, MissingPartError, postgres
+from database import Database, postgres
 
+from compat.connect_jars import ensure_connect
+from compat.verdict import NotAvailableError, SetupFailedError, status_of
 from ottla.client import Admin
-from ottla.connect.errors import ConnectError
-from ottla.connect.jars import cache_directory, install_jars
-from ottla.connect.java import find_java
 from ottla.testing.broker_process import free_port
 from ottla.testing.cluster_processes import ClusterProcesses
 
@@ -163,13 +162,12 @@ async def run(
 
 
 def main() -> int:
-    """Run the demonstration; 1 if the copy is not as the table."""
+    """Run the demonstration; 1 if the copy is not as the table, 77 if it cannot be run."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--quick", action="store_true", help="shorter; a missing part is no error")
+    parser.add_argument("--quick", action="store_true", help="fewer rows and shorter pauses")
     quick: bool = parser.parse_args().quick
     try:
-        java = find_java(os.environ)
-        install_jars(cache_directory(os.environ), os.environ, say=say)
+        java = ensure_connect(os.environ, say)
         say(f"starting PostgreSQL, three brokers, and Kafka Connect with {java}")
         with (
             tempfile.TemporaryDirectory(prefix="ottla-cdc-") as home,
@@ -181,9 +179,8 @@ def main() -> int:
             add = ["connect", "add", "shop", "--from", database.address, "--table", "items"]
             subprocess.run([*OTTLA, *add], env=environment, check=True)
             right = asyncio.run(run(cluster, database, environment, 3 if quick else 10))
-    except (MissingPartError, ConnectError) as error:
-        print(f"demo-cdc: not run: {error}", file=sys.stderr)
-        return 0 if quick else 1
+    except (NotAvailableError, SetupFailedError) as error:
+        return status_of(error)
     except KeyboardInterrupt:
         print("\ndemo-cdc: interrupted; what it started is gone", file=sys.stderr)
         return 130

@@ -29,7 +29,7 @@ from typing import Any
 from opensearchpy import OpenSearch, TransportError, helpers
 from servers import Server, install, nginx, opensearch, running, shipper
 
-from compat.installation import NotAvailableError
+from compat.verdict import NotAvailableError, SetupFailedError, status_of
 from ottla.testing.cluster_processes import ClusterProcesses
 
 HERE = Path(__file__).parent
@@ -160,9 +160,9 @@ def run(directory: Path, cluster: ClusterProcesses, pause_s: float) -> bool:
 
 
 def main() -> int:
-    """Run the demonstration; 1 if something is missing."""
+    """Run the demonstration; 1 if a request is missing, 77 if it cannot be run."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--quick", action="store_true", help="shorter; a missing part is no error")
+    parser.add_argument("--quick", action="store_true", help="shorter pauses")
     quick: bool = parser.parse_args().quick
     try:
         install()
@@ -172,9 +172,8 @@ def main() -> int:
             ClusterProcesses(start_timeout_s=120) as cluster,
         ):
             is_right = run(Path(directory), cluster, 2 if quick else 10)
-    except NotAvailableError as error:
-        print(f"demo-logs: not run: {error}", file=sys.stderr)
-        return 0 if quick else 1
+    except (NotAvailableError, SetupFailedError) as error:
+        return status_of(error)
     except KeyboardInterrupt:
         print("\ndemo-logs: interrupted; what it started is gone", file=sys.stderr)
         return 130

@@ -3,10 +3,11 @@
 import pytest
 
 from benchmarks.load.tool import BenchmarkError
-from benchmarks.peers.page import BEGIN, END, with_report
+from benchmarks.peers.page import BEGIN, END, report, why_not_publishable, with_report
 from benchmarks.peers.results import KAFKA, OTTLA, Results, Round
 from benchmarks.peers.table import table
 from benchmarks.report import percentile
+from ottla.model.replacing import replace
 
 
 def produced(rate, system=OTTLA, work="three produce 100", doubts=()):
@@ -89,6 +90,25 @@ def test_page_without_markers_gets_the_report_once():
 def test_page_with_broken_markers_is_refused(page):
     with pytest.raises(BenchmarkError, match="the page needs"):
         with_report(page, "new\n")
+
+
+def measured_at(*commits):
+    return [replace(produced(1), commit=commit, date="2026-01-02") for commit in commits]
+
+
+def test_report_names_the_commit_of_every_round():
+    text = report(measured_at("abc1234", None), {}, with_goals=False)
+
+    assert "at an unknown commit on 2026-01-02 and at commit `abc1234` on 2026-01-02" in text
+
+
+def test_rounds_of_one_commit_may_be_published():
+    assert why_not_publishable(measured_at("abc1234", "abc1234")) is None
+
+
+@pytest.mark.parametrize("commits", [(), (None,), ("abc1234", None), ("abc1234", "def5678")])
+def test_rounds_of_a_modified_checkout_or_of_two_commits_are_not_published(commits):
+    assert why_not_publishable(measured_at(*commits))
 
 
 def test_percentile_is_the_nearest_rank():

@@ -1,7 +1,10 @@
 """Hurt a cluster under load, again and again, and account for every record.
 
-python -m tests.chaos                      # containers if an engine runs here, else processes
+python -m tests.chaos                      # on containers
 python -m tests.chaos --rounds 20 --seed 7 --on processes
+
+Without a container engine, the first command runs on processes, which allow fewer kinds of faults,
+and reports the containers as not run (status 77).
 """
 
 from __future__ import annotations
@@ -14,12 +17,15 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
+from compat.verdict import NotAvailableError, SetupFailedError, conclude, status_of
 from ottla.model.errors import OttlaError
 from ottla.testing.broker_process import BrokerDidNotStartError
 from tests.chaos.cluster import FaultyCluster, NotHealedError
 from tests.chaos.containers import container_cluster, engine
 from tests.chaos.processes import PROCESS_FAULTS, process_cluster
 from tests.chaos.rounds import FAULTS, Fault, run_rounds
+
+_NO_ENGINE = "chaos on containers: no container engine is running; start one, or use ON=processes"
 
 
 def main() -> int:
@@ -29,16 +35,21 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=None, help="chooses the faults")
     parser.add_argument("--on", choices=["auto", "containers", "processes"], default="auto")
     options = parser.parse_args()
+    if options.rounds < 1:
+        parser.error("--rounds must be at least 1")
     seed: int = random.randrange(2**32) if options.seed is None else options.seed
     client = None if options.on == "processes" else engine()
-    if options.on == "containers" and client is None:
-        print("chaos: no container engine answers; start one, or use --on processes")
-        return 1
+    not_run = [_NO_ENGINE] if client is None and options.on != "processes" else []
+    if not_run and options.on == "containers":
+        return conclude(has_failed=False, not_run=not_run)
     where = "processes" if client is None else "containers"
     print(f"chaos: {options.rounds} rounds on three {where}, --seed {seed}", flush=True)
-    clean = asyncio.run(_run(client, options.rounds, seed))
+    try:
+        clean = asyncio.run(_run(client, options.rounds, seed))
+    except (NotAvailableError, SetupFailedError) as error:
+        return status_of(error)
     print("every record accounted for" if clean else "THE ACCOUNT IS NOT CLEAN")
-    return 0 if clean else 1
+    return conclude(has_failed=not clean, not_run=not_run)
 
 
 async def _run(client: object, rounds: int, seed: int) -> bool:

@@ -19,6 +19,7 @@ from typing import Any, Final
 
 import docker
 
+from compat.verdict import download_error
 from ottla.testing.broker_process import free_port
 
 ROOT: Final = Path(__file__).resolve().parents[2]
@@ -57,7 +58,11 @@ class ContainerCluster:
 
     def create(self) -> None:
         """Build the image, and start everything."""
-        self._client.images.build(path=str(ROOT), tag=IMAGE, rm=True)
+        try:
+            self._client.images.build(path=str(ROOT), tag=IMAGE, rm=True)
+        except docker.errors.BuildError as error:
+            log = "".join(entry.get("stream", "") for entry in error.build_log)
+            raise download_error("building the image", f"{log}\n{error}") from error
         front, back = (
             self._client.networks.create(f"{self._name}-{end}", driver="bridge")
             for end in ("front", "back")

@@ -21,7 +21,8 @@ from urllib.request import urlopen
 
 import pytest
 
-from compat.installation import NotAvailableError, ensure
+from compat.installation import ensure
+from compat.verdict import NotAvailableError
 from ottla.testing.broker_process import free_port
 
 FILES = Path(__file__).resolve().parents[2] / "monitoring"

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor
 
 from confluent_kafka import (
     TIMESTAMP_CREATE_TIME,
@@ -59,6 +60,10 @@ class Scenario:
             self.describe()
         with steps("produce with keys, headers and timestamps"):
             self.produce({})
+        # These groups mostly wait for rebalances, so they run in the background.
+        strategies = ("range", "roundrobin", "cooperative-sticky", "consumer")
+        threads = ThreadPoolExecutor(len(strategies))
+        sharing = {strategy: threads.submit(self.share, strategy) for strategy in strategies}
         for protocol in ("classic", "consumer"):
             with steps(f"consume from the beginning, in order, {protocol} group"):
                 self.consume(protocol)
@@ -70,9 +75,10 @@ class Scenario:
                 self.commit_and_resume(protocol)
         with steps("idempotent producer"):
             self.produce_idempotently()
-        for strategy in ("range", "roundrobin", "cooperative-sticky", "consumer"):
+        for strategy, shared in sharing.items():
             with steps(f"two members share partitions, one leaves ({strategy})"):
-                self.share(strategy)
+                shared.result()
+        threads.shutdown()
         with steps("offsets by timestamp"):
             self.offsets_by_timestamp()
         with steps("groups are listed, described and deleted"):

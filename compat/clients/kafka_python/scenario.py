@@ -1,11 +1,19 @@
 """What an application does with kafka-python 3, step by step.
 
 Run it with ``python -m compat.clients.kafka_python.scenario 127.0.0.1:9092``.
+
+kafka-python discards a group join that completes between two calls of ``poll``, and joins again. So
+a reader here uses one long poll, and each member of a shared group polls on its own thread.
 """
 
 from __future__ import annotations
 
 import sys
+import threading
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from typing import Any
 
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
@@ -121,7 +129,7 @@ class Scenario:
         records: list[Any] = []
 
         def enough() -> bool:
-            for some in consumer.poll(_POLL_MS).values():
+            for some in consumer.poll(PATIENCE_S * 1_000).values():
                 records.extend(some)
             return len(records) >= count
 
@@ -164,19 +172,38 @@ class Scenario:
             told = consumer.committed(partition, metadata=True)
             assert (told.offset, told.metadata) == (20, "back to 20")
 
+    @contextmanager
+    def member(self, group: str) -> Iterator[KafkaConsumer]:
+        leaving = threading.Event()
+
+        def poll() -> None:
+            while not leaving.is_set():
+                consumer.poll(_POLL_MS)
+
+        with self.consumer(group, self.topic) as consumer, ThreadPoolExecutor(1) as thread:
+            polling = thread.submit(poll)
+            try:
+                yield consumer
+            finally:
+                leaving.set()
+                polling.result()
+
     def share(self) -> None:
         group = f"{self.topic}-shared"
-        members = [self.consumer(group, self.topic) for _ in range(2)]
 
-        def sizes() -> list[int]:
-            for member in members:
-                member.poll(_POLL_MS)
+        def sizes(*members: KafkaConsumer) -> list[int]:
+            time.sleep(0.1)
             return [len(member.assignment()) for member in members]
 
-        wait_until(lambda: sizes() == [2, 2], lambda: f"partitions of each: {sizes()}")
-        members.pop().close()
-        wait_until(lambda: sizes() == [PARTITIONS], lambda: f"after one left: {sizes()}")
-        members.pop().close()
+        with self.member(group) as first:
+            with self.member(group) as second:
+                wait_until(
+                    lambda: sizes(first, second) == [2, 2],
+                    lambda: f"partitions of each: {sizes(first, second)}",
+                )
+            wait_until(
+                lambda: sizes(first) == [PARTITIONS], lambda: f"after one left: {sizes(first)}"
+            )
 
     def offsets_by_timestamp(self) -> None:
         first, second = (TopicPartition(self.topic, number) for number in (0, 1))

@@ -1,0 +1,26 @@
+"""Installs Kafka Connect for a check, and tells a missing prerequisite from a corrupt download."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Callable, Mapping
+
+from compat.verdict import NotAvailableError, download_error
+from ottla.connect.errors import ConnectError
+from ottla.connect.jars import cache_directory, install_jars
+from ottla.connect.java import find_java
+
+
+def ensure_connect(environment: Mapping[str, str], say: Callable[[str], None]) -> str:
+    """Fetch the jars and return the path of Java; raises the errors of :mod:`compat.verdict`."""
+    try:
+        java = find_java(environment)
+    except ConnectError as error:
+        raise NotAvailableError(str(error)) from error
+    try:
+        install_jars(cache_directory(environment), environment, say=say)
+    except ConnectError as error:
+        if shutil.which("mvn", path=environment.get("PATH")) is None:
+            raise NotAvailableError(str(error)) from error
+        raise download_error("installing Kafka Connect", str(error)) from error
+    return java
