@@ -232,7 +232,7 @@ class Scenario:
         consumer.close()
 
     def share(self, strategy: str) -> None:
-        group = f"{self.topic}-{strategy}"
+        group = f"{self.topic}-shared-{strategy}"
         if strategy == "consumer":
             members = [self.consumer(group, "consumer") for _ in range(2)]
         else:

@@ -129,7 +129,7 @@ class Scenario:
         records: list[Any] = []
 
         def enough() -> bool:
-            for some in consumer.poll(PATIENCE_S * 1_000).values():
+            for some in consumer.poll(PATIENCE_S * 1_000, count - len(records)).values():
                 records.extend(some)
             return len(records) >= count
 
