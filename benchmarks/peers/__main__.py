@@ -19,19 +19,18 @@ import signal
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection
 from pathlib import Path
 from typing import Final
 
 from benchmarks.load.tool import BenchmarkError
 from benchmarks.peers import authorization, failover, latency, page, plots, start, throughput
-from benchmarks.peers.bench import Bench, say
+from benchmarks.peers.bench import Bench, install, say
 from benchmarks.peers.results import Results
 from benchmarks.systems.apache_kafka import ApacheKafka
 from benchmarks.systems.bare_brokers import BareBrokers
 from benchmarks.systems.jetstream import JetStream
 from benchmarks.systems.ottla_brokers import Ottla
-from benchmarks.systems.system import System
 from compat.checkout import NoCommitError, clean_commit
 from compat.installation import ROOT
 from compat.verdict import NotAvailableError, SetupFailedError, conclude, status_of
@@ -77,26 +76,11 @@ def main() -> int:
     return conclude(has_failed=bool(failures), not_run=not_run)
 
 
-def _install(
-    kinds: Sequence[type[System]], directory: Path
-) -> tuple[list[type[System]], list[str]]:
-    """Return the systems that are available here, and the reason for each that is not."""
-    available, not_run = [], []
-    for kind in kinds:
-        try:
-            kind.install(directory)
-        except NotAvailableError as error:
-            not_run.append(f"{kind.name}: {error}")
-        else:
-            available.append(kind)
-    return available, not_run
-
-
 def _measure(options: argparse.Namespace, results: Results) -> tuple[list[str], list[str]]:
     """Return the failures, and the reason for each system that was not run."""
     with tempfile.TemporaryDirectory(dir=options.data) as directory:
         wanted = [KINDS[name] for name in options.systems]
-        kinds, not_run = _install(wanted, Path(directory).resolve())
+        kinds, not_run = install(wanted, Path(directory).resolve())
         bench = Bench(
             directory=Path(directory).resolve(),
             results=results,

@@ -22,6 +22,7 @@ from benchmarks.peers.results import Results, Round
 from benchmarks.systems.system import System
 from compat.checkout import commit_if_clean
 from compat.installation import ROOT
+from compat.verdict import NotAvailableError
 
 T = TypeVar("T")
 
@@ -175,6 +176,19 @@ class Bench:
         )
         self.results.add(self.scenario, found)
         say(f"  {found}")
+
+
+def install(kinds: Sequence[type[System]], directory: Path) -> tuple[list[type[System]], list[str]]:
+    """Return the systems that are available here, and the reason for each that is not."""
+    available, not_run = [], []
+    for kind in kinds:
+        try:
+            kind.install(directory)
+        except NotAvailableError as error:
+            not_run.append(f"{kind.name}: {error}")
+        else:
+            available.append(kind)
+    return available, not_run
 
 
 def say(text: str) -> None:

@@ -1,0 +1,27 @@
+"""A peer that is not available is reported as not run; a corrupt one fails the comparison."""
+
+import pytest
+
+from benchmarks.peers.bench import install
+from compat.verdict import NotAvailableError, SetupFailedError
+
+
+class Peer:
+    def __init__(self, name, error=None):
+        self.name, self._error = name, error
+
+    def install(self, directory):
+        if self._error:
+            raise self._error
+        return directory
+
+
+def test_missing_peer_is_reported_and_the_others_remain(tmp_path):
+    missing, present = Peer("NATS", NotAvailableError("no Go")), Peer("Ottla")
+
+    assert install([missing, present], tmp_path) == ([present], ["NATS: no Go"])
+
+
+def test_corrupt_download_of_a_peer_is_a_failure(tmp_path):
+    with pytest.raises(SetupFailedError):
+        install([Peer("NATS", SetupFailedError("wrong checksum"))], tmp_path)
