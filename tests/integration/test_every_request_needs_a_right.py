@@ -66,7 +66,6 @@ NEEDS_NO_RIGHT: dict[ApiKey, str] = {
 LISTS_WHAT_IS_SEEN = {
     ApiKey.LIST_GROUPS,
     ApiKey.LIST_TRANSACTIONS,
-    ApiKey.LIST_PARTITION_REASSIGNMENTS,
 }
 """Answered without what the client may not see."""
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import AsyncGenerator, Collection, Iterator, Mapping, Sequence
-from typing import Final, TypeVar
+from typing import Final, Protocol, TypeVar
 
 from ottla.cluster.access.authorizer import (
     CHANGE_ALLOWED,
@@ -242,6 +242,12 @@ class _VisibleNames(Mapping[TopicId, str]):
         return sum(1 for _ in self)
 
 
+class _FindTopics(Protocol[V]):
+    async def __call__(
+        self, names: Sequence[str], *, allow_auto_creation: bool
+    ) -> list[tuple[str, Result[V]]]: ...
+
+
 class AuthorizedClusterService:
     """A ``ClusterService`` that shows the topics that the caller may see, and creates others."""
 
@@ -259,10 +265,10 @@ class AuthorizedClusterService:
     async def metadata(
         self, names: Sequence[str], *, allow_auto_creation: bool
     ) -> list[tuple[str, Result[TopicDescription]]]:
-        found = await self._inner.metadata(
-            self._seen(names), allow_auto_creation=allow_auto_creation and self._may_create(names)
-        )
-        return self._with_refused(names, found) if names else visible(self._authorizer, (), found)
+        if not names:
+            found = await self._inner.metadata((), allow_auto_creation=False)
+            return visible(self._authorizer, (), found)
+        return await self._find(self._inner.metadata, names, creates=allow_auto_creation)
 
     def just_fenced(self) -> Sequence[BrokerImage]:
         return self._inner.just_fenced()
@@ -270,13 +276,7 @@ class AuthorizedClusterService:
     async def find_topics(
         self, names: Sequence[str], *, allow_auto_creation: bool
     ) -> list[tuple[str, Result[TopicImage]]]:
-        seen = self._seen(names)
-        if names and not seen:
-            return self._with_refused(names, ())
-        found = await self._inner.find_topics(
-            seen, allow_auto_creation=allow_auto_creation and self._may_create(seen)
-        )
-        return self._with_refused(names, found)
+        return await self._find(self._inner.find_topics, names, creates=allow_auto_creation)
 
     async def watch(self, names: Sequence[str]) -> AsyncGenerator[MetadataChange]:
         async for change in self._inner.watch(names):
@@ -318,21 +318,20 @@ class AuthorizedClusterService:
         sees_all = self._authorizer.allows(Operation.DESCRIBE, CLUSTER)
         return replace(change, topics=topics, more_topics=change.more_topics if sees_all else 0)
 
-    def _seen(self, names: Sequence[str]) -> list[str]:
-        return [name for name in names if self._authorizer.allows_topic(Operation.DESCRIBE, name)]
-
-    def _may_create(self, names: Sequence[str]) -> bool:
-        return all(may_create(self._authorizer, name) for name in names)
-
-    def _with_refused(
-        self, names: Sequence[str], found: Sequence[tuple[str, Result[V]]]
+    async def _find(
+        self, find: _FindTopics[V], names: Sequence[str], *, creates: bool
     ) -> list[tuple[str, Result[V]]]:
-        by_name = dict(found)
-        results: list[tuple[str, Result[V]]] = []
-        for name in names:
-            refusal = self._authorizer.refusal_of_topic(Operation.DESCRIBE, name)
-            results.append((name, by_name[name] if refusal is None else refusal))
-        return results
+        """Look up the topics that the caller may see; each is created if it may create that one."""
+        refusals = [self._authorizer.refusal_of_topic(Operation.DESCRIBE, name) for name in names]
+        parts: dict[bool, list[str]] = {}
+        for name in allowed(refusals, names):
+            parts.setdefault(creates and may_create(self._authorizer, name), []).append(name)
+        found: dict[str, Result[V]] = {}
+        for may, part in parts.items():
+            found.update(await find(part, allow_auto_creation=may))
+        return [
+            (name, refusal or found[name]) for name, refusal in zip(names, refusals, strict=True)
+        ]
 
     def _seen_by_caller(self, image: ClusterImage) -> ClusterImage:
         """Return the image as the caller may see it; kept, because every request looks at it."""

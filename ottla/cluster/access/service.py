@@ -139,7 +139,7 @@ def authorized(services: Services, authorizer: Authorizer) -> Services:
         configs=AuthorizedConfigsService(services.configs, authorizer),
         cluster=AuthorizedClusterService(cluster, authorizer),
         administration=AuthorizedAdministrationService(services.administration, authorizer),
-        groups=AuthorizedGroupsService(services.groups, authorizer),
+        groups=AuthorizedGroupsService(services.groups, authorizer, cluster),
         transactions=AuthorizedTransactionsService(services.transactions, authorizer),
         markers=AuthorizedMarkersService(services.markers, authorizer),
     )

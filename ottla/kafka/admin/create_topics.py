@@ -13,7 +13,14 @@ from ottla.cluster.api.services import Services, TopicsService
 from ottla.controller.requests import Assignment, CreatedTopic, NewTopic
 from ottla.kafka.admin.config_entries import without_value
 from ottla.kafka.handling import Api, RequestContext, Throttled, admin_timeout_ms, throttled_by
-from ottla.model.errors import InvalidConfigError, InvalidRequestError, OttlaError, Result
+from ottla.model.acls import Operation, Resource, ResourceType
+from ottla.model.errors import (
+    InvalidConfigError,
+    InvalidRequestError,
+    OttlaError,
+    Result,
+    TopicAuthorizationError,
+)
 from ottla.model.ids import BrokerId
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.create_topics import (
@@ -35,6 +42,7 @@ class CreateTopicsHandler:
     def __init__(self, services: Services) -> None:
         self._topics: TopicsService = services.topics
         self._configs: ConfigsService = services.configs
+        self._access = services.access
 
     async def __call__(
         self, context: RequestContext, request: CreateTopicsRequest
@@ -79,7 +87,12 @@ class CreateTopicsHandler:
             num_partitions=result.partitions,
             replication_factor=result.replication_factor,
         )
-        if context.api_version >= _DESCRIBED_FROM:
+        if context.api_version < _DESCRIBED_FROM:
+            return answer
+        rights = self._access.operations(Resource(ResourceType.TOPIC, name))
+        if Operation.DESCRIBE_CONFIGS not in rights:
+            answer.topic_config_error_code = TopicAuthorizationError.code
+        else:
             answer.configs = [
                 CreatableTopicConfigs(
                     name=entry.key,

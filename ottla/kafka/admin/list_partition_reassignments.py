@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from ottla.cluster.api.services import ClusterService
+from ottla.cluster.api.services import Services
 from ottla.kafka.handling import Api, RequestContext
+from ottla.model.acls import CLUSTER, Operation
+from ottla.model.errors import ClusterAuthorizationError
 from ottla.model.image import PartitionImage, TopicImage
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.list_partition_reassignments import (
@@ -19,13 +21,20 @@ from ottla.wire.messages.list_partition_reassignments import (
 class ListPartitionReassignmentsHandler:
     api = Api(ApiKey.LIST_PARTITION_REASSIGNMENTS, 0, 0)
 
-    def __init__(self, cluster: ClusterService) -> None:
-        self._cluster = cluster
+    def __init__(self, services: Services) -> None:
+        self._access = services.access
+        self._cluster = services.cluster
 
     async def __call__(
         self, _context: RequestContext, request: ListPartitionReassignmentsRequest
     ) -> ListPartitionReassignmentsResponse:
         """Answer from this broker's metadata; null asks for every topic."""
+        try:
+            self._access.check(Operation.DESCRIBE, CLUSTER)
+        except ClusterAuthorizationError as error:
+            return ListPartitionReassignmentsResponse(
+                error_code=error.code, error_message=str(error)
+            )
         topics = self._cluster.image.topics
         if request.topics is None:
             found = [_moving(topic, range(len(topic.partitions))) for topic in topics.values()]

@@ -1,0 +1,93 @@
+"""The rights that each route of the console requires: those of the requests that do the same.
+
+Kafka has no rights for connectors. Viewing them requires describe on the cluster, and changing
+them alter.
+"""
+
+from __future__ import annotations
+
+from tests.access.kafka_rows import CREATE
+from tests.access.rights import NO_RIGHT, Row
+from tests.access.secured_broker import (
+    CONNECTOR,
+    GROUP,
+    MISSING_TOPIC,
+    SECRET,
+    TOPIC,
+    TRANSACTIONAL_ID,
+    USER,
+    SecuredBroker,
+)
+from tests.console.browser import visit
+
+PLACES = {"topic": TOPIC, "group": GROUP, "partition": 0, "offset": 0, "broker": 0,
+          "connector": CONNECTOR, "name": "console.css"}  # fmt: skip
+
+
+def row(
+    route: str, requires: str, variant: str = "", /, *, shows: str = "", at: str = "", **fields: str
+) -> Row:
+    """With ``shows``, the page counts as served if it contains that text; ``at`` is a path."""
+    method, pattern = route.split()
+    path = at or pattern.replace(":path", "").format(**PLACES)
+
+    async def is_served(broker: SecuredBroker) -> bool:
+        reply = await visit(
+            broker.console, method, path, fields, authorization=broker.authorization
+        )
+        assert reply.status < 500, reply.text
+        if shows:
+            return reply.status == 200 and shows in reply.text
+        return reply.status < 400 or f"User:{USER} may not" not in reply.text
+
+    return Row(route, requires, is_served, variant)
+
+
+RECORD = "/topics/{topic}/records/{partition}/{offset}"
+
+CONSOLE_ROWS = [
+    row("GET /", NO_RIGHT, shows="<html"),
+    row("GET /login", NO_RIGHT),
+    row("GET /static/{name}", NO_RIGHT),
+
+    row("GET /topics", "describe topic", shows=f"/topics/{TOPIC}"),
+    row("GET /new-topic", CREATE, name=MISSING_TOPIC),
+    row("POST /topics", CREATE, name=TOPIC),
+    row("GET /topics/{topic}", "describe topic"),
+    row("POST /topics/{topic}", "alter_configs topic", key="retention.bytes", reset="1"),
+    row("GET /topics/{topic}/enlarge", "alter topic", partitions="2"),
+    row("POST /topics/{topic}/enlarge", "alter topic", partitions="1"),
+    row("GET /topics/{topic}/empty", "describe topic"),
+    row("POST /topics/{topic}/empty", "delete topic", confirm=TOPIC, ends="0:0"),
+    row("GET /topics/{topic}/delete", "describe topic"),
+    row("POST /topics/{topic}/delete", "delete topic",
+        at=f"/topics/{MISSING_TOPIC}/delete", confirm=MISSING_TOPIC),
+
+    row("GET /topics/{topic}/records", "read topic", shows=SECRET, **{"from": "start"}),
+    row("POST /topics/{topic}/records", "write topic", value="x"),
+    row(f"GET {RECORD}", "read topic", shows=SECRET),
+    row(f"GET {RECORD}/value", "read topic", shows=SECRET),
+    row(f"GET {RECORD}/again", "read topic"),
+    row(f"POST {RECORD}/again", "read topic and write topic", to=TOPIC),
+
+    row("GET /groups", "describe group or describe cluster", shows=f"/groups/{GROUP}"),
+    row("GET /groups/{group:path}", "describe group"),
+    row("GET /reset-group", "describe group and describe topic",
+        group=GROUP, topic=TOPIC, to="start"),
+    row("POST /reset-group", "read group and read topic", group=GROUP, offsets=f"{TOPIC}:0:0"),
+    row("GET /transactions", "describe transactional_id", shows=TRANSACTIONAL_ID, all="1"),
+    row("POST /transactions", "alter cluster and describe transactional_id", id=TRANSACTIONAL_ID),
+
+    row("GET /connectors", "describe cluster", shows=CONNECTOR),
+    row("GET /connectors/{connector}", "describe cluster"),
+    row("POST /connectors/{connector}", "alter cluster", action="resume"),
+    row("GET /access", "describe cluster"),
+    row("POST /access/users", "alter cluster", name="bob", remove="1"),
+    row("POST /access/rules", "alter cluster",
+        user="bob", operation="read", type="topic", name=TOPIC),
+    row("GET /quotas", "describe_configs cluster"),
+    row("POST /quotas", "alter_configs cluster", user="bob", key="producer_byte_rate", remove="1"),
+    row("GET /brokers", "describe cluster"),
+    row("GET /brokers/{broker}", "describe_configs cluster"),
+    row("POST /brokers/{broker}", "alter_configs cluster", key="log.retention.ms", reset="1"),
+]  # fmt: skip

@@ -1,0 +1,233 @@
+"""The rights that each gRPC method requires: those of the Kafka request that does the same.
+
+Methods without such a request follow the manual: describe on the cluster to look at brokers, and
+alter on the cluster to change them or to abort another client's transaction.
+"""
+
+from __future__ import annotations
+
+import importlib
+import pkgutil
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import grpc
+from google.protobuf.message import Message
+from google.protobuf.message_factory import GetMessageClass
+
+import ottla.v1
+from tests.access.kafka_rows import (
+    AUTO_CREATE,
+    CREATE,
+    REJECTIONS,
+    TRANSACTIONAL_BATCH,
+    UNKNOWN_BROKER,
+    UNKNOWN_PRODUCER,
+    batch,
+)
+from tests.access.rights import NO_RIGHT, Row
+from tests.access.secured_broker import (
+    ACTIVE_GROUP,
+    GROUP,
+    MISSING_GROUP,
+    MISSING_TOPIC,
+    SECRET,
+    TOPIC,
+    TRANSACTIONAL_ID,
+    SecuredBroker,
+)
+
+METHODS = {
+    f"{service.name}.{method.name}": method
+    for module in pkgutil.iter_modules(ottla.v1.__path__)
+    if module.name.endswith("_pb2")
+    for service in importlib.import_module(
+        f"ottla.v1.{module.name}"
+    ).DESCRIPTOR.services_by_name.values()
+    for method in service.methods
+}
+
+BETWEEN_BROKERS = {
+    "Controller.Session",
+    "Controller.Submit",
+    "Lags.MeasureLags",
+    "Quorum.Link",
+    "Replication.Follow",
+    "TransactionMarkers.AddPartitions",
+    "TransactionMarkers.WriteMarkers",
+}
+"""Brokers are not subject to rules."""
+
+
+def open_call(broker: SecuredBroker, name: str, fields: dict[str, Any], authorization: str = ""):
+    method = METHODS[name]
+    request = GetMessageClass(method.input_type)(**fields)
+    kind = "_".join(
+        "stream" if streams else "unary"
+        for streams in (method.client_streaming, method.server_streaming)
+    )
+    return getattr(broker.channel, kind)(
+        f"/{method.containing_service.full_name}/{method.name}",
+        request_serializer=type(request).SerializeToString,
+        response_deserializer=GetMessageClass(method.output_type).FromString,
+    )(
+        iter([request]) if method.client_streaming else request,
+        metadata=[("authorization", authorization or broker.authorization)],
+        timeout=20,
+    )
+
+
+async def call(broker: SecuredBroker, name: str, /, **fields: Any) -> Any:
+    """Call a method as the user; return the first response, or the status of a failure."""
+    opened = open_call(broker, name, fields)
+    try:
+        return await (opened.read() if METHODS[name].server_streaming else opened)
+    except grpc.aio.AioRpcError as error:
+        return error.code()
+    finally:
+        opened.cancel()
+
+
+def error_codes(message: Message) -> Iterator[int]:
+    for field, value in message.ListFields():
+        for each in value if field.is_repeated else [value]:
+            if isinstance(each, Message):
+                yield from [each.code] if field.message_type.name == "Error" else error_codes(each)
+
+
+def is_accepted(response: Any) -> bool:
+    if isinstance(response, grpc.StatusCode):
+        assert response.name not in {"UNAUTHENTICATED", "INTERNAL", "DEADLINE_EXCEEDED"}
+        return response is not grpc.StatusCode.PERMISSION_DENIED
+    return set(error_codes(response)).isdisjoint(REJECTIONS.values())
+
+
+def row(
+    name: str,
+    requires: str,
+    variant: str = "",
+    /,
+    *,
+    shows: str = "",
+    before: Callable[[SecuredBroker], Any] | None = None,
+    **fields: Any,
+) -> Row:
+    """With ``shows``, the call counts as served if the response contains that text."""
+
+    async def is_served(broker: SecuredBroker) -> bool:
+        if before is not None:
+            await before(broker)
+        response = await call(broker, name, **fields)
+        return shows in str(response) if shows else is_accepted(response)
+
+    return Row(name, requires, is_served, variant)
+
+
+async def creates_by_metadata(broker: SecuredBroker) -> bool:
+    name = broker.unused_topic_name()
+    await call(broker, "Cluster.GetMetadata", topics=[name], allow_auto_creation=True)
+    return await broker.was_created(name)
+
+
+def config_rows(name: str, operation: str, **fields: Any) -> list[Row]:
+    kinds = (("topic", "TOPIC", TOPIC), ("cluster", "BROKER", "0"), ("group", "GROUP", GROUP))
+    return [
+        row(name, f"{operation} {resource}", kind,
+            resources=[{"resource": {"type": kind, "name": named}}], **fields)
+        for resource, kind, named in kinds
+    ]  # fmt: skip
+
+
+PARTITIONS = [{"topic": TOPIC}]
+APPEND = {"acks": -1, "partitions": [{"topic": TOPIC, "batches": batch()}]}
+APPEND_IN_TRANSACTION = {
+    "acks": -1,
+    "transactional_id": TRANSACTIONAL_ID,
+    "partitions": [{"topic": TOPIC, "batches": TRANSACTIONAL_BATCH}],
+}
+TRANSACTION = {"transactional_id": TRANSACTIONAL_ID}
+BOBS_RULE = {"resource_type": 2, "name": TOPIC, "pattern_type": 3, "principal": "User:bob",
+             "host": "*", "operation": 3, "permission": 3}  # fmt: skip
+STRANGER = {"group_id": GROUP, "member_id": "stranger", "member_epoch": 1}
+
+GRPC_ROWS = [
+    row("Log.Produce", "write topic", **APPEND),
+    row("Log.ProduceStream", "write topic", **APPEND),
+    row("Log.Produce", "write topic and write transactional_id", "in a transaction",
+        **APPEND_IN_TRANSACTION),
+    row("Log.ProduceStream", "write topic and write transactional_id", "in a transaction",
+        **APPEND_IN_TRANSACTION),
+    row("Log.Fetch", "read topic", partitions=PARTITIONS),
+    row("Log.Fetch", "read topic", "returns records", partitions=PARTITIONS, shows=SECRET),
+    row("Log.FetchStream", "read topic", partitions=PARTITIONS, credit_bytes=1 << 20, shows=SECRET),
+    row("Log.ListOffsets", "describe topic", partitions=[{"topic": TOPIC, "latest": True}]),
+    row("Log.DeleteRecords", "delete topic", partitions=PARTITIONS),
+    row("Log.InitProducerId", "write topic or idempotent_write cluster")._replace(on_any_name=True),
+
+    row("Transactions.FindCoordinator", "describe transactional_id", **TRANSACTION),
+    row("Transactions.InitProducer", "write transactional_id", timeout_ms=10_000, **TRANSACTION),
+    row("Transactions.End", "write transactional_id",
+        producer={"producer_id": UNKNOWN_PRODUCER}, **TRANSACTION),
+    row("Transactions.List", "describe transactional_id", shows=TRANSACTIONAL_ID),
+    row("Transactions.Describe", "describe transactional_id", **TRANSACTION),
+    row("Transactions.Abort", "alter cluster", **TRANSACTION),
+
+    row("Groups.FindCoordinator", "describe group", group_id=GROUP),
+    row("Groups.Heartbeat", "read group", **STRANGER),
+    row("Groups.Heartbeat", "read group and describe topic", "that subscribes",
+        subscription={"topics": [TOPIC]}, **STRANGER),
+    row("Groups.CommitOffsets", "read group and read topic", group_id=GROUP, partitions=PARTITIONS),
+    row("Groups.CommitOffsets", "write transactional_id and read group and read topic",
+        "in a transaction", group_id=GROUP, partitions=PARTITIONS,
+        transaction={"producer_id": UNKNOWN_PRODUCER, **TRANSACTION}),
+    row("Groups.FetchOffsets", "describe group and describe topic",
+        group_id=GROUP, partitions=PARTITIONS),
+    row("Groups.FetchOffsets", "describe group and describe topic", "of all topics",
+        group_id=GROUP, shows=TOPIC),
+    row("Groups.DeleteOffsets", "delete group and read topic",
+        group_id=GROUP, partitions=[{"topic": MISSING_TOPIC}]),
+    row("Groups.ListGroups", "describe group or describe cluster", shows=GROUP),
+    row("Groups.DescribeGroup", "describe group", group_id=GROUP),
+    row("Groups.DescribeGroup", "describe group and describe topic", "with an assignment",
+        group_id=ACTIVE_GROUP, before=SecuredBroker.join_active_group),
+    row("Groups.DeleteGroup", "delete group", group_id=MISSING_GROUP),
+
+    row("Topics.CreateTopics", CREATE, topics=[{"name": MISSING_TOPIC}], validate_only=True),
+    row("Topics.DeleteTopics", "delete topic", names=[MISSING_TOPIC]),
+    row("Topics.CreatePartitions", "alter topic",
+        topics=[{"name": TOPIC, "partitions": 2}], validate_only=True),
+    row("Topics.DescribeTopics", "describe topic", names=[TOPIC]),
+    row("Topics.DescribeTopics", "describe topic", "all", shows=TOPIC),
+    *config_rows("Configs.DescribeConfigs", "describe_configs"),
+    *config_rows("Configs.AlterConfigs", "alter_configs", validate_only=True),
+
+    row("Cluster.GetMetadata", "describe topic", topics=[TOPIC]),
+    row("Cluster.GetMetadata", "describe topic", "of all topics", shows=TOPIC),
+    Row("Cluster.GetMetadata", AUTO_CREATE, creates_by_metadata, "creates a topic"),
+    row("Cluster.WatchMetadata", "describe topic", topics=[TOPIC]),
+    row("Cluster.WatchMetadata", "describe topic", "of all topics", shows=TOPIC),
+    row("Cluster.DescribeCluster", NO_RIGHT),
+    row("Cluster.DescribeCluster", "describe topic", "counts topics", shows="\ntopics:"),
+    row("Cluster.ListRecentChanges", "describe topic", shows=TOPIC),
+    row("Cluster.DescribeBroker", "describe cluster"),
+    row("Cluster.DescribeQuorum", "describe cluster"),
+    row("Cluster.PlanRebalancing", "describe cluster"),
+    row("Cluster.ListReportedLogs", "describe cluster"),
+    row("Cluster.Reassign", "alter cluster", partitions=PARTITIONS),
+    row("Cluster.ElectLeaders", "alter cluster", partitions=PARTITIONS),
+    row("Cluster.SetDraining", "alter cluster", broker_id=UNKNOWN_BROKER),
+    row("Cluster.UnregisterBroker", "alter cluster", broker_id=UNKNOWN_BROKER),
+    row("Cluster.ReadmitVoter", "alter cluster", broker_id=UNKNOWN_BROKER, directory_id=b"d" * 16),
+    row("Cluster.RaiseMetadataLevel", "alter cluster", validate_only=True),
+
+    row("AccessControl.CreateAcls", "alter cluster", acls=[BOBS_RULE]),
+    row("AccessControl.DeleteAcls", "alter cluster", filters=[BOBS_RULE]),
+    row("AccessControl.ListAcls", "describe cluster", filter=BOBS_RULE),
+    row("AccessControl.TestAccess", "describe cluster",
+        principal="User:bob", operation=3, resource_type=2),
+    row("AccessControl.ListUsers", "describe cluster"),
+    row("AccessControl.AlterUsers", "alter cluster", changes=[{"user": "bob", "mechanism": 1}]),
+    row("AccessControl.ListQuotas", "describe_configs cluster"),
+    row("AccessControl.AlterQuotas", "alter_configs cluster",
+        owner={"user": "bob"}, remove=["producer_byte_rate"]),
+]  # fmt: skip

@@ -1,0 +1,157 @@
+"""A whole broker in this process that enforces rules, with one user whose rights a test sets.
+
+The user keeps its connections while its rights change, as real clients do.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+from typing import Any
+
+import grpc
+
+from ottla.broker.lifecycle import Broker
+from ottla.cli.server.console import console_of
+from ottla.client import Admin, NewTopic, Producer
+from ottla.config.broker_config import broker_config
+from ottla.model.acls import Acl, AclFilter, Operation, PatternType, Permission, ResourceType
+from ottla.model.ids import TopicPartition
+from ottla.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
+from ottla.wire.messages.sasl_authenticate import SaslAuthenticateRequest
+from ottla.wire.messages.sasl_handshake import SaslHandshakeRequest
+from tests.access.rights import Holding
+from tests.cluster.world import SlowDisk
+from tests.console.browser import basic
+from tests.kafka.network.servers import Client
+
+USER, PASSWORD = "ann", "correct horse"
+TOPIC, GROUP, TRANSACTIONAL_ID = "orders", "billing", "checkout"
+"""Rights are on these prefixes. Each also exists under exactly that name."""
+MISSING_TOPIC, MISSING_GROUP = f"{TOPIC}-missing", f"{GROUP}-missing"
+ACTIVE_GROUP = f"{GROUP}-active"
+SECRET = "the content of a record"
+CONNECTOR = "inventory"
+
+NAMES = {"topic": TOPIC, "group": GROUP, "transactional_id": TRANSACTIONAL_ID}
+OTHER_NAMES = {"topic": GROUP, "group": TRANSACTIONAL_ID, "transactional_id": TOPIC}
+
+SETTINGS = {
+    "grpc.listen": "127.0.0.1:0",
+    "http.listen": "127.0.0.1:0",
+    "listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0",
+    "log.dir": "/data/broker-0",
+    "num.partitions": "1",
+    "offsets.topic.num.partitions": "1",
+    "transaction.state.log.num.partitions": "1",
+    "group.initial.rebalance.delay.ms": "0",
+    "auto.create.topics.enable": "true",
+    "authorizer.enable": "true",
+    "super.users": "User:ANONYMOUS",
+}
+
+
+def rule(right: str, name: str = "", **changes: Any) -> Acl:
+    """Return a rule that gives the user a right."""
+    operation, resource = right.split()
+    is_cluster = resource == "cluster"
+    return Acl(
+        ResourceType[resource.upper()],
+        "kafka-cluster" if is_cluster else name or NAMES[resource],
+        PatternType.LITERAL if is_cluster else PatternType.PREFIXED,
+        f"User:{USER}",
+        "*",
+        Operation[operation.upper()],
+        Permission.ALLOW,
+    )._replace(**changes)
+
+
+async def exchange(client: Client, request: Any, version: int) -> Any:
+    client.send(request, version)
+    return (await client.receive(request.API_KEY, version))[1]
+
+
+class SecuredBroker:
+    """``admin`` and ``admin_kafka`` belong to a super user; the other clients to the user."""
+
+    def __init__(self, connect_worker: str) -> None:
+        self.config = broker_config({**SETTINGS, "http.console.connect.worker": connect_worker})
+        self.broker = Broker(self.config, file_system=SlowDisk(seed=0))
+        self.console = console_of(self.config, self.broker)
+        self.authorization = basic(USER, PASSWORD)
+        self._numbers = itertools.count()
+        self._connections: list[Client] = []
+
+    async def start(self) -> None:
+        address = str((await self.broker.start()).grpc)
+        self.channel = grpc.aio.insecure_channel(address)
+        self.admin = Admin(address)
+        await self.admin.start()
+        await self.admin.set_password(USER, PASSWORD)
+        self.topic_id = await self.create_topic(TOPIC)
+        async with (
+            Producer(address, transactional_id=TRANSACTIONAL_ID) as producer,
+            producer.transaction(),
+        ):
+            await producer.send_and_wait(TOPIC, SECRET.encode())
+        await self.admin.alter_group_offsets(GROUP, {TopicPartition(TOPIC, 0): 0})
+        self.admin_kafka = await self.connect("PLAINTEXT")
+        self.kafka = await self.connect()
+        assert (await self.log_in(self.kafka)).error_code == 0
+
+    async def stop(self) -> None:
+        for connection in self._connections:
+            connection.writer.close()
+        await self.admin.stop()
+        await self.channel.close(None)
+        await self.broker.stop()
+
+    async def connect(self, listener: str = "SASL_PLAINTEXT") -> Client:
+        port = self.broker.addresses.kafka[listener].port
+        self._connections.append(Client(*await asyncio.open_connection("127.0.0.1", port)))
+        return self._connections[-1]
+
+    async def log_in(self, client: Client, user: str = USER, password: str = PASSWORD) -> Any:
+        await exchange(client, SaslHandshakeRequest(mechanism="PLAIN"), 1)
+        proof = f"\0{user}\0{password}".encode()
+        return await exchange(client, SaslAuthenticateRequest(auth_bytes=proof), 2)
+
+    async def grant(self, held: Holding) -> None:
+        """Replace all rules."""
+        names = OTHER_NAMES if held.on_other_names else NAMES
+        await self.set_rules(
+            *(rule(right, names.get(right.split()[1], "")) for right in held.allowed),
+            *(rule(right, permission=Permission.DENY) for right in held.denied),
+        )
+
+    async def set_rules(self, *rules: Acl) -> None:
+        await self.admin.delete_acls(AclFilter())
+        if rules:
+            await self.admin.create_acls(rules)
+
+    def unused_topic_name(self) -> str:
+        return f"{TOPIC}-{next(self._numbers)}"
+
+    async def create_topic(self, name: str) -> Any:
+        await self.admin.create_topics([NewTopic(name, partitions=1)])
+        return (await self.admin.describe_topics([name]))[0].topic_id
+
+    async def was_created(self, name: str) -> bool:
+        """Return whether a topic exists, and delete it."""
+        exists = name in await self.admin.list_topics()
+        if exists:
+            await self.admin.delete_topics([name])
+        return exists
+
+    async def join_active_group(self) -> None:
+        """Give ``ACTIVE_GROUP`` a member that is assigned the topic."""
+        request = ConsumerGroupHeartbeatRequest(
+            group_id=ACTIVE_GROUP,
+            member_id="member",
+            member_epoch=0,
+            rebalance_timeout_ms=60_000,
+            subscribed_topic_names=[TOPIC],
+            topic_partitions=[],
+        )
+        response = await exchange(self.admin_kafka, request, 1)
+        assert response.assignment.topic_partitions, response

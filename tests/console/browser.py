@@ -1,0 +1,67 @@
+"""Sends requests to the console's ASGI application, without a socket."""
+
+from __future__ import annotations
+
+import base64
+from typing import Any, NamedTuple
+from urllib.parse import urlencode
+
+
+class Reply(NamedTuple):
+    status: int
+    headers: dict[str, str]
+    text: str
+
+
+def basic(user: str, password: str) -> str:
+    return "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()
+
+
+def routes_of(application: Any) -> set[str]:
+    """Return every route as ``"GET /topics/{topic}"``."""
+    return {
+        f"{method} {route.path}"
+        for route in application.routes
+        for method in route.methods - {"HEAD"}
+    }
+
+
+async def visit(
+    application: Any,
+    method: str,
+    path: str,
+    fields: dict[str, str] | None = None,
+    *,
+    server: str = "127.0.0.1",
+    **headers: str,
+) -> Reply:
+    """Send ``fields`` as the form of a POST, or as the query of another method."""
+    encoded = urlencode(fields or {}).encode()
+    body, query = (encoded, b"") if method == "POST" else (b"", encoded)
+    scope = {
+        "type": "http",
+        "method": method,
+        "scheme": "http",
+        "path": path,
+        "query_string": query,
+        "server": (server, 8092),
+        "headers": [
+            (name.replace("_", "-").encode(), value.encode())
+            for name, value in {"host": "localhost:8092", **headers}.items()
+        ],
+    }
+    sent = []
+
+    async def receive():
+        return {"type": "http.request", "body": body}
+
+    async def send(message):
+        sent.append(message)
+
+    await application(scope, receive, send)
+    start, *parts = sent
+    return Reply(
+        start["status"],
+        {name.decode(): value.decode() for name, value in start["headers"]},
+        b"".join(part["body"] for part in parts).decode(),
+    )
