@@ -4,6 +4,7 @@ READY := .venv/.ready
 STREAMS := .venv-streams/.ready
 WAREHOUSE := .venv-warehouse/.ready
 BENCH := .venv/.bench
+MUTANTS := .venv/.mutants
 
 # Tests start hundreds of processes. Where images set this, each would compile the package anew.
 unexport PYTHONDONTWRITEBYTECODE
@@ -25,6 +26,9 @@ $(WAREHOUSE): $(READY) scripts/setup-warehouse examples/warehouse/requirements.t
 
 $(BENCH): $(READY)
 	@.venv/bin/python -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[bench]' && touch $@
+
+$(MUTANTS): $(READY)
+	@$(PY) -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[mutants]' && touch $@
 
 setup: $(READY)      ## make .venv with the project and its tools
 
@@ -102,6 +106,12 @@ simulate: $(READY)   ## whole clusters in simulated time; SEEDS=1-200
 chaos: $(READY)      ## hurt three brokers under load, in containers where an engine runs; ROUNDS=12
 	@$(PY) -m tests.chaos --rounds $(or $(ROUNDS),12) $(if $(SEED),--seed $(SEED)) $(if $(ON),--on $(ON))
 
+.PHONY: mutants
+mutants: $(MUTANTS)  ## do the tests notice small mistakes? SEED=1 COUNT=100 PACKAGES=access[,..] ONLY=MUTANT[,..]
+	@$(PY) -m pytest -q tests/mutants/checks.py
+	@$(PY) -m tests.mutants $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \
+	  $(if $(PACKAGES),--packages $(PACKAGES)) $(if $(ONLY),--only $(ONLY))
+
 bench: $(READY)      ## append, fetch and end-to-end figures, with the machine's limits beside them
 	@$(PY) -m benchmarks.run
 
@@ -115,4 +125,4 @@ compat: $(READY)     ## other people's clients and tests; ONLY=SUITE[,..] CASE=X
 	  $(if $(DOCS),--update-docs) $(if $(TARGET),--target $(TARGET)) $(if $(JOBS),--jobs $(JOBS))
 
 clean:               ## remove what was made
-	@rm -rf .venv .venv-streams .venv-warehouse .mypy_cache .ruff_cache .pytest_cache .hypothesis .releases build *.egg-info
+	@rm -rf .venv .venv-streams .venv-warehouse .mypy_cache .ruff_cache .pytest_cache .hypothesis .mutants .releases build *.egg-info
