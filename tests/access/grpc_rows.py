@@ -59,7 +59,7 @@ BETWEEN_BROKERS = {
 """Brokers are not subject to rules."""
 
 
-def open_call(broker: SecuredBroker, name: str, fields: dict[str, Any], authorization: str = ""):
+def open_call(broker: SecuredBroker, name: str, /, authorization: str = "", **fields: Any) -> Any:
     method = METHODS[name]
     request = GetMessageClass(method.input_type)(**fields)
     kind = "_".join(
@@ -79,7 +79,7 @@ def open_call(broker: SecuredBroker, name: str, fields: dict[str, Any], authoriz
 
 async def call(broker: SecuredBroker, name: str, /, **fields: Any) -> Any:
     """Call a method as the user; return the first response, or the status of a failure."""
-    opened = open_call(broker, name, fields)
+    opened = open_call(broker, name, **fields)
     try:
         return await (opened.read() if METHODS[name].server_streaming else opened)
     except grpc.aio.AioRpcError as error:

@@ -109,13 +109,16 @@ async def served_versions(broker: SecuredBroker) -> dict[str, range]:
     return _versions
 
 
-async def send(broker: SecuredBroker, key: str, version: int, /, **values: Any) -> Any:
-    """Send a request as the user; return the response."""
+def request_class(key: str) -> Any:
     api = APIS[ApiKey[key]]
-    kind = getattr(
+    return getattr(
         importlib.import_module(f"ottla.wire.messages.{api.module}"), f"{api.name}Request"
     )
-    request = filled(kind, version, {**VALUES, "topic_id": broker.topic_id, **values})
+
+
+async def send(broker: SecuredBroker, key: str, version: int, /, **values: Any) -> Any:
+    """Send a request as the user; return the response."""
+    request = filled(request_class(key), version, {**VALUES, "topic_id": broker.topic_id, **values})
     return await exchange(broker.kafka, request, version)
 
 

@@ -74,8 +74,8 @@ async def exchange(client: Client, request: Any, version: int) -> Any:
 class SecuredBroker:
     """``admin`` and ``admin_kafka`` belong to a super user; the other clients to the user."""
 
-    def __init__(self, connect_worker: str) -> None:
-        self.config = broker_config({**SETTINGS, "http.console.connect.worker": connect_worker})
+    def __init__(self, settings: dict[str, str]) -> None:
+        self.config = broker_config({**SETTINGS, **settings})
         self.broker = Broker(self.config, file_system=SlowDisk(seed=0))
         self.console = console_of(self.config, self.broker)
         self.authorization = basic(USER, PASSWORD)

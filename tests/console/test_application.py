@@ -1,0 +1,118 @@
+"""Every route of the console applies the guards before it contacts the broker."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from ottla.cli.server.console import console_of
+from ottla.config.broker_config import broker_config
+from ottla.console.application import console
+from tests.console.browser import basic, routes_of, visit
+
+PASSED = 503
+"""The broker of these consoles has not started; a request that passes the guards is told so."""
+
+CONSOLE = console(lambda: None, names={"kafka.example"})
+PAGES = sorted(routes_of(CONSOLE) - {"GET /static/{name}"})
+CHANGES = [route for route in PAGES if route.startswith("POST")]
+CLIENT_CERTIFICATES = {
+    "ssl.certificate.location": "/broker.pem",
+    "ssl.key.location": "/broker-key.pem",
+    "ssl.ca.location": "/ca.pem",
+}
+
+
+class UnstartedBroker:
+    is_started = False
+
+
+def configured(settings):
+    return console_of(broker_config({"log.dir": "/data", **settings}), UnstartedBroker())
+
+
+async def statuses(application, routes, **headers):
+    found = set()
+    for route in routes:
+        method, pattern = route.split()
+        found.add(
+            (await visit(application, method, re.sub("{.*?}", "0", pattern), **headers)).status
+        )
+    return found
+
+
+async def test_no_route_serves_an_unknown_host_even_after_a_known_one():
+    assert 403 not in await statuses(CONSOLE, PAGES, host="kafka.example:8092")
+    assert await statuses(CONSOLE, PAGES, host="other.example:8092") == {403}
+    assert await statuses(CONSOLE, ["HEAD /"], host="other.example:8092") == {403}
+
+
+@pytest.mark.parametrize(
+    "headers",
+    [
+        {"origin": "http://other.example"},
+        {"origin": "http://localhost:8092.other.example"},
+        {"origin": "http://kafka.example:8092"},
+        {"sec_fetch_site": "cross-site"},
+        {"origin": "http://localhost:8092", "sec_fetch_site": "cross-site"},
+        {"origin": "http://other.example", "sec_fetch_site": "same-origin"},
+        {"origin": "http://other.example", "authorization": basic("ann", "secret")},
+        {"origin": "http://other.example", "host": "other.example"},
+    ],
+)
+async def test_no_change_is_accepted_from_another_site(headers):
+    assert await statuses(CONSOLE, CHANGES, **headers) == {403}
+
+
+async def test_links_from_another_site_and_changes_from_the_console_pass():
+    assert await statuses(CONSOLE, ["GET /topics"], sec_fetch_site="cross-site") == {PASSED}
+    assert 403 not in await statuses(CONSOLE, CHANGES, origin="http://localhost:8092")
+
+
+@pytest.mark.parametrize("host", ["notlocalhost", "kafka.example.other", "my-kafka.example"])
+async def test_name_that_only_resembles_a_known_one_is_rejected(host):
+    assert await statuses(CONSOLE, ["GET /"], host=host) == {403}
+
+
+@pytest.mark.parametrize("host", ["localhost", "other.example"])
+async def test_pages_and_rejections_forbid_framing_and_caching(host):
+    headers = (await visit(CONSOLE, "GET", "/", host=host)).headers
+
+    assert "frame-ancestors 'none'" in headers["content-security-policy"]
+    assert (headers["cache-control"], headers["x-content-type-options"]) == ("no-store", "nosniff")
+
+
+async def test_static_route_serves_only_the_listed_files():
+    assert await statuses(CONSOLE, ["GET /static/..", "GET /static/guard.py"]) == {404}
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {"http.console.enable": "false"},
+        {"http.listen": "0.0.0.0:8092", "authorizer.enable": "true"},
+    ],
+)
+async def test_console_that_its_settings_disable_serves_no_route(settings):
+    assert await statuses(configured(settings), PAGES, authorization=basic("ann", "x")) == {403}
+
+
+async def test_configured_host_names_reach_the_guard():
+    application = configured({"http.console.hosts": "Proxy.example"})
+
+    assert await statuses(application, ["GET /"], host="proxy.example") == {PASSED}
+
+
+async def test_console_that_holds_the_brokers_certificate_requires_a_login_on_every_route():
+    application = configured({**CLIENT_CERTIFICATES, "authorizer.enable": "true"})
+
+    assert await statuses(application, ["GET /"], authorization=basic("ann", "x")) == {PASSED}
+    for authorization in (
+        "",
+        basic("", "x"),
+        "Basic ?",
+        basic("ann", "x").replace("Basic", "Other"),
+    ):
+        assert await statuses(application, PAGES, authorization=authorization) == {401}
+    assert "Basic" in (await visit(application, "GET", "/")).headers["www-authenticate"]
