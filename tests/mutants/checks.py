@@ -30,6 +30,11 @@ def test_toy():
     toy.loops()
     assert toy.checked()
 """
+SETTINGS = """
+[pytest]
+filterwarnings = error
+asyncio_default_fixture_loop_scope = function
+"""
 PROGRAM = """
 import pathlib, sys
 from tests.mutants.__main__ import Package, parse, run
@@ -41,7 +46,7 @@ sys.exit(run(pathlib.Path(sys.argv[1]), packages, parse([], packages)))
 def run_tool(folder, source, tests):
     (folder / "toy.py").write_text(source)
     (folder / "test_toy.py").write_text(tests)
-    (folder / "pytest.ini").write_text("[pytest]\nfilterwarnings = error\n")
+    (folder / "pytest.ini").write_text(SETTINGS)
     command = [sys.executable, "-B", "-c", PROGRAM, folder]
     return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
 
@@ -74,7 +79,10 @@ def test_test_that_fails_only_after_the_baseline_notices_nothing(tmp_path):
 
 
 def test_tests_that_cannot_be_collected_fail_the_run(tmp_path):
-    assert run_tool(tmp_path, SOURCE, "import missing_module").returncode == 1
+    done = run_tool(tmp_path, SOURCE, "import missing_module")
+
+    assert done.returncode == 1
+    assert "the tests could not be collected" in done.stdout
 
 
 def test_annotations_and_assertions_are_not_mutated():
