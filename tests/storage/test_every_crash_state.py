@@ -1,0 +1,262 @@
+"""No sync can be left out: each operation on a log survives every enumerated power failure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from copy import copy
+from pathlib import Path
+
+import pytest
+
+from ottla.model.ids import Offset
+from ottla.simulation.disk import SimulatedDisk
+from ottla.storage.log_config import CompactionConfig
+from tests.storage.compacting import compact, keyed
+from tests.storage.crash_script import Life, check
+from tests.storage.crash_states import EnumeratingDisk, check_every_crash
+from tests.storage.test_compaction_crashes import committed_table
+from tests.storage.test_log_manager_crashes import WEB, Acknowledged, Broker, values_in
+from tests.storage.world import UnopenedWorld, World, batch, marker
+
+
+def reopened(world: UnopenedWorld, disk: SimulatedDisk, *, clean: bool = False) -> UnopenedWorld:
+    """Open the log on ``disk`` with the checkpoints of ``world``."""
+    other = copy(world)
+    other.disk = disk
+    other.log = other.open(clean=clean)
+    return other
+
+
+# --- One log --------------------------------------------------------------------------------
+
+
+def checkpointed_life(disk: SimulatedDisk) -> Life:
+    """Three segments with two leader epochs and an aborted transaction, all of it checkpointed."""
+    life = Life(disk)
+    life.start()
+    life.produce(4, epoch=1)
+    life.append(batch(b"t", producer=9, transactional=True), epoch=2)
+    life.append(marker(producer=9, aborted=True), epoch=2)
+    life.produce(3, epoch=2)
+    life.flush()
+    life.checkpoint()
+    assert life.world.log.segment_count == 3
+    return life
+
+
+def roll_and_flush(life: Life) -> None:
+    life.append_each(3, 200, epoch=3)
+    life.flush()
+    life.checkpoint()
+
+
+def truncate_and_append(life: Life) -> None:
+    life.truncate_to(3)
+    life.append(batch(b"other"), epoch=3)
+    life.flush()
+
+
+OPERATIONS: dict[str, Callable[[Life], None]] = {
+    "roll and flush": roll_and_flush,
+    "truncate the active segment": lambda life: life.truncate_to(22),
+    "truncate closed segments": lambda life: life.truncate_to(3),
+    "truncate and append": truncate_and_append,
+    "start at a later offset": lambda life: life.start_at(90),
+    "start at an earlier offset": lambda life: life.start_at(5),
+    "delete segments": lambda life: life.delete_before(22, remove=False),
+}
+
+
+@pytest.mark.parametrize("name", OPERATIONS)
+def test_log_matches_its_history_after_any_crash(name: str) -> None:
+    disk = EnumeratingDisk(seed=0)
+    life = checkpointed_life(disk)
+
+    def recover(crashed: SimulatedDisk) -> Life:
+        other = copy(life)
+        other.world = reopened(life.world, crashed)
+        check(other)
+        return other
+
+    def after(crashed: SimulatedDisk) -> None:
+        world = recover(crashed).world
+        assert world.log.log_end_offset == life.world.log.log_end_offset
+        world.restart()
+        assert world.findings() == []
+
+    check_every_crash(disk, lambda: OPERATIONS[name](life), during=recover, after=after)
+
+
+def test_flushed_segments_need_no_repair_after_a_crash() -> None:
+    """Recovery trusts closed segments below the checkpoint, so a flush syncs all their files."""
+    disk = EnumeratingDisk(seed=0)
+    world = checkpointed_life(disk).world
+    active = f"{world.segment_bases()[-1]:020d}"
+    paths = [world.log.directory / name for name in world.names("")]
+    expected = {
+        path: disk.read(path)
+        for path in paths
+        if not path.name.startswith(active) or path.suffix == ".snapshot"
+    }
+    assert {".index", ".timeindex", ".txnindex", ".snapshot"} <= {path.suffix for path in expected}
+
+    for files in disk.crash_states():
+        assert expected.items() <= dict(files).items()
+
+
+def test_closed_log_has_nothing_that_a_crash_could_lose() -> None:
+    disk = EnumeratingDisk(seed=0)
+    life = checkpointed_life(disk)
+    life.append_each(5, 100, epoch=3)
+
+    life.world.log.close()
+
+    assert len(set(disk.crash_states())) == 1
+
+
+def test_tail_that_recovery_truncated_does_not_come_back_after_a_second_crash() -> None:
+    disk = EnumeratingDisk(seed=0)
+    world = World(disk)
+    world.append_each(2)
+    world.log.flush()
+    path = world.file(0, ".log")
+    sound = disk.read(path)
+    disk.open(path).append([b"torn"])
+    disk.settle()
+
+    world.kill()
+
+    assert {dict(files)[path] for files in disk.crash_states()} == {sound}
+
+
+# --- Compaction -----------------------------------------------------------------------------
+
+
+def compactable_world(disk: SimulatedDisk) -> World:
+    """Three closed segments that become one, with a tombstone and an aborted transaction."""
+    config = CompactionConfig(dirty_ratio_min=0.0)
+    world = World(disk, compaction=config, index_interval_bytes=1)
+    segments = [
+        [keyed((b"a", b"old")), keyed((b"b", b"deleted")), keyed((b"c", b"kept"))],
+        [keyed((b"c", b"never"), producer=3, transactional=True), keyed((b"a", b"new"))],
+        [marker(producer=3, aborted=True), keyed((b"b", None))],
+    ]
+    for batches in segments:
+        for each in batches:
+            world.append(each)
+        world.log.roll(now_ms=0)
+    world.append(keyed((b"d", b"active")))
+    world.log.flush()
+    world.checkpoint()
+    return world
+
+
+def test_compaction_keeps_every_value_after_any_crash() -> None:
+    disk = EnumeratingDisk(seed=0)
+    world = compactable_world(disk)
+
+    def recover(crashed: SimulatedDisk) -> UnopenedWorld:
+        other = reopened(world, crashed)
+        assert committed_table(other) == {b"a": b"new", b"c": b"kept", b"d": b"active"}
+        assert other.findings() == []
+        return other
+
+    def after(crashed: SimulatedDisk) -> None:
+        assert recover(crashed).segment_bases() == [0, 7]
+
+    check_every_crash(disk, lambda: compact(world), during=recover, after=after)
+
+
+def test_swapped_segment_is_durable_before_it_is_used() -> None:
+    """Later changes of names, by retention or truncation, rely on a finished swap."""
+    disk = EnumeratingDisk(seed=0)
+    world = compactable_world(disk)
+    swapped: list[set[tuple[Path, bytes | None]]] = []
+
+    def look() -> None:
+        if world.log.segment_count == 2 and not swapped:
+            swapped.extend(
+                {(path, content) for path, content in files if path.name.startswith("0")}
+                for files in disk.crash_states()
+            )
+
+    disk.before_sync = look
+    compact(world)
+
+    assert swapped
+    assert all(files == swapped[0] for files in swapped)
+
+
+# --- The data directory ---------------------------------------------------------------------
+
+
+def producing_broker(disk: SimulatedDisk, count: int) -> Broker:
+    broker = Broker(disk, Acknowledged())
+    broker.create(WEB)
+    broker.produce(WEB, count)
+    return broker
+
+
+def test_new_partition_and_its_first_record_survive_any_crash() -> None:
+    disk = EnumeratingDisk(seed=0)
+
+    def recover(crashed: SimulatedDisk) -> None:
+        assert not Broker(crashed, Acknowledged()).manager.offline
+
+    def after(crashed: SimulatedDisk) -> None:
+        assert values_in(Broker(crashed, Acknowledged()).manager.logs[WEB]) == {0: b"web 0"}
+
+    check_every_crash(disk, lambda: producing_broker(disk, 1), during=recover, after=after)
+
+
+def test_created_partition_has_its_topic_id_after_any_crash() -> None:
+    disk = EnumeratingDisk(seed=0)
+    Broker(disk, Acknowledged()).create(WEB)
+    path = Path("/data/web-0/partition.metadata")
+
+    assert {dict(files).get(path) for files in disk.crash_states()} == {disk.read(path)}
+
+
+def test_retention_leaves_no_gap_after_any_crash() -> None:
+    disk = EnumeratingDisk(seed=0)
+    broker = producing_broker(disk, 34)
+
+    def recover(crashed: SimulatedDisk) -> None:
+        manager = Broker(crashed, Acknowledged()).manager
+        assert not manager.offline
+        start = manager.logs[WEB].log_start_offset
+        assert start <= broker.told.start.get(WEB, 0)
+        assert list(values_in(manager.logs[WEB])) == list(range(start, 34))
+
+    check_every_crash(disk, broker.maintain, during=recover)
+    assert broker.told.start[WEB] > 8
+
+
+def test_crash_after_a_clean_start_is_not_taken_for_a_clean_stop() -> None:
+    disk = EnumeratingDisk(seed=0)
+    producing_broker(disk, 1).stop(5)
+
+    def after(crashed: SimulatedDisk) -> None:
+        assert not Broker(crashed, Acknowledged()).report.clean
+
+    assert Broker(disk, Acknowledged()).report.clean
+    check_every_crash(disk, lambda: None, during=after)
+
+
+def test_records_kept_before_a_truncation_survive_any_crash() -> None:
+    disk = EnumeratingDisk(seed=0)
+    manager = producing_broker(disk, 3).manager
+
+    kept = manager.keep_end(manager.logs[WEB], Offset(1))
+
+    path = kept.directory / f"{1:020d}.log"
+    assert {dict(files).get(path) for files in disk.crash_states()} == {disk.read(path)}
+
+
+def test_replaced_damaged_log_does_not_come_back_after_any_crash() -> None:
+    disk = EnumeratingDisk(seed=0)
+    manager = producing_broker(disk, 1).manager
+
+    manager.replace_damaged(WEB)
+
+    assert not any(Path("/data/web-0") in dict(files) for files in disk.crash_states())
