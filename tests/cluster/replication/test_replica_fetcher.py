@@ -14,6 +14,7 @@ from ottla.model.ids import NO_BROKER, BrokerEpoch, Offset, TopicPartition
 from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
 from tests.cluster.replication.copying import Pair
+from tests.cluster.replication.following import turns
 from tests.cluster.world import DIRECTORY, ME, OTHER, batch, broker, partition, until
 
 
@@ -78,6 +79,37 @@ async def test_with_write_caching_the_followers_memory_is_enough(pair: Pair) -> 
     pair.two.disk.hold()
 
     await pair.one.appended(name="orders")
+
+    assert pair.one.partition("orders").high_watermark == 1
+
+
+async def test_follower_syncs_its_log_when_write_caching_is_switched_off(pair: Pair) -> None:
+    """Records in the page cache are synced at once, not with the next append."""
+    await pair.put_orders(write_caching="true")
+    await pair.one.appended(name="orders")
+    await pair.two.flushed()
+    log = pair.two.partition("orders").log
+    before = log.recovery_point
+
+    await pair.put_orders(write_caching="false")
+    await pair.two.flushed()
+
+    assert (before, log.recovery_point) == (0, 1)
+
+
+async def test_follower_acknowledges_only_synced_records_once_write_caching_is_off_again(
+    pair: Pair,
+) -> None:
+    await pair.put_orders(write_caching="true")
+    await pair.one.appended(name="orders")
+    await pair.put_orders(write_caching="false")
+    await pair.two.flushed()
+    pair.two.disk.hold()
+
+    await pair.one.appended(name="orders", acks=1)
+    await until(lambda: pair.two.log_end("orders") == 2 and pair.two.disk.waiting)
+    await pair.one.flushed()
+    await turns()
 
     assert pair.one.partition("orders").high_watermark == 1
 

@@ -1,0 +1,102 @@
+"""Retention, rolling and compaction leave a log alone while it is being truncated."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+
+import pytest
+
+from ottla.storage.log.log import PartitionLog
+from tests.cluster.compactions import compactor_of
+from tests.cluster.replication.copying import Pair
+from tests.cluster.world import OTHER, START_MS, until
+from tests.storage.compacting import keyed, records_in
+
+
+@pytest.fixture
+async def pair() -> AsyncIterator[Pair]:
+    pair = Pair()
+    await pair.start()
+    yield pair
+    pair.one.disk.let_go()
+    await pair.stop()
+
+
+def record(value: bytes) -> bytes:
+    return bytes(keyed((b"key", value), at_ms=START_MS).view)
+
+
+async def begin_truncation(pair: Pair, **configs: str) -> PartitionLog:
+    """Return the log of broker 1: a committed segment, and one that waits to be truncated."""
+    await pair.put_orders(**configs)
+    partition = pair.one.partition("orders")
+    for value in (b"first", b"second"):
+        await pair.one.appended(record(value), name="orders")
+    await pair.copied()
+    await pair.two.disconnect()
+    partition.log.roll(now_ms=START_MS)
+    await pair.one.appended(record(b"lost"), name="orders", acks=1)
+    await pair.one.flushed()
+    await pair.change(leader=OTHER, to=(pair.two,))
+    await pair.two.appended(record(b"third"), name="orders", acks=1)
+    pair.one.disk.hold()  # The truncation waits for the sync of the next record.
+    await pair.one.appended(record(b"lost too"), name="orders", acks=1)
+    await pair.change(to=(pair.one,))
+    await until(lambda: partition.is_truncating)
+    return partition.log
+
+
+async def finish_truncation(pair: Pair) -> None:
+    pair.one.disk.let_go()
+    await until(lambda: not pair.one.partition("orders").is_truncating)
+
+
+async def test_retention_waits_for_the_end_of_a_truncation(pair: Pair) -> None:
+    """Retention deletes no segment of a log that another thread is truncating."""
+    log = await begin_truncation(pair, retention_ms="1000")
+
+    pair.one.clock.passed_ms += 2_000
+    await pair.one.maintenance.run_due()
+    assert log.log_start_offset == 0
+
+    await finish_truncation(pair)
+    pair.one.clock.passed_ms += 2_000
+    await pair.one.maintenance.run_due()
+    assert log.log_start_offset >= 2
+
+
+async def test_segment_is_not_rolled_during_a_truncation(pair: Pair) -> None:
+    log = await begin_truncation(pair, segment_ms="1000")
+
+    pair.one.clock.passed_ms += 2_000
+    await pair.one.maintenance.run_due()
+
+    assert log.segment_count == 2
+
+
+async def test_compaction_waits_for_the_end_of_a_truncation(pair: Pair) -> None:
+    log = await begin_truncation(pair, cleanup_policy="compact")
+    compactor = compactor_of(pair.one)
+
+    await compactor.run_due()
+    assert records_in(log)[0] == (0, b"key", b"first")
+
+    await finish_truncation(pair)
+    await compactor.run_due()
+    assert records_in(log)[0] == (1, b"key", b"second")
+
+
+async def test_new_settings_request_no_flush_during_a_truncation(pair: Pair) -> None:
+    await begin_truncation(pair)
+    await until(lambda: pair.one.disk.waiting)
+
+    (part,) = pair.image.topics["orders"].partitions
+    altering = asyncio.create_task(pair.put_orders(part=part, flush_messages="1"))
+    partition = pair.one.partition("orders")
+    await until(lambda: partition.log.config.flush_messages == 1)
+    requested = partition.flush_requested
+    await finish_truncation(pair)
+    await altering
+
+    assert not requested
