@@ -30,7 +30,7 @@ from ottla.model.errors import (
     UnknownMemberIdError,
 )
 from ottla.model.ids import TopicId, TopicPartition
-from tests.coordinator.shell import Member, Shell, failure, stable
+from tests.coordinator.shell import DAY_MS, Member, Shell, failure, stable
 
 T0, U0 = TopicPartition("t", 0), TopicPartition("u", 0)
 
@@ -279,3 +279,19 @@ def test_changes_are_asked_for_by_group_and_member() -> None:
     assert shell.shard.revision("nobody") == -1
     assert shell.shard.has_updates("g", "gone")
     assert shell.shard.has_updates("nobody", "m")
+
+
+def test_offsets_expire_a_week_after_a_consumer_group_became_empty_the_last_time() -> None:
+    """The retention of offsets starts again each time that the last member leaves."""
+    shell, first = consumer_group()
+    first.commit("t", 1)
+    first.leave()
+    shell.wait(6 * DAY_MS)
+    second = Consumer(shell, "second")
+    second.heartbeat()
+    second.leave()
+
+    shell.wait(6 * DAY_MS)
+    assert shell.committed("g") == {T0: 1}
+    shell.wait(2 * DAY_MS)
+    assert shell.committed("g") == {}

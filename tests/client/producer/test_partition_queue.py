@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 import pytest
 
+from ottla.client.cluster_metadata import PartitionLeader
 from ottla.client.errors import ClientClosedError, DeliveryTimeoutError
 from ottla.client.producer.delivery import Appended, Outcome, ProducerBatch
 from ottla.client.producer.partition_queue import PRODUCER_EPOCH_MAX, PartitionQueue
@@ -197,6 +198,24 @@ def test_new_connection_begins_with_one_batch(desk: Desk) -> None:
     assert desk.send() == [1]
     desk.acknowledge(1)
     assert desk.send() == [2, 3]
+
+
+@pytest.mark.parametrize(("leader_epoch", "in_flight"), [(1, [2, 3, 4]), (3, [2])])
+def test_broker_that_is_elected_again_begins_with_one_batch(
+    desk: Desk, leader_epoch: int, in_flight: list[int]
+) -> None:
+    """After an election one batch is in flight, even on the same stream to the same broker."""
+    desk.queue.leader = PartitionLeader(broker_id=1, leader_epoch=1)
+    desk.queue.move_to("stream")
+    desk.add()
+    desk.send()
+    desk.acknowledge(1)
+    desk.add(3)
+
+    desk.queue.leader = PartitionLeader(broker_id=1, leader_epoch=leader_epoch)
+    desk.queue.move_to("stream")
+
+    assert desk.send() == in_flight
 
 
 def test_refused_batch_fails_and_the_next_begins_a_new_epoch(desk: Desk) -> None:

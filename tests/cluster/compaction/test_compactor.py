@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import errno
 
-from ottla.cluster.compaction.messages import GroupCompacted, Report
-from ottla.model.ids import Offset, TopicPartition
+from ottla.cluster.compaction.messages import GroupCompacted, JobFinished, Report
+from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
 from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch
+from ottla.storage.log.compaction_note import read_compacted_to
 from tests.cluster.compactions import CONFIG, CompactionsHere, compactor_of
-from tests.cluster.world import START_MS, World
+from tests.cluster.world import ME, OTHER, START_MS, World
 from tests.storage.compacting import keyed, records_in
+from tests.storage.world import marker
 
 MIB = 1 << 20
 LARGE = b"v" * 600_000
@@ -170,3 +172,70 @@ async def test_what_is_starved_is_compacted_in_competition_with_others(world: Wo
 
     assert compactions.gave_way == [True, False]
     assert keys_in(world) == [(1, b"b"), (2, b"a"), (3, b"a")]
+
+
+async def test_open_transaction_does_not_replace_the_committed_value_of_its_key(
+    world: World,
+) -> None:
+    """Compaction stops at the first record of an open transaction, which may still be aborted."""
+    await fill(world, b"old", b"old", b"a")
+    table = world.partition("table")
+    table.append([keyed((b"a", LARGE), at_ms=START_MS, producer=7, transactional=True)], acks=-1)
+    await fill_more(world, b"b", b"b", b"c")
+
+    await compactor_of(world).run_due()
+    while_open = keys_in(world)
+    table.append([marker(producer=7, aborted=True)], acks=-1)
+    await fill_more(world, b"d")
+    await compactor_of(world).run_due()
+
+    assert while_open == [(1, b"old"), (2, b"a"), (3, b"a"), (4, b"b"), (5, b"b"), (6, b"c")]
+    assert [offset for offset, key in keys_in(world) if key == b"a"] == [2]
+
+
+async def test_uncommitted_record_does_not_replace_the_committed_value_of_its_key(
+    world: World,
+) -> None:
+    """Compaction stops at the high watermark: the next leader may not have what follows it."""
+    await fill(world, b"old", b"old", b"a")
+    await world.change_partition("table", 0, replicas=(ME, OTHER), in_sync_replicas=(ME, OTHER))
+    for key in (b"a", b"b"):
+        await world.appended(bytes(large(key).view), name="table", acks=1)
+    await world.flushed()
+
+    await compactor_of(world).run_due()
+
+    assert keys_in(world) == [(1, b"old"), (2, b"a"), (3, b"a"), (4, b"b")]
+
+
+async def compact_and_truncate(world: World, *, before: type[Report]) -> None:
+    """Compact, and replace every record after the first just before a report of this type."""
+    log = world.partition("table").log
+    compactions = CompactionsHere(world.disk)
+
+    def truncate(report: Report) -> None:
+        if isinstance(report, before) and not log.cuts:
+            log.truncate_to(Offset(1), now_ms=START_MS).remove()
+            for key in (b"x", b"y"):
+                log.append([large(key)], leader_epoch=LeaderEpoch(0), now_ms=START_MS)
+            log.flush()
+
+    compactions.between = truncate
+    await compactor_of(world, compactions).run_due()
+
+
+async def test_record_whose_successor_is_truncated_during_compaction_is_kept(world: World) -> None:
+    await fill(world, b"a", b"a", b"b")
+
+    await compact_and_truncate(world, before=GroupCompacted)
+
+    assert keys_in(world) == [(0, b"a"), (1, b"x"), (2, b"y")]
+
+
+async def test_records_appended_after_a_truncation_do_not_count_as_compacted(world: World) -> None:
+    await fill(world, b"a", b"b", b"c", b"d", b"e")
+
+    await compact_and_truncate(world, before=JobFinished)
+
+    log = world.partition("table").log
+    assert read_compacted_to(log.directory, file_system=world.disk).offset <= log.log_end_offset

@@ -76,6 +76,8 @@ class Network:
         """Take messages and do nothing with them."""
         self.mute: set[BrokerId] = set()
         """Do what they are asked, and their answers are lost."""
+        self.response_delay_ms = 0
+        """How long the response to a heartbeat takes."""
         self.submitted: list[tuple[BrokerId, str]] = []
         """The requests over the network, with their targets."""
         self._cut: dict[BrokerId, asyncio.Event] = {}
@@ -311,6 +313,8 @@ class RemoteSession:
         if self._session is None:
             self._session = self._node.shell.open(heartbeat)
         answer = await self._session.beat(heartbeat)
+        if self._network.response_delay_ms:
+            await asyncio.sleep(self._network.response_delay_ms / 1000)
         if self._node.broker_id in self._network.mute:
             await asyncio.Event().wait()
         return answer

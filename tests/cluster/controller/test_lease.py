@@ -16,6 +16,8 @@ from ottla.model.errors import CoordinatorNotAvailableError
 from ottla.model.ids import ControllerEpoch, MetadataOffset
 from ottla.model.image import ClusterImage
 from ottla.model.topic_names import CONSUMER_OFFSETS
+from ottla.simulation.loop import let_pass
+from tests.cluster.controller.controllers import Cluster, eventually, with_cluster
 from tests.cluster.coordinator.group_world import GroupWorld
 from tests.cluster.world import ME, ManualClock, until
 
@@ -80,6 +82,37 @@ def test_it_is_given_up_soon_after_the_session_has_ended(lease: Lease, clock: Ma
     assert not lease.is_held
     lease.renew(clock.passed_ms, answer())
     assert lease.is_held
+
+
+def test_it_expires_before_the_broker_is_fenced_even_if_responses_are_slow() -> None:
+    """The lease counts from when a heartbeat was sent, not from when its response arrived."""
+
+    async def scenario(cluster: Cluster) -> None:
+        await cluster.start(leader=0)
+        cluster.network.response_delay_ms = 1_000
+        await let_pass(5_000)
+        assert cluster[1].lease.is_held
+
+        cluster[1].freeze()
+        await eventually(lambda: 1 in cluster[0].fenced, step_ms=10)
+
+        assert not cluster[1].lease.is_held
+
+    with_cluster(scenario)
+
+
+def test_broker_gives_it_up_soon_after_its_connection_to_the_controller_broke() -> None:
+    async def scenario(cluster: Cluster) -> None:
+        await cluster.start(leader=0)
+        await let_pass(1_000)
+        assert cluster[1].lease.is_held
+
+        cluster.kill(0)
+        await let_pass(ENDED_SESSION_MS + 10)
+
+        assert not cluster[1].lease.is_held
+
+    with_cluster(scenario)
 
 
 @pytest.fixture

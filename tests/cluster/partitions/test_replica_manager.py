@@ -144,6 +144,19 @@ async def test_altered_write_caching_commits_what_waits_for_the_disk(world: Worl
     assert pending.results() is not None
 
 
+async def test_leader_syncs_its_log_when_write_caching_is_switched_off(world: World) -> None:
+    """Records in the page cache are synced at once, not with the next append."""
+    await world.alter_topic("web", write_caching="true")
+    await world.appended()
+    await world.flushed()
+    before = world.partition().log.recovery_point
+
+    await world.alter_topic("web", write_caching="false")
+    await world.flushed()
+
+    assert (before, world.partition().log.recovery_point) == (0, 1)
+
+
 @pytest.mark.parametrize("owner", [None, ME])
 async def test_altered_default_of_brokers_reaches_the_log(
     world: World, owner: BrokerId | None

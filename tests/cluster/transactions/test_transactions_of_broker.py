@@ -19,7 +19,7 @@ from ottla.model.errors import (
     UnknownTopicOrPartitionError,
     UnsupportedVersionError,
 )
-from ottla.model.ids import ProducerEpoch, ProducerId, TopicPartition
+from ottla.model.ids import NO_BROKER, ProducerEpoch, ProducerId, TopicPartition
 from ottla.model.limits import TRANSACTION_END_WAIT_MS
 from ottla.model.metadata_levels import FIRST_LEVEL
 from ottla.model.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
@@ -97,6 +97,21 @@ async def test_partition_that_refuses_is_asked_until_it_takes_the_marker(
     await until_completed(world)
 
     assert [marker.partitions for marker in world.leader(OTHER).markers] == [[WEB]]
+
+
+async def test_partition_without_a_leader_gets_its_marker_once_it_has_one(
+    world: TransactionWorld,
+) -> None:
+    """A transaction is not complete while one of its partitions is offline."""
+    producer = await begun(world, WEB, WEB_TOO)
+    await world.change_partition("web", 0, leader=NO_BROKER)
+    await world.transactions.end(ID, producer, commit=True)
+    await until(lambda: world.leader(ME).calls)
+
+    await world.change_partition("web", 0, leader=ME)
+    await until_completed(world)
+
+    assert [marker.partitions for marker in world.leader(ME).markers] == [[WEB_TOO], [WEB]]
 
 
 async def test_broker_that_is_away_is_asked_again(world: TransactionWorld) -> None:
