@@ -45,7 +45,7 @@ def checkpointed_life(disk: SimulatedDisk) -> Life:
 
 
 def roll_and_flush(life: Life) -> None:
-    life.append_each(3, 200, epoch=3)
+    life.append_each(2, 300, epoch=2)  # A new epoch would sync the directory as a side effect.
     life.flush()
     life.checkpoint()
 
@@ -100,6 +100,8 @@ def test_flushed_segments_need_no_repair_after_a_crash() -> None:
     }
     assert {".index", ".timeindex", ".txnindex", ".snapshot"} <= {path.suffix for path in expected}
 
+    assert world.log.directory / "leader-epoch-checkpoint" in expected
+
     for files in disk.crash_states():
         assert expected.items() <= dict(files).items()
 
@@ -112,6 +114,16 @@ def test_closed_log_has_nothing_that_a_crash_could_lose() -> None:
     life.world.log.close()
 
     assert len(set(disk.crash_states())) == 1
+
+
+def test_truncated_segments_do_not_come_back_after_any_crash() -> None:
+    disk = EnumeratingDisk(seed=0)
+    life = checkpointed_life(disk)
+
+    life.truncate_to(3)
+
+    for files in disk.crash_states():
+        assert [path for path, _ in files if path.suffix == ".log"] == [life.world.file(0, ".log")]
 
 
 def test_tail_that_recovery_truncated_does_not_come_back_after_a_second_crash() -> None:
@@ -217,19 +229,45 @@ def test_created_partition_has_its_topic_id_after_any_crash() -> None:
     assert {dict(files).get(path) for files in disk.crash_states()} == {disk.read(path)}
 
 
-def test_retention_leaves_no_gap_after_any_crash() -> None:
+def check_no_gap(crashed: SimulatedDisk) -> None:
+    """The log of 18 records in three segments has lost at most the first two segments."""
+    manager = Broker(crashed, Acknowledged()).manager
+    assert not manager.offline
+    log = manager.logs[WEB]
+    assert log.log_start_offset <= 16
+    assert list(values_in(log)) == list(range(log.log_start_offset, 18))
+
+
+def test_deleting_segments_leaves_no_gap_after_any_crash() -> None:
+    """No periodic checkpoint comes between the deletion and the removal of the files."""
     disk = EnumeratingDisk(seed=0)
-    broker = producing_broker(disk, 34)
+    manager = producing_broker(disk, 18).manager
 
-    def recover(crashed: SimulatedDisk) -> None:
-        manager = Broker(crashed, Acknowledged()).manager
-        assert not manager.offline
-        start = manager.logs[WEB].log_start_offset
-        assert start <= broker.told.start.get(WEB, 0)
-        assert list(values_in(manager.logs[WEB])) == list(range(start, 34))
+    def delete() -> None:
+        removed = manager.logs[WEB].delete_records_before(Offset(16))
+        assert len(removed.segments) == 2
+        manager.remove_later(removed, due_ms=0)
+        for removal in manager.take_due_removals(now_ms=0):
+            removal.run()
 
-    check_every_crash(disk, broker.maintain, during=recover)
-    assert broker.told.start[WEB] > 8
+    check_every_crash(disk, delete, during=check_no_gap)
+
+
+def test_start_that_finishes_a_deletion_leaves_no_gap_after_any_crash() -> None:
+    """The first crash kept the mark of the second segment and lost that of the first."""
+    disk = EnumeratingDisk(seed=0)
+    producing_broker(disk, 18)
+    second = Path(f"/data/web-0/{8:020d}.log")
+    disk.rename(second, second.with_suffix(".log.deleted"))
+    disk.settle()
+    disk.crash()
+
+    def start() -> None:
+        for removal in Broker(disk, Acknowledged()).manager.take_due_removals(now_ms=0):
+            removal.run()
+        assert not disk.exists(second.with_suffix(".log.deleted"))
+
+    check_every_crash(disk, start, during=check_no_gap)
 
 
 def test_crash_after_a_clean_start_is_not_taken_for_a_clean_stop() -> None:

@@ -197,6 +197,43 @@ async def test_member_that_was_lost_learns_it_when_it_commits(cluster: FakeClust
     assert await committed(cluster) == {WEB_0: 3}
 
 
+async def test_member_that_was_lost_gives_no_metadata_for_a_transaction(
+    cluster: FakeCluster,
+) -> None:
+    """With its next epoch, it could commit records that another member has processed too."""
+    await fill(cluster, 10)
+    async with member(cluster, "web", enable_auto_commit=False) as consumer:
+        await take(consumer, 5)
+        cluster.groups.expire_members()
+        await until(lambda: not consumer.assignment())
+
+        with pytest.raises(FencedMemberEpochError):
+            consumer.group_metadata()
+        await take(consumer, 1)
+        assert consumer.group_metadata().member_epoch > 0
+
+
+async def test_commit_queued_in_an_earlier_membership_is_not_made_in_the_next(
+    cluster: FakeCluster,
+) -> None:
+    await fill(cluster, 10)
+    async with member(cluster, "web", enable_auto_commit=False) as consumer:
+        await take(consumer, 5)
+        cluster.groups.loses_answers = 1
+        first = asyncio.create_task(consumer.commit({WEB_0: 1}))
+        await until(lambda: commits(cluster))
+        queued = asyncio.create_task(consumer.commit({WEB_0: 5}))
+        await asyncio.sleep(0)
+        cluster.groups.expire_members()
+        await until(lambda: not consumer.assignment())
+        cluster.groups.break_connections()
+
+        _, outcome = await asyncio.gather(first, queued, return_exceptions=True)
+
+    assert isinstance(outcome, FencedMemberEpochError)
+    assert await committed(cluster) == {WEB_0: 1}
+
+
 async def test_commit_of_an_earlier_membership_is_not_made_in_the_next(
     cluster: FakeCluster,
 ) -> None:

@@ -432,6 +432,56 @@ async def test_offsets_are_read_after_the_transaction_that_changes_them(
         assert (await asking)[WEB].offset == 3
 
 
+async def test_offsets_go_to_the_group_named_each_time(cluster: FakeCluster) -> None:
+    async with producer_of(cluster) as producer:
+        for group, offset in (("first", 1), ("second", 2), ("first", 3)):
+            async with producer.transaction():
+                await producer.send_offsets_to_transaction({WEB: offset}, group)
+
+    for group, offset in (("first", 3), ("second", 2)):
+        async with Consumer(bootstrap_servers=cluster.bootstrap, group_id=group) as reader:
+            assert (await reader.committed([WEB]))[WEB].offset == offset
+
+
+async def test_transaction_cannot_be_committed_after_sending_its_offsets_was_cancelled(
+    cluster: FakeCluster,
+) -> None:
+    """The offsets may be missing, and the records would then be processed twice."""
+    async with producer_of(cluster) as producer:
+        await producer.begin_transaction()
+        await producer.send_and_wait("web", b"never")
+        cluster.groups.plan = repeat(CoordinatorNotAvailableError("not now"))
+        sending = asyncio.create_task(producer.send_offsets_to_transaction({WEB: 3}, "g"))
+        await asyncio.sleep(0)
+        sending.cancel()
+        await asyncio.wait([sending])
+
+        with pytest.raises(TransactionAbortableError, match="interrupted"):
+            await producer.commit_transaction()
+
+    assert committed(cluster) == []
+
+
+async def test_record_sent_while_the_transaction_is_being_committed_is_rejected(
+    cluster: FakeCluster,
+) -> None:
+    async with producer_of(cluster) as producer:
+        await producer.begin_transaction()
+        cluster.acks_flow.clear()
+        await producer.send("web", b"in time")
+        committing = asyncio.create_task(producer.commit_transaction())
+        await until(lambda: cluster.topics["web"][0].values() == [b"in time"])
+
+        try:
+            with pytest.raises(InvalidTransactionStateError, match="being committed"):
+                await producer.send("web", b"too late")
+        finally:
+            cluster.acks_flow.set()
+            await committing
+
+    assert committed(cluster) == [b"in time"]
+
+
 async def test_offsets_that_are_refused_leave_nothing_but_to_abort(cluster: FakeCluster) -> None:
     async with producer_of(cluster) as producer:
         cluster.groups.plan = iter([UnknownMemberIdError("who?")])

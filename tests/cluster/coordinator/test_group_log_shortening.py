@@ -7,7 +7,9 @@ from collections.abc import AsyncIterator
 
 import pytest
 
+from ottla.cluster.coordinator.loading import COMMIT_TIMEOUT_MS, LogShortener
 from ottla.coordinator.effects import GroupRecord
+from ottla.model.errors import CoordinatorNotAvailableError
 from ottla.model.topic_names import CONSUMER_OFFSETS
 from tests.cluster.coordinator.group_world import GroupWorld
 from tests.cluster.world import ME, OTHER, until
@@ -112,3 +114,25 @@ async def test_a_leader_that_goes_half_way_leaves_everything(groups: GroupWorld)
     await groups.change_partition(CONSUMER_OFFSETS, 0, leader=ME)
     await groups.led()
     assert await groups.committed() == 19
+
+
+async def test_nothing_is_deleted_unless_the_rewritten_records_are_committed(
+    groups: GroupWorld,
+) -> None:
+    """The next leader may lack the rewritten records, and needs the old ones then."""
+    for offset in range(10):
+        await groups.commit(offset)
+    await groups.change_partition(
+        CONSUMER_OFFSETS, 0, replicas=(ME, OTHER), in_sync_replicas=(ME, OTHER)
+    )
+    log = groups.shards.shards[0].log
+    shortener = LogShortener(log, groups.machine, append=log.append, live_count=1, records_min=5)
+
+    shortening = asyncio.create_task(shortener.shorten())
+    await until(lambda: len(groups.waiters.commits) or shortening.done())
+    groups.clock.passed_ms += COMMIT_TIMEOUT_MS
+    groups.waiters.commits.expire_due()
+
+    with pytest.raises(CoordinatorNotAvailableError):
+        await shortening
+    assert log_start(groups) == 0

@@ -112,6 +112,15 @@ async def test_the_next_epoch_has_a_machine_of_its_own(groups: GroupWorld) -> No
     assert groups.machine is not first
 
 
+async def test_election_of_the_same_broker_makes_a_new_machine(groups: GroupWorld) -> None:
+    """Images may be skipped, so another broker may have led between two epochs of this one."""
+    before = await groups.led()
+
+    await groups.change_partition(CONSUMER_OFFSETS, 0, leader_epoch=LeaderEpoch(2))
+
+    assert await groups.led() is not before
+
+
 async def test_a_topic_that_was_made_again_has_a_machine_of_its_own(groups: GroupWorld) -> None:
     await groups.commit(7)
     await groups.delete_topic(CONSUMER_OFFSETS)
@@ -264,6 +273,21 @@ async def test_a_shard_learns_of_topics_before_its_log_is_read(groups: GroupWorl
 async def test_a_shard_learns_of_topics_that_come_later(groups: GroupWorld) -> None:
     await groups.create_topic("new")
     assert "new" in groups.machine.images[-1].topics
+
+
+async def test_topic_created_without_the_lease_is_known_once_the_lease_is_back(
+    groups: GroupWorld,
+) -> None:
+    groups.lease.is_held = False
+    await groups.create_topic("new")
+    groups.lease.is_held = True
+
+    (await groups.led()).tick()
+    shard = await groups.led()
+    shard.tick()
+
+    assert "new" in groups.machine.images[-1].topics
+    assert shard.is_leading, "the log is read again only once"
 
 
 async def test_a_shard_ignores_what_is_no_topic(groups: GroupWorld) -> None:

@@ -10,7 +10,7 @@ import pytest
 from ottla.storage.log.log import PartitionLog
 from tests.cluster.compactions import compactor_of
 from tests.cluster.replication.copying import Pair
-from tests.cluster.world import OTHER, START_MS, until
+from tests.cluster.world import DIRECTORY, OTHER, START_MS, until
 from tests.storage.compacting import keyed, records_in
 
 
@@ -100,3 +100,15 @@ async def test_new_settings_request_no_flush_during_a_truncation(pair: Pair) -> 
     await altering
 
     assert not requested
+
+
+async def test_log_of_a_deleted_topic_stays_until_its_truncation_ends(pair: Pair) -> None:
+    await begin_truncation(pair)
+
+    deleting = asyncio.create_task(pair.put(topics={}, topic_names={}))
+    await until(lambda: not pair.one.replicas.partitions)
+    pair.one.disk.let_go()
+    await deleting
+
+    assert pair.one.directory.failure is None
+    assert "orders-0" not in pair.one.disk.list(DIRECTORY)

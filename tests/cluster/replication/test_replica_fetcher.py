@@ -114,6 +114,21 @@ async def test_follower_acknowledges_only_synced_records_once_write_caching_is_o
     assert pair.one.partition("orders").high_watermark == 1
 
 
+async def test_write_caching_switched_off_while_there_is_no_leader_syncs_after_the_election(
+    pair: Pair,
+) -> None:
+    await pair.put_orders(write_caching="true")
+    await pair.one.appended(name="orders")
+    await pair.change(leader=NO_BROKER)
+    await pair.put_orders(part=pair.image.topics["orders"].partitions[0], write_caching="false")
+
+    await pair.change(leader=OTHER)
+
+    for world in (pair.one, pair.two):
+        await world.flushed()
+        assert world.partition("orders").log.recovery_point == 1
+
+
 async def test_many_partitions_begin_in_one_message(pair: Pair) -> None:
     await pair.put_orders(partitions=70)
     await until(lambda: sum(len(r.begin) for p in pair.two.pipes for r in p.requests) == 70)

@@ -225,6 +225,20 @@ async def test_compaction_keeps_an_offset_that_was_pending_while_the_log_was_rew
     assert await groups.stable() == 8
 
 
+async def test_offset_of_an_aborted_transaction_is_not_repeated_by_the_next(
+    groups: TransactionalGroups,
+) -> None:
+    await groups.commit_in_transaction(8)
+    await groups.end(commit=False)
+    await groups.commit(5)
+    await groups.commit_in_transaction(1, group_id="other")
+    await groups.end()
+
+    await groups.lead_again()
+
+    assert await groups.stable() == 5
+
+
 async def test_offset_that_nothing_overtook_is_written_once(groups: TransactionalGroups) -> None:
     await groups.commit_in_transaction(8)
 

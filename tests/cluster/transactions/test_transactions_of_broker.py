@@ -69,6 +69,20 @@ async def test_leaders_learn_the_outcome(world: TransactionWorld) -> None:
     assert await state(world) is TransactionState.COMPLETE_COMMIT
 
 
+@pytest.mark.parametrize("raise_epoch", [False, True])
+async def test_marker_says_whether_the_epoch_was_raised(
+    world: TransactionWorld, *, raise_epoch: bool
+) -> None:
+    """A leader needs this to keep a late duplicate from ending the next transaction."""
+    producer = await begun(world)
+
+    following = await world.transactions.end(ID, producer, commit=True, raise_epoch=raise_epoch)
+    await until_completed(world)
+
+    (marker,) = world.leader(ME).markers
+    assert (marker.producer, marker.epoch_is_raised) == (following, raise_epoch)
+
+
 async def test_no_leader_gets_an_answer_before_the_outcome_is_committed(
     world: TransactionWorld,
 ) -> None:
