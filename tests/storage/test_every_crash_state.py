@@ -242,6 +242,7 @@ def test_deleting_segments_leaves_no_gap_after_any_crash() -> None:
     """No periodic checkpoint comes between the deletion and the removal of the files."""
     disk = EnumeratingDisk(seed=0)
     manager = producing_broker(disk, 18).manager
+    manager.checkpoint({WEB: Offset(18)})
 
     def delete() -> None:
         removed = manager.logs[WEB].delete_records_before(Offset(16))
