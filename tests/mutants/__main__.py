@@ -60,7 +60,7 @@ def parse(arguments, packages):
     parser.add_argument("--count", type=int, default=100)
     parser.add_argument("--packages", type=names, default=list(packages), help=",".join(packages))
     parser.add_argument("--only", type=names, help="names of mutants from a run with this seed")
-    parser.add_argument("--budget", type=float, default=15, help="CPU seconds of tests per mutant")
+    parser.add_argument("--budget", type=float, default=10, help="CPU seconds of tests per mutant")
     parser.add_argument("--verbose", action="store_true", help="also print the noticed mutants")
     options = parser.parse_args(arguments)
     if unknown := set(options.packages) - set(packages):

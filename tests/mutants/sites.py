@@ -114,6 +114,8 @@ class _Finder(cst.CSTVisitor):
 
     def _variants(self, node):
         for kind, name, operator in mutation_operators:
+            if name == "operator" and not hasattr(node, "operator"):
+                continue  # It would find nothing, slowly.
             if name in MUTMUT_OPERATORS and isinstance(node, kind):
                 yield from operator(node)
         parent = self._ancestors[-1]

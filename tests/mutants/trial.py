@@ -149,10 +149,9 @@ def within_budget(tests, path, budget_s):
     for test in sorted(
         tests, key=lambda test: test.cpu_s * (1 if test.test.startswith(near) else FAR_TEST_WEIGHT)
     ):
-        if budget_s <= 0:
-            break
-        chosen.append(test)
-        budget_s -= test.cpu_s
+        if test.cpu_s <= budget_s or not chosen:
+            chosen.append(test)
+            budget_s -= test.cpu_s
     return chosen
 
 
