@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Callable
+from pathlib import Path
 
 from ottla.cluster.compaction.compactor import Compactor
 from ottla.cluster.compaction.messages import (
@@ -15,9 +16,15 @@ from ottla.cluster.compaction.messages import (
 )
 from ottla.cluster.compaction.worker import StarvedError, work
 from ottla.config.compaction_settings import CompactorConfig
+from ottla.record.batch import RecordBatch, restamped
 from ottla.runtime.files import FileSystem
-from tests.cluster.world import World
+from ottla.storage.compaction.rules import CompactionRules, SegmentToCompact
+from tests.cluster.world import START_MS, World
+from tests.storage.compacting import keyed, records_in
 
+MIB = 1 << 20
+LARGE = b"v" * 600_000
+LOG = f"{0:020d}.log"
 CONFIG = CompactorConfig(
     is_enabled=True, backoff_ms=1, key_bytes_max=1 << 20, bytes_per_second=1e300
 )
@@ -33,6 +40,7 @@ class CompactionsHere:
         self.is_starved = False
         """Whether others leave no processor to what gives way."""
         self.gave_way: list[bool] = []
+        self.stops = 0
 
     async def run(self, job: CompactionJob) -> AsyncGenerator[Report, None]:
         sent = decode_job(encode_job(job))
@@ -48,7 +56,7 @@ class CompactionsHere:
             yield decode_report(encode_report(report))
 
     async def stop(self) -> None:
-        pass
+        self.stops += 1
 
 
 def compactor_of(
@@ -65,4 +73,47 @@ def compactor_of(
         log_thread=world.log_thread,
         config=lambda: config,
         instruments=world.counted,
+    )
+
+
+def large(key: bytes, *, deletes: bool = False) -> RecordBatch:
+    return keyed((key, None if deletes else LARGE), at_ms=START_MS)
+
+
+async def fill(world: World, *keys: bytes, **settings: str) -> None:
+    """Make a compacted topic whose segments hold one batch each."""
+    await world.create_topic(
+        "table", segment_bytes=str(MIB), **{"cleanup_policy": "compact", **settings}
+    )
+    await fill_more(world, *keys)
+
+
+async def fill_more(world: World, *keys: bytes) -> None:
+    for key in keys:
+        await world.appended(bytes(large(key).view), name="table")
+
+
+def keys_in(world: World) -> list[tuple[int, bytes | None]]:
+    return [(offset, key) for offset, key, _ in records_in(world.partition("table").log)]
+
+
+def job_in(
+    directory: Path, *, next_offset: int = 3, gives_way: bool = False, keys=(b"a",) * 3
+) -> CompactionJob:
+    """Write a segment with three records, and say what to do with it."""
+    content = b""
+    for offset, key in enumerate(keys):
+        batch = keyed((key, b"%d" % offset))
+        content += b"".join(restamped(batch, base_offset=offset, leader_epoch=1))
+    (directory / LOG).write_bytes(content)
+    segment = SegmentToCompact(base_offset=0, next_offset=next_offset, size_bytes=len(content))
+    return CompactionJob(
+        directory=str(directory),
+        rules=CompactionRules(now_ms=0, delete_retention_ms=0),
+        start_offset=0,
+        groups=((segment,),),
+        key_bytes_max=1,
+        index_interval_bytes=4096,
+        bytes_per_second=1e300,
+        gives_way=gives_way,
     )

@@ -70,6 +70,7 @@ def compact(
     now_ms: int = NOW_MS,
     bytes_max: int = 1 << 30,
     before_swap: Callable[[], None] = lambda: None,
+    has_read: Callable[[int], None] = lambda _: None,
 ) -> bool:
     """Compact the log once, if that is due; return whether it was."""
     log, disk = world.log, world.disk
@@ -84,6 +85,7 @@ def compact(
         rules_for(log, plan, wall_ms=now_ms),
         file_system=disk,
         index_interval_bytes=log.config.index_interval_bytes,
+        has_read=has_read,
     )
     segments = [segment for group in due.groups for segment in group]
     end_offset = compaction.read_keys(segments, start_offset=due.start_offset, bytes_max=bytes_max)

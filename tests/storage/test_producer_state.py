@@ -334,6 +334,14 @@ def test_transaction_that_ended_before_the_log_start_is_stable(states: ProducerS
     assert states.first_unstable_offset(Offset(0)) is None
 
 
+def test_transaction_whose_marker_is_at_the_log_start_is_unstable(states: ProducerStates) -> None:
+    states.append(batch(0, offset=10, transactional=True))
+    states.end_transaction(marker(offset=20), coordinator_epoch=4, aborted=False)
+    states.delete_before(Offset(20))
+
+    assert states.first_unstable_offset(Offset(20)) == 10
+
+
 def test_producer_outlives_the_deletion_of_its_records(states: ProducerStates) -> None:
     append_five(states)
     states.delete_before(Offset(1000))

@@ -7,36 +7,21 @@ import errno
 from ottla.cluster.compaction.messages import GroupCompacted, JobFinished, Report
 from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
 from ottla.model.replacing import replace
-from ottla.record.batch import RecordBatch
 from ottla.storage.log.compaction_note import read_compacted_to
-from tests.cluster.compactions import CONFIG, CompactionsHere, compactor_of
+from tests.cluster.compactions import (
+    CONFIG,
+    LARGE,
+    MIB,
+    CompactionsHere,
+    compactor_of,
+    fill,
+    fill_more,
+    keys_in,
+    large,
+)
 from tests.cluster.world import ME, OTHER, START_MS, World
 from tests.storage.compacting import keyed, records_in
 from tests.storage.world import marker
-
-MIB = 1 << 20
-LARGE = b"v" * 600_000
-
-
-def large(key: bytes, *, deletes: bool = False) -> RecordBatch:
-    return keyed((key, None if deletes else LARGE), at_ms=START_MS)
-
-
-async def fill(world: World, *keys: bytes, **settings: str) -> None:
-    """Make a compacted topic whose segments hold one batch each."""
-    await world.create_topic(
-        "table", segment_bytes=str(MIB), **{"cleanup_policy": "compact", **settings}
-    )
-    await fill_more(world, *keys)
-
-
-async def fill_more(world: World, *keys: bytes) -> None:
-    for key in keys:
-        await world.appended(bytes(large(key).view), name="table")
-
-
-def keys_in(world: World) -> list[tuple[int, bytes | None]]:
-    return [(offset, key) for offset, key, _ in records_in(world.partition("table").log)]
 
 
 async def test_compacted_topic_is_compacted_and_others_are_not(world: World) -> None:

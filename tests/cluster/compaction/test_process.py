@@ -27,31 +27,7 @@ from ottla.cluster.compaction.worker import (
     Spent,
     StarvedError,
 )
-from ottla.record.batch import restamped
-from ottla.storage.compaction.rules import CompactionRules, SegmentToCompact
-from tests.storage.compacting import keyed
-
-LOG = f"{0:020d}.log"
-
-
-def job_in(directory: Path, *, next_offset: int = 3, gives_way: bool = False) -> CompactionJob:
-    """Write a segment with three records of one key, and say what to do with it."""
-    content = b""
-    for offset in range(3):
-        batch = keyed((b"a", b"%d" % offset))
-        content += b"".join(restamped(batch, base_offset=offset, leader_epoch=1))
-    (directory / LOG).write_bytes(content)
-    segment = SegmentToCompact(base_offset=0, next_offset=next_offset, size_bytes=len(content))
-    return CompactionJob(
-        directory=str(directory),
-        rules=CompactionRules(now_ms=0, delete_retention_ms=0),
-        start_offset=0,
-        groups=((segment,),),
-        key_bytes_max=1,
-        index_interval_bytes=4096,
-        bytes_per_second=1e300,
-        gives_way=gives_way,
-    )
+from tests.cluster.compactions import LOG, job_in
 
 
 async def reports_of(process: CompactionProcess, job: CompactionJob) -> list[Report]:
