@@ -1,18 +1,30 @@
-"""The released version, installed before the first test that wants it; and a short form."""
+"""Runs a test once per release, which is installed when it is first needed."""
 
 from __future__ import annotations
 
-import os
-
 import pytest
 
-from tests.upgrade.release import RELEASED, REPOSITORY, NoHistoryError
+from tests.upgrade.release import RELEASES, Release, UnavailableError
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption(
-        "--quick", action="store_true", help="upgrade the brokers once, not to and fro"
+    parser.addoption("--quick", action="store_true", help="upgrade the brokers without a step back")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line(
+        "markers", "from_level(level): only for releases of that metadata level"
     )
+
+
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Drop the tests of state that a release did not have; a skip would mean "not run"."""
+    items[:] = [
+        item
+        for item in items
+        if (mark := item.get_closest_marker("from_level")) is None
+        or item.callspec.params["release"].metadata_level >= mark.args[0]
+    ]
 
 
 @pytest.fixture(scope="session")
@@ -21,12 +33,11 @@ def is_quick(request: pytest.FixtureRequest) -> bool:
     return request.config.getoption("--quick", default=False)
 
 
-@pytest.fixture(scope="session")
-def released() -> None:
-    """Have the release, or skip; a run of CI on a clone fails, for the skip would go unnoticed."""
+@pytest.fixture(scope="module", params=RELEASES, ids=str)
+def release(request: pytest.FixtureRequest) -> Release:
+    """Return a release that is ready to run, or skip with the reason why it is unavailable."""
     try:
-        RELEASED.install()
-    except NoHistoryError as error:
-        if "CI" in os.environ and (REPOSITORY / ".git").exists():
-            raise
+        request.param.install()
+    except UnavailableError as error:
         pytest.skip(str(error))
+    return request.param

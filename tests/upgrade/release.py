@@ -1,10 +1,11 @@
-"""A released version of Ottla, taken from the history of this repository and installed beside it.
+"""The released versions of Ottla, taken from the history of this repository.
 
-The files are those of the commit, and the environment is made by its own ``scripts/setup``, so what
-runs is what its users ran. Both stay in ``.releases/`` and are made once; two runs that want the
-same release at the same time wait for each other.
+A release runs the code of its commit with the dependency versions that the commit pinned. Its
+environment is a thin layer over the one that runs the tests: pip installs only the packages whose
+pins differ, so the usual cost is a second or two. Code and environment stay in ``.releases/``; two
+runs that need the same release at the same time wait for each other.
 
-A copy of the files alone, or a shallow clone, does not have that commit.
+A copy of the files alone, or a shallow clone, does not have those commits.
 """
 
 from __future__ import annotations
@@ -13,6 +14,10 @@ import fcntl
 import os
 import shutil
 import subprocess
+import sys
+import sysconfig
+import tomllib
+import venv
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -21,28 +26,36 @@ from typing import IO, Final
 from ottla.testing.broker_process import Child
 
 REPOSITORY: Final = Path(__file__).parents[2]
-RELEASES: Final = REPOSITORY / ".releases"
+INSTALLED: Final = REPOSITORY / ".releases"
+FILES: Final = ("ottla", "pyproject.toml", "constraints.txt")
 
 
-class NoReleaseError(Exception):
-    """The released version cannot be had; the message says what to do."""
+class InstallationError(Exception):
+    """The dependencies of a release could not be installed."""
 
 
-class NoHistoryError(NoReleaseError):
-    """This copy of the repository does not reach back to the release."""
+class UnavailableError(Exception):
+    """The history or the package index is unavailable, so the release cannot be run here."""
 
 
 @dataclass(frozen=True, slots=True)
 class Release:
-    """A version that users have, by the commit that it was made of."""
+    """A version that users have, and the commit that it was made from."""
 
     version: str
     commit: str
+    metadata_level: int
+    """The highest level that it reads; its new clusters start there."""
+    batches_kept_at_stop: int = 5
+    """How many batches of an idempotent producer it remembers over a clean stop."""
+
+    def __str__(self) -> str:
+        return self.version
 
     @property
     def directory(self) -> Path:
         """Its files; its environment is in ``.venv`` there."""
-        return RELEASES / self.version
+        return INSTALLED / self.version
 
     @property
     def python(self) -> Path:
@@ -50,23 +63,26 @@ class Release:
         return self.directory / ".venv" / "bin" / "python"
 
     def install(self) -> None:
-        """Have the release ready to run; takes a minute or two the first time.
-
-        Raises :exc:`NoHistoryError`, :exc:`NoReleaseError`.
-        """
-        RELEASES.mkdir(exist_ok=True)
-        with (RELEASES / f"{self.version}.lock").open("w") as lock:
+        """Make the release ready to run; :exc:`UnavailableError`, :exc:`InstallationError`."""
+        INSTALLED.mkdir(exist_ok=True)
+        ready = self.directory / ".ready"
+        # The layer is only right for the environment that it was made over.
+        made_for = f"{self.commit}\n{sys.prefix}\n{(REPOSITORY / 'constraints.txt').read_text()}"
+        with (INSTALLED / f"{self.version}.lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
-            if not (self.directory / ".venv" / ".ready").exists():
+            if not ready.exists() or ready.read_text() != made_for:
                 self._check_out()
-                self._set_up()
+                self._make_environment()
+                self._install_dependencies()
+                ready.write_text(made_for)
 
     def launch(
         self, arguments: Sequence[str], environment: Mapping[str, str], stderr: IO[bytes]
     ) -> Child:
         """Start its command ``ottla``; see :class:`~ottla.testing.broker_process.Launcher`."""
         return subprocess.Popen(
-            [self.python.with_name("ottla"), *arguments],
+            [self.python, "-m", "ottla", *arguments],
+            cwd=self.directory,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=stderr,
@@ -75,37 +91,61 @@ class Release:
 
     def _check_out(self) -> None:
         shutil.rmtree(self.directory, ignore_errors=True)
+        if shutil.which("git") is None:
+            raise UnavailableError(
+                f"Ottla {self} is commit {self.commit}, and git is not installed"
+            )
         archive = subprocess.run(
-            ["git", "-C", REPOSITORY, "archive", self.commit], capture_output=True, check=False
+            ["git", "-C", REPOSITORY, "archive", self.commit, *FILES],
+            capture_output=True,
+            check=False,
         )
         if archive.returncode:
-            raise NoHistoryError(
-                f"Ottla {self.version} is commit {self.commit}, which is not here "
+            raise UnavailableError(
+                f"Ottla {self} is commit {self.commit}, which is not in this clone "
                 f"({archive.stderr.decode().strip()}). Clone without --depth, or run "
                 "'git fetch --unshallow'"
             )
         self.directory.mkdir()
         subprocess.run(["tar", "x", "-C", self.directory], input=archive.stdout, check=True)
 
-    def _set_up(self) -> None:
+    def _make_environment(self) -> None:
+        environment = self.directory / ".venv"
+        venv.create(environment, symlinks=True)
+        (packages,) = environment.glob("lib/python*/site-packages")
+        # Python does not read the .pth files of these directories, so the editable installation
+        # of the working tree stays invisible.
+        (packages / "release.pth").write_text(
+            f"{self.directory}\n{sysconfig.get_path('purelib')}\n"
+        )
+
+    def _install_dependencies(self) -> None:
+        project = tomllib.loads((self.directory / "pyproject.toml").read_text())["project"]
+        pip = [self.python, "-m", "pip", "install", "--disable-pip-version-check"]
         done = subprocess.run(
-            [self.directory / "scripts" / "setup"],
+            [*pip, "--no-warn-conflicts", "-c", "constraints.txt", *project["dependencies"]],
+            cwd=self.directory,
             env=_without_path(os.environ),
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
             check=False,
         )
+        if done.returncode and "(from versions: none)" in done.stdout:
+            raise UnavailableError(f"Ottla {self} needs packages, and the index is unreachable")
         if done.returncode:
-            raise NoReleaseError(
-                f"Ottla {self.version} could not be installed in {self.directory}:\n{done.stdout}"
+            raise InstallationError(
+                f"Ottla {self} could not be installed in {self.directory}:\n{done.stdout}"
             )
 
 
 def _without_path(environment: Mapping[str, str]) -> dict[str, str]:
-    """Leave out what would have the release import this version."""
+    """Leave out the variable that would make the release import the working tree."""
     return {key: value for key, value in environment.items() if key != "PYTHONPATH"}
 
 
-RELEASED: Final = Release("0.1.0", "ef95d085dfb8bf4d8bf30788f02de8237f93e147")
-"""The latest release, with which this version has to work."""
+RELEASES: Final = (
+    Release("0.1.0", "ef95d085dfb8bf4d8bf30788f02de8237f93e147", 1, batches_kept_at_stop=1),
+    Release("0.2.0", "158446f0d852f3f18b99a701d8e9324ca525e844", 2),
+)
+"""Oldest first. The working tree must work with each."""

@@ -1,4 +1,4 @@
-"""This version opens whatever the released one has written, and nothing of it is missing."""
+"""This version opens whatever a release has written, and nothing of it is missing."""
 
 from __future__ import annotations
 
@@ -8,31 +8,28 @@ import re
 import shutil
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from typing import Any
 
 import grpc
 import pytest
 
-from ottla.client import Admin, ConfigChange, ConfigOperation, ConfigResource
+from ottla.client import Admin, ConfigChange, ConfigOperation, ConfigResource, Producer
+from ottla.model.errors import AuthenticationError, TopicAuthorizationError
+from ottla.model.metadata_levels import ACCESS_CONTROL, TRANSACTIONS
 from ottla.testing.cluster_processes import ClusterProcesses
-from ottla.v1 import log_pb2, log_pb2_grpc
+from ottla.v1 import log_pb2, log_pb2_grpc, transactions_pb2, transactions_pb2_grpc
 from tests.chaos.cluster import wait_healed
-from tests.upgrade.versions import NEW, OLD
+from tests.upgrade.release import Release
+from tests.upgrade.versions import NEW, Version, cluster_of, versions_in, wait_in_sync
 
-pytestmark = [
-    pytest.mark.integration,
-    pytest.mark.upgrade,
-    pytest.mark.timeout(900),
-    pytest.mark.usefixtures("released"),
-]
-
-START_TIMEOUT_S = 120.0
+pytestmark = [pytest.mark.integration, pytest.mark.upgrade, pytest.mark.timeout(900)]
 
 
 @dataclass(frozen=True, slots=True)
 class Left:
-    """What brokers of the released version left behind when they ended."""
+    """What brokers of a release left behind when they ended."""
 
     directory: Path
     state: dict[str, Any]
@@ -43,21 +40,52 @@ class Left:
 
 @dataclass(frozen=True, slots=True)
 class Opened:
-    """A cluster of this version on data of the released one."""
+    """A cluster of this version on data of a release."""
 
     cluster: ClusterProcesses
     before: dict[str, Any]
     after: dict[str, Any]
     noted: dict[str, Any]
-    batches_known: int
-    """Of each producer: 0.1.0 writes down the last one alone when it stops in good order."""
+    was_killed: bool
 
 
-def write(cluster: ClusterProcesses, *after: int) -> tuple[dict[str, Any], dict[str, Any]]:
-    """Have a program of the release write what it can; return what is there then, and its notes."""
+def read(version: Version, release: Release, cluster: ClusterProcesses) -> dict[str, Any]:
+    """Read the state that a release can have, with the client of a version."""
     servers = cluster.bootstrap, cluster.kafka_bootstrap
-    noted = OLD.run("write_state", *servers, len(cluster.brokers), *after)
-    return OLD.run("read_state", *servers), noted
+    return version.run("read_state", *servers, release.metadata_level)
+
+
+def write(
+    release: Release, cluster: ClusterProcesses, *after: int
+) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Write with the client of a release; return the state after that, and the writer's notes."""
+    old, servers = Version.of(release), (cluster.bootstrap, cluster.kafka_bootstrap)
+    noted = old.run("write_state", *servers, release.metadata_level, len(cluster.brokers), *after)
+    return read(old, release, cluster), noted
+
+
+def differences(before: dict[str, Any], after: dict[str, Any]) -> dict[str, Any]:
+    """Return the parts that differ; of records, only the names of the partitions."""
+    found = {part: (was, after[part]) for part, was in before.items() if after[part] != was}
+    if "records" in found:
+        was, now = found["records"]
+        found["records"] = sorted(name for name in {*was, *now} if was.get(name) != now.get(name))
+    return found
+
+
+def values(records: list[Any]) -> list[bytes]:
+    return [bytes.fromhex(record[3]) for record in records]
+
+
+@pytest.mark.smoke
+def test_data_of_a_release_opens(release: Release, tmp_path: Path) -> None:
+    with cluster_of(Version.of(release), release, 1, tmp_path) as cluster:
+        assert versions_in(cluster) == {release.version}
+        before, _ = write(release, cluster)
+        assert cluster.stop() == [0]
+
+    with cluster_of(NEW, release, 1, tmp_path) as cluster:
+        assert differences(before, read(NEW, release, cluster)) == {}
 
 
 @pytest.fixture(scope="module", params=[1, 3], ids=["one broker", "three brokers"])
@@ -65,43 +93,46 @@ def size(request: pytest.FixtureRequest) -> int:
     return request.param
 
 
-@pytest.fixture(scope="module")
-def written(size: int, tmp_path_factory: pytest.TempPathFactory) -> dict[str, Left]:
-    directory = tmp_path_factory.mktemp("data")
-    cluster = ClusterProcesses(
-        size=size,
-        data_directory=directory / "killed",
-        launcher=OLD.launch,
-        start_timeout_s=START_TIMEOUT_S,
-    )
-
-    with cluster:
-        stopped = Left(directory / "stopped", *write(cluster))
+@cache
+def written(release: Release, size: int, folder: Path) -> dict[str, Left]:
+    """Not a fixture: pytest interleaves the parameters, and would write the same data twice."""
+    directory = folder / f"data-{release}-{size}"
+    with cluster_of(Version.of(release), release, size, directory / "killed") as cluster:
+        assert versions_in(cluster) == {release.version}
+        stopped = Left(directory / "stopped", *write(release, cluster))
         cluster.stop()
         shutil.copytree(directory / "killed", stopped.directory)
         cluster.start()
-        asyncio.run(wait_healed(cluster.bootstrap, "codec-none"))
-        killed = Left(directory / "killed", *write(cluster, stopped.noted["next"]))
+        wait_in_sync(cluster)
+        killed = Left(directory / "killed", *write(release, cluster, stopped.noted["next"]))
         cluster.kill()
     return {"stopped": stopped, "killed": killed}
 
 
 @pytest.fixture(scope="module", params=["stopped", "killed"])
-def opened(request: pytest.FixtureRequest, size: int, written: dict[str, Left]) -> Iterator[Opened]:
-    left = written[request.param]
-    cluster = ClusterProcesses(
-        size=size, data_directory=left.directory, start_timeout_s=START_TIMEOUT_S
-    )
-    with cluster:
-        asyncio.run(wait_healed(cluster.bootstrap, "codec-none"))
-        state = NEW.run("read_state", cluster.bootstrap, cluster.kafka_bootstrap)
-        known = 1 if request.param == "stopped" else 5
-        yield Opened(cluster, left.state, state, left.noted, known)
+def opened(
+    request: pytest.FixtureRequest,
+    release: Release,
+    size: int,
+    tmp_path_factory: pytest.TempPathFactory,
+) -> Iterator[Opened]:
+    left = written(release, size, tmp_path_factory.getbasetemp())[request.param]
+    with cluster_of(NEW, release, size, left.directory) as cluster:
+        wait_in_sync(cluster)
+        state = read(NEW, release, cluster)
+        yield Opened(cluster, left.state, state, left.noted, request.param == "killed")
 
 
-@pytest.mark.parametrize("part", ["cluster", "draining", "settings", "quotas", "groups", "topics"])
-def test_what_was_set_for_the_cluster_is_there(opened: Opened, part: str) -> None:
-    assert opened.after[part] == opened.before[part]
+def test_every_record_and_all_metadata_is_as_it_was(opened: Opened) -> None:
+    assert differences(opened.before, opened.after) == {}
+
+
+def test_opening_does_not_raise_the_metadata_level(release: Release, opened: Opened) -> None:
+    async def level() -> int:
+        async with Admin(opened.cluster.bootstrap) as admin:
+            return (await admin.describe_cluster()).metadata_level
+
+    assert asyncio.run(level()) == release.metadata_level
 
 
 def test_no_file_is_taken_for_damaged(opened: Opened) -> None:
@@ -115,15 +146,9 @@ def test_no_file_is_taken_for_damaged(opened: Opened) -> None:
     assert found == [[("offline=0", "damaged_checkpoints=0")]] * len(found)
 
 
-def test_every_record_is_there_as_it_was(opened: Opened) -> None:
-    before, after = opened.before["records"], opened.after["records"]
-
-    assert {topic: after.get(topic) == records for topic, records in before.items()} == (
-        dict.fromkeys(before, True)
-    )
-
-
-def test_last_batches_of_an_idempotent_producer_are_recognised(opened: Opened) -> None:
+def test_last_batches_of_an_idempotent_producer_are_recognised(
+    release: Release, opened: Opened
+) -> None:
     async def send_again(batch: str) -> int:
         async with Admin(opened.cluster.bootstrap) as admin:
             (topic,) = await admin.describe_topics(["idempotent"])
@@ -139,7 +164,8 @@ def test_last_batches_of_an_idempotent_producer_are_recognised(opened: Opened) -
         assert not appended.HasField("error"), appended
         return appended.base_offset
 
-    last = opened.noted["idempotent"][-opened.batches_known :]
+    known = 5 if opened.was_killed else release.batches_kept_at_stop
+    last = opened.noted["idempotent"][-known:]
 
     assert [asyncio.run(send_again(sent["batch"])) for sent in last] == (
         [sent["offset"] for sent in last]
@@ -169,18 +195,79 @@ def test_reassignment_that_was_under_way_is_finished(opened: Opened) -> None:
     assert len(opened.cluster.brokers) == 1 or coming
 
 
+@pytest.mark.from_level(2)
+def test_compacted_topic_has_gaps_and_keeps_values_and_tombstones(opened: Opened) -> None:
+    last = opened.after["compacted"]["last of each key"]
+
+    assert opened.after["compacted"]["has gaps"]
+    assert (last[b"kept-0".hex()][3], last[b"deleted-0".hex()][3]) == (b"once".hex(), None)
+
+
+@pytest.mark.from_level(ACCESS_CONTROL)
+async def test_users_log_in_and_rules_are_enforced(opened: Opened) -> None:
+    async def send(user: str, password: str, topic: str) -> None:
+        async with Producer(opened.cluster.bootstrap, username=user, password=password) as producer:
+            await producer.send_and_wait(topic, b"v")
+
+    await send("user-0", "secret", "codec-gzip")
+    with pytest.raises(TopicAuthorizationError):
+        await send("user-0", "secret", "codec-lz4")
+    for user, password in [("user-0", "replaced"), ("removed", "secret")]:
+        with pytest.raises(AuthenticationError):
+            await send(user, password, "codec-gzip")
+
+
+@pytest.mark.from_level(TRANSACTIONS)
+async def test_open_transactions_can_be_committed_and_aborted(
+    release: Release, opened: Opened
+) -> None:
+    """Of the last round, so that they are in the part of the log that a killed broker recovers."""
+    servers = opened.cluster.bootstrap
+    round_ = max(int(name.split("-")[1]) for name in opened.after["committed"])
+    late, abandoned, ledger = f"late-{round_}", f"abandoned-{round_}", f"ledger-{round_}-0"
+    assert values(opened.after["committed"][ledger]) == [b"first", b"second"]
+
+    await commit(opened.cluster, late, *opened.after["transactions"][late]["producer"])
+    async with Admin(servers) as admin, asyncio.timeout(60):
+        await admin.abort_transaction(abandoned)
+        while await admin.list_transactions(states=["PrepareCommit", "PrepareAbort"]):  # noqa: ASYNC110
+            await asyncio.sleep(0.05)
+        offsets = {name: await admin.group_offsets(name) for name in (late, abandoned)}
+
+    state = await asyncio.to_thread(read, NEW, release, opened.cluster)
+    assert values(state["committed"][ledger]) == [b"first", b"second", b"late"]
+    assert {name: [at.offset for at in found.values()] for name, found in offsets.items()} == (
+        {late: [1], abandoned: []}
+    )
+
+
+async def commit(cluster: ClusterProcesses, name: str, producer_id: int, epoch: int) -> None:
+    """Commit a transaction as the producer that began it."""
+    async with grpc.aio.insecure_channel(cluster.brokers[0].grpc_address) as channel:
+        found = await transactions_pb2_grpc.TransactionsStub(channel).FindCoordinator(
+            transactions_pb2.FindTransactionCoordinatorRequest(transactional_id=name), timeout=60
+        )
+    producer = {"producer_id": producer_id, "producer_epoch": epoch}
+    async with grpc.aio.insecure_channel(cluster.brokers[found.broker_id].grpc_address) as channel:
+        await transactions_pb2_grpc.TransactionsStub(channel).End(
+            transactions_pb2.EndTransactionRequest(
+                transactional_id=name, producer=producer, commit=True
+            ),
+            timeout=60,
+        )
+
+
 def test_release_opens_what_this_version_wrote_before_the_upgrade_was_finished(
-    opened: Opened,
+    release: Release, opened: Opened
 ) -> None:
     """The last one, for it leaves brokers of the release running."""
     cluster = opened.cluster
-    written, _ = write(cluster, opened.noted["next"])
-    cluster.stop() if opened.batches_known == 1 else cluster.kill()
+    before, _ = write(release, cluster, opened.noted["next"])
+    cluster.kill() if opened.was_killed else cluster.stop()
     for broker in cluster.brokers:
-        broker.launcher = OLD.launch
+        broker.launcher = release.launch
     cluster.start()
-    asyncio.run(wait_healed(cluster.bootstrap, "codec-none"))
+    wait_in_sync(cluster)
 
-    found = OLD.run("read_state", cluster.bootstrap, cluster.kafka_bootstrap)
-
-    assert {part for part in written if found[part] != written[part]} == set()
+    assert versions_in(cluster) == {release.version}
+    assert differences(before, read(Version.of(release), release, cluster)) == {}

@@ -2,37 +2,31 @@
 
 from __future__ import annotations
 
-import asyncio
 import subprocess
 from collections.abc import Iterator
+from contextlib import ExitStack
 from typing import Any
 
 import pytest
 
+from ottla.model.metadata_levels import LATEST_LEVEL, TRANSACTIONS
 from ottla.testing.broker_process import BrokerDidNotStartError
 from ottla.testing.cluster_processes import ClusterProcesses
-from tests.chaos.cluster import wait_healed
-from tests.upgrade.versions import NEW, OLD, Version, finish
+from tests.upgrade.release import Release
+from tests.upgrade.versions import NEW, Version, cluster_of, finish, versions_in, wait_in_sync
 
-pytestmark = [
-    pytest.mark.integration,
-    pytest.mark.upgrade,
-    pytest.mark.timeout(900),
-    pytest.mark.usefixtures("released"),
-]
+pytestmark = [pytest.mark.integration, pytest.mark.upgrade, pytest.mark.timeout(900)]
 
-START_TIMEOUT_S = 120.0
-LOADS = {"old": OLD, "new": NEW}
+LOADS = ("old", "new")
 """Applications are upgraded before the brokers, or after them."""
 
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ClusterProcesses]:
+def cluster(
+    release: Release, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[ClusterProcesses]:
     directory = tmp_path_factory.mktemp("rolling")
-    brokers = ClusterProcesses(
-        data_directory=directory, launcher=OLD.launch, start_timeout_s=START_TIMEOUT_S
-    )
-    with brokers:
+    with cluster_of(Version.of(release), release, 3, directory) as brokers:
         yield brokers
 
 
@@ -42,22 +36,26 @@ def change_to(version: Version, cluster: ClusterProcesses) -> None:
         assert broker.stop(timeout_s=60) == 0
         broker.launcher = version.launch
         broker.start()
-        for name in LOADS:
-            for protocol in ("grpc", "kafka"):
-                asyncio.run(wait_healed(cluster.bootstrap, f"{name}-{protocol}", timeout_s=120))
+        wait_in_sync(cluster)
+    assert versions_in(cluster) == {version.name}
 
 
 @pytest.fixture(scope="module")
-def accounts(cluster: ClusterProcesses, *, is_quick: bool) -> dict[str, Any]:
+def accounts(release: Release, cluster: ClusterProcesses, *, is_quick: bool) -> dict[str, Any]:
     """What clients of both versions saw while all brokers went forward, back, and forward again."""
-    servers = cluster.bootstrap, cluster.kafka_bootstrap
-    loads = {name: version.start("load", *servers, name) for name, version in LOADS.items()}
-    for load in loads.values():
-        assert load.stdout is not None
-        assert load.stdout.readline() == "loaded\n"
-    for version in (NEW,) if is_quick else (NEW, OLD, NEW):
-        change_to(version, cluster)
-    return {name: finish(load) for name, load in loads.items()}
+    old, servers = Version.of(release), (cluster.bootstrap, cluster.kafka_bootstrap)
+    assert versions_in(cluster) == {release.version}
+    with ExitStack() as running:
+        loads = {}
+        for name, version in zip(LOADS, (old, NEW), strict=True):
+            load = version.start("load", *servers, name, release.metadata_level)
+            loads[name] = running.enter_context(load)
+            running.callback(load.kill)
+        for load in loads.values():
+            assert load.stdout.readline() == "loaded\n"
+        for version in (NEW,) if is_quick else (NEW, old, NEW):
+            change_to(version, cluster)
+        return {name: finish(load) for name, load in loads.items()}
 
 
 @pytest.mark.parametrize("client", LOADS)
@@ -79,18 +77,25 @@ def test_nothing_is_lost_repeated_or_refused_by_kafkas_protocol(
     assert account["kafka sent"] > 0
 
 
-def test_upgrade_is_finished_by_command_and_then_there_is_no_way_back(
-    accounts: dict[str, Any], cluster: ClusterProcesses
+@pytest.mark.from_level(TRANSACTIONS)
+@pytest.mark.parametrize("client", LOADS)
+def test_exactly_the_committed_transactions_are_read(accounts: dict[str, Any], client: str) -> None:
+    assert accounts[client]["other loads wrong"] == []
+
+
+def test_finished_upgrade_shuts_out_exactly_the_releases_of_a_lower_level(
+    release: Release, accounts: dict[str, Any], cluster: ClusterProcesses
 ) -> None:
     command = [NEW.python, "-m", "ottla", "--bootstrap", cluster.bootstrap, "cluster"]
     subprocess.run([*command, "finish-upgrade", "--yes"], check=True, timeout=60)
     broker = cluster.brokers[2]
     broker.stop(timeout_s=60)
-    broker.launcher = OLD.launch
+    broker.launcher = release.launch
 
-    with pytest.raises(BrokerDidNotStartError):
-        broker.start()
+    if release.metadata_level < LATEST_LEVEL:
+        with pytest.raises(BrokerDidNotStartError):
+            broker.start()
+        broker.launcher = NEW.launch
 
-    broker.launcher = NEW.launch
     broker.start()
-    asyncio.run(wait_healed(cluster.bootstrap, "new-grpc"))
+    wait_in_sync(cluster)

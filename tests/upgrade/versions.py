@@ -1,7 +1,8 @@
-"""Two versions of Ottla side by side: their brokers, and programs that run with either."""
+"""Versions of Ottla side by side: their brokers, and programs that run with any of them."""
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import subprocess
@@ -10,13 +11,27 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
+from ottla import __version__
+from ottla.client import Admin, PartitionDescription
 from ottla.testing.broker_process import Launcher, spawn
-from tests.upgrade.release import RELEASED, REPOSITORY
+from ottla.testing.cluster_processes import ClusterProcesses
+from tests.upgrade.release import REPOSITORY, Release
 
 STATES: Final = Path(__file__).with_name("states")
 PROGRAMS: Final = Path(__file__).with_name("programs")
 PROGRAM_TIMEOUT_S: Final = 300.0
 """A busy machine is not a broken cluster."""
+
+START_TIMEOUT_S = 120.0
+SETTINGS_FROM_LEVEL = {
+    1: {"group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": "4"},
+    2: {
+        "authorizer.enable": "true",
+        "super.users": "User:ANONYMOUS",
+        "log.cleaner.backoff.ms": "200",
+        "transaction.state.log.num.partitions": "4",
+    },
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,6 +42,11 @@ class Version:
     python: Path
     root: Path
     launch: Launcher
+
+    @classmethod
+    def of(cls, release: Release) -> Version:
+        """Return an installed release."""
+        return cls(release.version, release.python, release.directory, release.launch)
 
     def start(self, program: str, *arguments: object) -> subprocess.Popen[str]:
         """Start a program of :data:`STATES` that imports this version."""
@@ -52,5 +72,46 @@ def finish(program: subprocess.Popen[str]) -> Any:
     return json.loads(output.splitlines()[-1])
 
 
-NEW: Final = Version("this version", Path(sys.executable), REPOSITORY, spawn)
-OLD: Final = Version(RELEASED.version, RELEASED.python, RELEASED.directory, RELEASED.launch)
+NEW: Final = Version(__version__, Path(sys.executable), REPOSITORY, spawn)
+"""The working tree."""
+
+
+def cluster_of(version: Version, release: Release, size: int, directory: Path) -> ClusterProcesses:
+    """Return brokers of a version, with the settings for the state that a release can have."""
+    settings = {
+        key: value
+        for level, added in SETTINGS_FROM_LEVEL.items()
+        if level <= release.metadata_level
+        for key, value in added.items()
+    }
+    return ClusterProcesses(
+        size=size,
+        data_directory=directory,
+        settings=settings,
+        launcher=version.launch,
+        start_timeout_s=START_TIMEOUT_S,
+    )
+
+
+def wait_in_sync(cluster: ClusterProcesses) -> None:
+    """Wait until every partition, internal ones too, has a leader and all its replicas in sync."""
+
+    def is_healed(part: PartitionDescription) -> bool:
+        return part.leader >= 0 and {*part.in_sync_replicas, *part.adding_replicas} >= {
+            *part.replicas
+        }
+
+    async def wait() -> None:
+        async with Admin(cluster.bootstrap) as admin, asyncio.timeout(PROGRAM_TIMEOUT_S):
+            while True:
+                topics = await admin.describe_topics(include_internal=True)
+                if all(is_healed(part) for topic in topics for part in topic.partitions):
+                    return
+                await asyncio.sleep(0.1)
+
+    asyncio.run(wait())
+
+
+def versions_in(cluster: ClusterProcesses) -> set[object]:
+    """Return the versions that the running brokers report."""
+    return {broker.ready_line["version"] for broker in cluster.running}

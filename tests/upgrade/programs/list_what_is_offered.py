@@ -1,9 +1,11 @@
 """List what a version of Ottla offers: names, commands, methods, settings, metrics.
 
     python list_what_is_offered.py
+    python list_what_is_offered.py streams
 
-Prints JSON. Run by the interpreter of the version that is asked about; what is promised to users of
-a release is what this said of it then.
+Prints JSON about the version that the interpreter imports. Its output for a release is what users
+of that release are promised. The second form lists ``ottla.streams``, which needs an environment of
+its own.
 """
 
 from __future__ import annotations
@@ -13,6 +15,7 @@ import json
 import re
 import socket
 import struct
+import sys
 from collections.abc import Iterator
 from enum import Enum
 from importlib import import_module
@@ -21,6 +24,10 @@ from urllib.request import urlopen
 
 import click
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto, FileDescriptorProto
+
+from ottla import __version__
+
+SINCE_0_2 = tuple(map(int, __version__.split(".")[:2])) >= (0, 2)
 
 OPTIONS = {
     "Admin": "ConnectionOptions",
@@ -35,17 +42,34 @@ MODULES = (
     "ottla.testing.plugin",
     "ottla.testing.sandbox",
 )
+NAMES_SINCE_0_2 = {
+    "ottla.client.admin.access": "AccessVerdict",
+    "ottla.client.profile": "Profile load_profile",
+    "ottla.model.acls": "Acl AclFilter Operation PatternType Permission ResourceType",
+    "ottla.model.administration": "ChangeKind RecentChange",
+    "ottla.model.image": "QuotaEntity",
+}
+"""Names in other modules that the manual shows, or that clients take and return."""
+
+SINKS = {
+    "ottla.streams.postgresql": "PostgreSQLSink",
+    "ottla.streams.search": "ElasticsearchSink OpenSearchSink",
+    "ottla.streams.webhook": "WebhookSink",
+}
 LABELS = FieldDescriptorProto.Label.Name
 TYPES = FieldDescriptorProto.Type.Name
 SERVICES = ("log", "topics", "configs", "groups", "cluster")
+SERVICES += ("access", "transactions") if SINCE_0_2 else ()
 """Those for clients; the others are between brokers."""
 
 
 def python_names() -> Iterator[tuple[str, str]]:
     """Name everything public, ``module.Class.method(parameter)``, with what callers rely on."""
-    for path in MODULES:
+    for path, names in (
+        dict.fromkeys(MODULES, "") | (NAMES_SINCE_0_2 if SINCE_0_2 else {})
+    ).items():
         module = import_module(path)
-        for name in getattr(module, "__all__", None) or own_names(module):
+        for name in names.split() or getattr(module, "__all__", None) or own_names(module):
             found = getattr(module, name)
             yield f"{path}.{name}", value_of(found)
             if inspect.isclass(found):
@@ -55,6 +79,35 @@ def python_names() -> Iterator[tuple[str, str]]:
             if path.startswith("ottla.client") and name in OPTIONS:
                 options = getattr(import_module("ottla.client.settings"), OPTIONS[name])
                 yield from ((f"{path}.{name}({o})", "keyword") for o in options.__annotations__)
+
+
+def stream_names() -> Iterator[tuple[str, str]]:
+    """Name the application, the sinks, and the record that ``on_refused`` receives."""
+    for path, name in [("ottla.streams", "Application"), ("ottla.streams.patient_sink", "Record")]:
+        yield f"{path}.{name}", "called"
+        yield from members(f"{path}.{name}", getattr(import_module(path), name))
+    for path, names in SINKS.items():
+        for name in names.split():
+            yield f"{path}.{name}", "called"
+            yield from parameters(f"{path}.{name}", getattr(import_module(path), name).__init__)
+
+
+def errors() -> dict[str, int]:
+    """Return the code of each error that a broker can send to a client."""
+    from ottla.model import errors as module
+
+    return {
+        name: int(found.code)
+        for name, found in sorted(vars(module).items())
+        if inspect.isclass(found) and issubclass(found, module.OttlaError) and "code" in vars(found)
+    }
+
+
+def console_routes() -> list[str]:
+    from ottla.console.application import console
+
+    routes = console(lambda: None).routes
+    return sorted(f"{method} {r.path}" for r in routes for method in r.methods - {"HEAD"})
 
 
 def own_names(module: Any) -> list[str]:
@@ -222,8 +275,11 @@ def offered() -> dict[str, Any]:
         "broker settings": sorted({*SETTINGS, *UNIT_ROWS}),
         "topic settings": sorted([*TOPIC_SETTINGS, *INERT_SETTINGS]),
         **asked_of_a_broker(),
+        **({"errors": errors(), "console routes": console_routes()} if SINCE_0_2 else {}),
     }
 
 
 if __name__ == "__main__":
-    print(json.dumps(offered(), indent=1))
+    of_streams = sys.argv[1:] == ["streams"]
+    listed = {"python": dict(sorted(stream_names()))} if of_streams else offered()
+    print(json.dumps(listed, indent=1))

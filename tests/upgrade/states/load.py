@@ -1,10 +1,11 @@
 """Write and read while a cluster is upgraded, until standard input ends; then print the account.
 
-    python load.py GRPC KAFKA NAME
+    python load.py GRPC KAFKA NAME LEVEL
 
 Runs with the interpreter of each version, for applications are upgraded before or after brokers. By
 gRPC it is the workload of :mod:`ottla.testing.workload`; by Kafka's protocol an idempotent producer
-and a group of two consumers.
+and a group of two consumers. From metadata level 2 on, a producer also commits and aborts
+transactions.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from confluent_kafka import Consumer, Producer, TopicPartition
+from levels import additions
 
 from ottla.client import Admin, NewTopic
 from ottla.testing.workload import Workload
@@ -90,7 +92,7 @@ def ends_of(kafka: str, topic: str) -> dict[int, int]:
     return {partition: end for partition, end in found.items() if end}
 
 
-async def load(servers: str, kafka: str, name: str) -> dict[str, Any]:
+async def load(servers: str, kafka: str, name: str, level: int) -> dict[str, Any]:
     found: dict[str, Any] = {}
     stop = threading.Event()
     topic, by_group = f"{name}-kafka", Reading()
@@ -103,10 +105,12 @@ async def load(servers: str, kafka: str, name: str) -> dict[str, Any]:
             asyncio.create_task(asyncio.to_thread(consume, kafka, topic, f"{name}-group", by_group))
             for _ in range(2)
         ]
+        others = [asyncio.create_task(a.load(servers, name, stop)) for a in additions(level)]
         print("loaded", flush=True)
         await asyncio.to_thread(sys.stdin.read)
         stop.set()
         await producing
+        found["other loads wrong"] = [wrong for wrong in await asyncio.gather(*others) if wrong]
         ends = await asyncio.to_thread(ends_of, kafka, topic)
         by_group.ends = ends
         await asyncio.gather(*members)
@@ -142,4 +146,4 @@ async def make_topic(servers: str, topic: str) -> None:
 
 
 if __name__ == "__main__":
-    print(json.dumps(asyncio.run(load(*sys.argv[1:4]))))
+    print(json.dumps(asyncio.run(load(*sys.argv[1:4], int(sys.argv[4])))))

@@ -1,9 +1,9 @@
 """Print, as JSON, everything that clients can see of a cluster and that must outlast an upgrade.
 
-    python read_state.py GRPC KAFKA
+    python read_state.py GRPC KAFKA LEVEL
 
-Runs with the interpreter of each version, so it uses what both have. Who leads and who is in sync
-is left out: that changes with every restart.
+Runs with the interpreter of each version, and reads the state that a cluster of metadata level
+LEVEL can have. Leaders and in-sync replicas are left out: they change with every restart.
 """
 
 from __future__ import annotations
@@ -14,11 +14,13 @@ import sys
 from typing import Any
 
 from kafka_quotas import quotas
+from levels import additions
+from reading import read_records
 
-from ottla.client import Admin, ConfigResource, Consumer, TopicDescription, TopicPartition
+from ottla.client import Admin, ConfigResource, TopicDescription
 
 
-async def read(servers: str, kafka: str) -> dict[str, Any]:
+async def read(servers: str, kafka: str, level: int) -> dict[str, Any]:
     async with Admin(servers) as admin:
         topics = await admin.describe_topics(include_internal=True)
         cluster = await admin.describe_cluster()
@@ -28,7 +30,7 @@ async def read(servers: str, kafka: str) -> dict[str, Any]:
         settings = await admin.describe_configs(resources)
         groups = await admin.list_groups()
         offsets = {group.group_id: await admin.group_offsets(group.group_id) for group in groups}
-    return {
+    state = {
         "cluster": [cluster.cluster_id, sorted(b.broker_id for b in cluster.brokers)],
         "draining": sorted(b.broker_id for b in cluster.brokers if b.is_draining),
         "settings": {
@@ -52,10 +54,15 @@ async def read(servers: str, kafka: str) -> dict[str, Any]:
             for group in groups
         },
         "topics": {topic.name: describe(topic) for topic in topics},
-        "records": {
-            topic.name: await records(servers, topic) for topic in topics if not topic.is_internal
-        },
+        "records": await read_records(servers, [t for t in topics if keeps_every_record(t)]),
     }
+    for addition in additions(level):
+        state |= await addition.read(servers)
+    return state
+
+
+def keeps_every_record(topic: TopicDescription) -> bool:
+    return not topic.is_internal and topic.name != "compacted"
 
 
 def describe(topic: TopicDescription) -> dict[str, Any]:
@@ -68,37 +75,5 @@ def describe(topic: TopicDescription) -> dict[str, Any]:
     }
 
 
-async def records(servers: str, topic: TopicDescription) -> dict[str, list[Any]]:
-    """Return every record by partition; large values by their size and their ends."""
-    places = [TopicPartition(topic.name, part.partition) for part in topic.partitions]
-    found: dict[str, list[Any]] = {str(place.partition): [] for place in places}
-    async with Consumer(bootstrap_servers=servers, auto_offset_reset="earliest") as consumer:
-        consumer.assign(places)
-        ends = await consumer.end_offsets(places)
-        begins = await consumer.beginning_offsets(places)
-        left = {place for place in places if begins[place] < ends[place]}
-        async with asyncio.timeout(120):
-            while left:
-                for place, batch in (await consumer.getmany(timeout_ms=1_000)).items():
-                    found[str(place.partition)] += [
-                        [r.offset, r.timestamp_ms, text(r.key), text(r.value), headers(r.headers)]
-                        for r in batch
-                    ]
-                    if batch and batch[-1].offset + 1 >= ends[place]:
-                        left.discard(place)
-    return found
-
-
-def headers(pairs: Any) -> list[list[str | None]]:
-    return [[key, text(value)] for key, value in pairs]
-
-
-def text(value: Any) -> str | None:
-    if value is None:
-        return None
-    shown = bytes(value).hex()
-    return shown if len(shown) < 200 else f"{len(shown)} {shown[:50]}...{shown[-50:]}"
-
-
 if __name__ == "__main__":
-    print(json.dumps(asyncio.run(read(sys.argv[1], sys.argv[2]))))
+    print(json.dumps(asyncio.run(read(sys.argv[1], sys.argv[2], int(sys.argv[3])))))

@@ -1,10 +1,11 @@
-"""Write every kind of state that a cluster of 0.1.0 can have; run by that version's interpreter.
+"""Write every kind of state that a release can store; run by the interpreter of that release.
 
-    python write_state.py GRPC KAFKA BROKERS
-    python write_state.py GRPC KAFKA BROKERS SEQUENCE
+    python write_state.py GRPC KAFKA LEVEL BROKERS
+    python write_state.py GRPC KAFKA LEVEL BROKERS SEQUENCE
 
-The second form adds records to what the first has written, and nothing else; SEQUENCE is what the
-idempotent producer sends next.
+This module writes the state of metadata level 1; :mod:`levels` adds that of the others up to LEVEL.
+The second form adds to what the first has written; SEQUENCE is what the idempotent producer sends
+next.
 
 Prints, as JSON, what :mod:`read_state` cannot see: the last batches of idempotent producers, with
 the offsets that they were given, so that a later version can be asked whether it knows them.
@@ -22,6 +23,7 @@ from confluent_kafka import Consumer as KafkaConsumer
 from confluent_kafka import Producer as KafkaProducer
 from confluent_kafka import TopicPartition as KafkaPartition
 from kafka_quotas import set_quotas
+from levels import additions
 
 from ottla.client import (
     Admin,
@@ -74,15 +76,9 @@ def topic_of(key: str) -> str:
 
 def produce(kafka: str) -> None:
     """Fill the topics: every codec, headers, keys, no keys, several segments."""
-    for codec in CODECS:
-        producer = KafkaProducer(
-            {
-                "bootstrap.servers": kafka,
-                "compression.type": codec,
-                "enable.idempotence": True,
-                "linger.ms": 20,
-            }
-        )
+    common = {"bootstrap.servers": kafka, "enable.idempotence": True, "linger.ms": 20}
+    producers = {codec: KafkaProducer(common | {"compression.type": codec}) for codec in CODECS}
+    for codec, producer in producers.items():
         for number in range(300):
             producer.produce(
                 f"codec-{codec}",
@@ -90,14 +86,14 @@ def produce(kafka: str) -> None:
                 key=b"k%d" % (number % 7) if number % 3 else None,
                 headers=[("trace", b"\x00\xff"), ("empty", b""), ("none", None)],
             )
-        if codec == "none":
-            for key in SETTINGS:
-                for number in range(20):
-                    producer.produce(topic_of(key), value=b"v%d" % number, key=b"k%d" % number)
-            for _ in range(150):
-                producer.produce(topic_of("segment.bytes"), value=LARGE, key=b"large")
-                producer.produce("moving", value=LARGE)
-        assert producer.flush(60) == 0
+    plain = producers["none"]
+    for key in SETTINGS:
+        for number in range(20):
+            plain.produce(topic_of(key), value=b"v%d" % number, key=b"k%d" % number)
+    for _ in range(150):
+        plain.produce(topic_of("segment.bytes"), value=LARGE, key=b"large")
+        plain.produce("moving", value=LARGE)
+    assert not any(producer.flush(60) for producer in producers.values())
 
 
 def commit(kafka: str, protocol: str) -> None:
@@ -200,9 +196,11 @@ async def write(servers: str, kafka: str, brokers: int) -> None:
         await asyncio.to_thread(produce, kafka)
         await admin.create_partitions({"empty": 3})
         await admin.delete_records({TopicPartition("codec-gzip", 0): 5})
-        for protocol in ("classic", "consumer"):
-            await asyncio.to_thread(commit, kafka, protocol)
-        await read_as_group(servers)
+        await asyncio.gather(
+            asyncio.to_thread(commit, kafka, "classic"),
+            asyncio.to_thread(commit, kafka, "consumer"),
+            read_as_group(servers),
+        )
         await admin.alter_group_offsets("by-hand", {TopicPartition("codec-zstd", 1): 9})
         set_quotas(kafka)
         await produce_as_before(admin, 0)
@@ -216,7 +214,15 @@ async def write(servers: str, kafka: str, brokers: int) -> None:
         await begin_move(admin, brokers)
 
 
+async def main(servers: str, kafka: str, level: int, brokers: int, sequence: int = 0) -> None:
+    # These come first: a draining broker would leave too few for their topics.
+    for addition in additions(level):
+        await addition.write(servers, kafka, brokers, sequence)
+    if sequence:
+        await write_more(servers, kafka, brokers, sequence)
+    else:
+        await write(servers, kafka, brokers)
+
+
 if __name__ == "__main__":
-    grpc_servers, kafka_servers, *numbers = sys.argv[1:]
-    action = write if len(numbers) == 1 else write_more
-    asyncio.run(action(grpc_servers, kafka_servers, *map(int, numbers)))
+    asyncio.run(main(sys.argv[1], sys.argv[2], *map(int, sys.argv[3:])))
