@@ -6,11 +6,18 @@ WAREHOUSE := .venv-warehouse/.ready
 BENCH := .venv/.bench
 MUTANTS := .venv/.mutants
 
+# A skipped test is reported as "not run", with exit status 77.
+PYTEST := $(PY) -m pytest -q --no-skips
+# These have targets of their own.
+APART := browser containers monitoring streams tidy
+IN_TESTS := $(APART:%=--ignore=tests/%) tests
+
 # Tests start hundreds of processes. Where images set this, each would compile the package anew.
 unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: help setup demo demo-cdc demo-logs demo-orders demo-activity demo-warehouse test check fmt lint types layers proto \
-	proto-check integration faults simulate chaos containers package bench bench-peers compat streams upgrade browser monitoring clean
+	proto-check integration faults simulate chaos containers package bench bench-peers compat streams upgrade browser monitoring clean \
+	smoke slow fuzz workflows tidy
 
 help:                ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 14
@@ -25,7 +32,7 @@ $(WAREHOUSE): $(READY) scripts/setup-warehouse examples/warehouse/requirements.t
 	@scripts/setup-warehouse
 
 $(BENCH): $(READY)
-	@.venv/bin/python -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[bench]' && touch $@
+	@$(PY) -P compat/verdict.py $(PY) -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[bench]' && touch $@
 
 $(MUTANTS): $(READY)
 	@$(PY) -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[mutants]' && touch $@
@@ -50,19 +57,33 @@ demo-activity: $(STREAMS) ## page views counted by two instances, one is killed;
 demo-warehouse: $(WAREHOUSE) ## page views in an Iceberg table every hour; the writer is killed; QUICK=1
 	@.venv-warehouse/bin/python examples/warehouse/demo.py $(if $(QUICK),--quick)
 
-test: $(READY)       ## the test suite, real processes included; about five minutes on two cores
-	@$(PY) -m pytest -q -n 3 --dist loadscope -m "not faults and not containers and not upgrade and not streams and not browser and not monitoring" tests
+test: $(READY)       ## the test suite, real processes included; under four minutes on two cores
+	@$(PY) -m pytest -q -rfEs -n 3 --dist loadscope $(if $(NO_SKIPS),--no-skips) $(IN_TESTS) \
+	  -m "not (slow or smoke or faults or upgrade)"
 
-faults: $(READY)     ## brokers that are killed, hung, cut off, filled up, flooded; what takes long
-	@$(PY) -m pytest -q -m faults tests
+smoke: $(READY)      ## one test with real processes and faults per guarantee
+	@$(PYTEST) -m smoke tests/integration tests/testing tests/upgrade
+
+slow: $(READY)       ## tests that take long, or need more than Python packages
+	@scripts/setup-compat kcat || [ $$? = 77 ]
+	@$(PYTEST) -n 2 --dist loadscope -m "slow and not (faults or upgrade)" $(IN_TESTS)
+
+faults: $(READY)     ## brokers that are killed, hung, cut off, filled up, flooded; run it as root
+	@$(PYTEST) -m "faults and not upgrade" $(IN_TESTS)
 
 containers: $(READY) ## docker-compose.yml as it is, plain and with TLS; needs a container engine
-	@$(PY) -m pytest -q -rs -m containers tests
+	@$(PYTEST) tests/containers
+
+fuzz: $(READY)       ## damaged frames for the codec of Kafka's protocol
+	@$(PY) -m tests.wire.fuzz --seconds 15
+
+workflows:           ## check .github/workflows with actionlint
+	@scripts/check-workflows
 
 package: $(READY)    ## install it as users do, with the newest and the oldest of what it needs, and use it
 	@scripts/try_package
 
-check: lint types layers proto-check  ## what a change must pass besides the tests
+check: lint types layers tidy proto-check  ## what a change must pass besides the tests
 
 fmt: $(READY)        ## format the code
 	@$(PY) -m ruff format . && $(PY) -m ruff check --fix -q .
@@ -76,6 +97,9 @@ types: $(READY)      ## mypy --strict on the source
 layers: $(READY)     ## who may import whom
 	@.venv/bin/lint-imports --no-logo
 
+tidy: $(READY)       ## sizes of files and functions, units in names, unused modules
+	@$(PYTEST) tests/tidy
+
 proto: $(READY)      ## generate ottla/v1 from proto/, ottla/wire/messages from Kafka's schema
 	@$(PY) scripts/generate_protos.py
 	@$(PY) scripts/generate_messages.py
@@ -85,23 +109,23 @@ proto-check: $(READY) ## fail if generated code is stale
 	@$(PY) scripts/generate_messages.py --check
 
 integration: $(READY) ## only the tests that start broker processes
-	@$(PY) -m pytest -q -m "integration and not upgrade" tests
+	@$(PYTEST) -m "integration and not upgrade" $(IN_TESTS)
 
 streams: $(STREAMS)  ## ottla.streams, in an environment of its own
-	@.venv-streams/bin/python -m pytest -q -m streams tests/streams
+	@.venv-streams/bin/python -m pytest -q --no-skips tests/streams
 
 upgrade: $(STREAMS)  ## every release beside this version: its data, its programs, rolling upgrades; QUICK=1
 	@$(PY) -m pytest -q -rs -m upgrade $(if $(QUICK),--quick -k "not three and not command_line and not its_own") tests/upgrade
 
 browser: $(READY)    ## work with the console in Chromium, which it installs on Debian; CHROMIUM=PATH
 	@scripts/setup-browser
-	@$(PY) -m pytest -q -rs -m browser tests/browser
+	@$(PYTEST) tests/browser
 
-monitoring: $(READY) ## alerts and dashboard, with a real Prometheus; skipped where none can be had
-	@$(PY) -m pytest -q -rs -m monitoring tests/monitoring
+monitoring: $(READY) ## alerts and dashboard, with a real Prometheus
+	@$(PYTEST) tests/monitoring
 
-simulate: $(READY)   ## whole clusters in simulated time; SEEDS=1-200
-	@.venv/bin/ottla simulate --seeds $(or $(SEEDS),1-200)
+simulate: $(READY)   ## whole clusters in simulated time; SEEDS=1-200 PROFILE=usual
+	@.venv/bin/ottla simulate --seeds $(or $(SEEDS),1-200) $(if $(PROFILE),--profile $(PROFILE))
 
 chaos: $(READY)      ## hurt three brokers under load, in containers where an engine runs; ROUNDS=12
 	@$(PY) -m tests.chaos --rounds $(or $(ROUNDS),12) $(if $(SEED),--seed $(SEED)) $(if $(ON),--on $(ON))

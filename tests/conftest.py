@@ -13,6 +13,8 @@ from hypothesis import settings
 settings.register_profile("ottla", deadline=None)
 settings.load_profile("ottla")
 
+pytest_plugins = ["tests.no_skips"]
+
 
 def pytest_configure() -> None:
     """Let Ctrl-C mean something to the programs that tests start and interrupt.

@@ -391,6 +391,9 @@ WRONG_FILES: Final = Profile(
 )
 """Most faults change the files of a broker."""
 
+PROFILES: Final = {"usual": USUAL, "transactions": TRANSACTIONS, "wrong-files": WRONG_FILES}
+"""By their names in ``ottla simulate --profile``."""
+
 
 def run_seed(seed: int, profile: Profile = USUAL) -> Outcome:
     """Run one seed to its end, good or bad."""

@@ -11,9 +11,12 @@ from benchmarks.load import tool
 from benchmarks.load.tool import BenchmarkError, Load
 from ottla.model.replacing import replace
 
-pytestmark = pytest.mark.skipif(
-    sys.platform != "linux" or not shutil.which("cc"), reason="needs Linux and a C compiler"
-)
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(
+        sys.platform != "linux" or not shutil.which("cc"), reason="needs Linux and a C compiler"
+    ),
+]
 
 
 @pytest.fixture(scope="module")

@@ -1,9 +1,11 @@
-"""Each broker gets settings of its own and the common ones, or the command is refused."""
+"""Each broker gets settings of its own and the common ones, or the command is refused.
+
+Fixed ports are above 60999, since Linux gives lower ones to outgoing connections at random.
+"""
 
 from __future__ import annotations
 
 import re
-import socket
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -95,13 +97,9 @@ def test_settings_of_each_broker_are_a_configuration(cluster: Cluster) -> None:
 
 
 def test_ports_are_in_a_row(cluster: Cluster) -> None:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        port = probe.getsockname()[1]
+    brokers = cluster.plan(grpc_port=61_300).brokers
 
-    brokers = cluster.plan(grpc_port=port).brokers
-
-    assert [broker.grpc.port for broker in brokers] == [port, port + 1, port + 2]
+    assert [broker.grpc.port for broker in brokers] == [61_300, 61_301, 61_302]
 
 
 def test_any_ports_are_all_different(cluster: Cluster) -> None:
@@ -115,21 +113,21 @@ def test_any_ports_are_all_different(cluster: Cluster) -> None:
 
 def test_rows_that_meet_are_refused(cluster: Cluster) -> None:
     with pytest.raises(CommandError, match="would be for gRPC and for HTTP"):
-        cluster.plan(grpc_port=47_100, http_port=47_102)
+        cluster.plan(grpc_port=61_100, http_port=61_102)
 
 
 def test_each_listener_has_a_row_of_its_own(cluster: Cluster) -> None:
     settings = [
-        "listeners=LAN://127.0.0.1:47210,NET://127.0.0.1:47220",
+        "listeners=LAN://127.0.0.1:61210,NET://127.0.0.1:61220",
         "listener.security.protocol.map=LAN:PLAINTEXT,NET:PLAINTEXT",
     ]
 
     plan = cluster.plan(settings=settings, kafka_port=None)
 
     assert [broker.settings["listeners"] for broker in plan.brokers] == [
-        f"LAN://127.0.0.1:{47210 + number},NET://127.0.0.1:{47220 + number}" for number in range(3)
+        f"LAN://127.0.0.1:{61210 + number},NET://127.0.0.1:{61220 + number}" for number in range(3)
     ]
-    assert plan.kafka_bootstrap == "127.0.0.1:47210,127.0.0.1:47211,127.0.0.1:47212"
+    assert plan.kafka_bootstrap == "127.0.0.1:61210,127.0.0.1:61211,127.0.0.1:61212"
 
 
 def test_one_port_for_several_listeners_is_refused(cluster: Cluster) -> None:
@@ -139,7 +137,7 @@ def test_one_port_for_several_listeners_is_refused(cluster: Cluster) -> None:
     ]
 
     with pytest.raises(CommandError, match="there are the listeners LAN, NET; say the ports"):
-        cluster.plan(settings=settings, kafka_port=47_210)
+        cluster.plan(settings=settings, kafka_port=61_210)
 
 
 def test_certificates_make_the_listener_an_encrypted_one(cluster: Cluster) -> None:

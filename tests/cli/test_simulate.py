@@ -7,14 +7,18 @@ import re
 import pytest
 
 from ottla.cli.main import run
+from ottla.cli.tools.simulate_run import summary
+from ottla.simulation.scenario import TRANSACTIONS, run_seed
 
 
+@pytest.mark.slow
 def test_seeds_that_keep_all_promises_end_in_one_line(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["simulate", "--seeds", "5"]) == 0
 
     assert capsys.readouterr().out.startswith("1 seed, 0 failed: ")
 
 
+@pytest.mark.slow
 def test_a_seed_that_breaks_one_is_reported_with_the_command_that_plays_it_again(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
@@ -47,6 +51,26 @@ def test_an_unknown_fault_is_refused(capsys: pytest.CaptureFixture[str]) -> None
     assert "there is no fault 'gremlins'" in capsys.readouterr().err
 
 
+@pytest.mark.slow
+def test_profile_chooses_the_history_of_a_seed(capsys):
+    assert run(["simulate", "--seeds", "5", "--profile", "transactions"]) == 0
+
+    assert capsys.readouterr().out == summary([run_seed(5, TRANSACTIONS)]) + "\n"
+
+
+def test_unknown_profile_is_rejected_with_the_known_ones(capsys):
+    assert run(["simulate", "--profile", "calm"]) == 1
+
+    assert "no profile 'calm'; use one of usual, transactions" in capsys.readouterr().err
+
+
+def test_profile_and_planted_fault_exclude_each_other(capsys):
+    assert run(["simulate", "--profile", "usual", "--fault", "forgotten-vote"]) == 2
+
+    assert "specify --fault or --profile" in capsys.readouterr().err
+
+
+@pytest.mark.slow
 def test_seeds_played_at_the_same_time_are_reported_in_order(
     capsys: pytest.CaptureFixture[str],
 ) -> None:

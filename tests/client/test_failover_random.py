@@ -10,11 +10,12 @@ from tests.client.consumer.test_consumer import reading
 from tests.client.failure_world import FailureWorld
 from tests.client.fake_broker import FakeCluster
 from tests.client.producer.test_producer_failures import eager
+from tests.seeds import seeds
 
 RECORDS = 120
 
 
-@pytest.mark.parametrize("seed", range(100))
+@pytest.mark.parametrize("seed", seeds(100, quick=30))
 async def test_history_is_whole_after_any_failures(trio: FakeCluster, seed: int) -> None:
     world = FailureWorld(trio, seed)
     async with (

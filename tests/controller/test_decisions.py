@@ -70,6 +70,7 @@ def test_step_too_large_for_an_entry_is_a_bug() -> None:
         decided(Metadata().machine.state, None, step(STEP_BYTES_MAX))
 
 
+@pytest.mark.slow
 def test_failing_over_more_partitions_than_fit_in_an_entry_takes_several() -> None:
     metadata = Metadata(brokers=1)
     for number in range(3):

@@ -25,7 +25,7 @@ import ottla.client.blocking
 from ottla.testing.broker_process import free_port
 from ottla.testing.cluster_processes import ClusterProcesses
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(300)]
 
 PAGE = (Path(__file__).resolve().parents[2] / "docs" / "closing-a-cluster.md").read_text()
 PASSWORD = "hunter2"

@@ -12,7 +12,7 @@ import pytest
 from ottla.client.blocking import Consumer, Producer
 from ottla.testing.broker_process import BrokerProcess
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "migration.md"
 

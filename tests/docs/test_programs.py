@@ -12,7 +12,7 @@ import pytest
 
 from ottla.testing.broker_process import BrokerProcess
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
 ROOT = Path(__file__).resolve().parents[2]
 GRPC_ADDRESS = "127.0.0.1:7092"

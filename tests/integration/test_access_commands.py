@@ -11,7 +11,7 @@ from ottla.client.blocking import Producer
 from ottla.testing.broker_process import BrokerProcess
 from tests.integration.test_command_line import Shell as RawShell
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(120)]
 
 SETTINGS = ("--set", "authorizer.enable=true", "--set", "super.users=User:ANONYMOUS")
 

@@ -14,7 +14,7 @@ from ottla.client import Admin, NewTopic, Producer
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.client.waiting import until
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(150)]
+pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(150)]
 
 BROKERS = range(3)
 

@@ -35,7 +35,7 @@ from ottla.v1 import (
 )
 from tests.integration.group_members import wait_until
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(60)]
+pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(60)]
 
 OTTLA = (sys.executable, "-m", "ottla")
 ANY_PORTS = ("--grpc-port", "0", "--kafka-port", "0", "--http-port", "0")

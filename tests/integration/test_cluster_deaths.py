@@ -39,6 +39,7 @@ async def start(broker: BrokerProcess) -> None:
     await asyncio.to_thread(broker.start)
 
 
+@pytest.mark.smoke
 async def test_kill_9_of_the_leader_of_the_controller_and_of_both(
     cluster: ClusterProcesses,
 ) -> None:
@@ -60,6 +61,7 @@ async def test_kill_9_of_the_leader_of_the_controller_and_of_both(
         await account_is_clean(workload)
 
 
+@pytest.mark.smoke
 async def test_deleted_records_do_not_come_back_when_the_leader_is_killed(
     cluster: ClusterProcesses,
 ) -> None:

@@ -30,6 +30,7 @@ async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Pro
         yield processes
 
 
+@pytest.mark.smoke
 async def test_isolated_leader_acknowledges_nothing_and_no_consumer_reads_what_is_truncated(
     cluster: ProcessCluster,
 ) -> None:

@@ -19,7 +19,7 @@ import pytest
 
 from ottla.testing.broker_process import BrokerDidNotStartError, BrokerProcess, free_port
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(120)]
 
 OTTLA = (sys.executable, "-m", "ottla")
 ONE = ("up", "--brokers", "1")

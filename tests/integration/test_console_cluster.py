@@ -13,7 +13,7 @@ from ottla.testing.broker_process import BrokerProcess
 from tests.connect.fake_worker import FakeWorker
 from tests.integration.test_console import Browser
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(120)]
 
 PAGES = ("/", "/access", "/quotas", "/transactions", "/connectors", "/brokers", "/brokers/0")
 

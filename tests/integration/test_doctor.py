@@ -14,7 +14,7 @@ from ottla.client import TopicPartition
 from ottla.client.blocking import Admin, Consumer, Producer
 from tests.integration.closed_broker import PASSWORD, closed_broker
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(120)]
 
 
 @pytest.fixture(scope="module")

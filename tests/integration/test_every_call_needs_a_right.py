@@ -25,7 +25,7 @@ from ottla.v1 import (
 )
 from tests.integration.test_every_request_needs_a_right import REFUSED, Private, a_batch, private
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(120)]
 
 __all__ = ["private"]
 

@@ -27,7 +27,7 @@ from ottla.wire.messages.catalogue import APIS
 from ottla.wire.schema import Field, Message
 from tests.integration.kafka_frames import KafkaConnection
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(120)]
 
 REFUSED = {29, 30, 31, 53, 100}
 """Of a topic, a group, the cluster, a transactional id; and a topic id that is not known to whoever

@@ -23,6 +23,7 @@ from ottla.v1 import log_pb2, log_pb2_grpc, types_pb2
 from tests.integration.small_disk import SmallDisk
 
 pytestmark = [
+    pytest.mark.faults,
     pytest.mark.integration,
     pytest.mark.timeout(60),
     pytest.mark.skipif(os.geteuid() != 0, reason="only root can mount a disk of a chosen size"),

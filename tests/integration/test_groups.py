@@ -98,6 +98,7 @@ def test_members_share_a_topic_and_one_takes_over_from_the_other(
     assert len(again.polled) == 1, "it begins where the others ended"
 
 
+@pytest.mark.smoke
 def test_metadata_and_leader_epoch_come_back_after_a_crash(tmp_path: Path) -> None:
     with BrokerProcess(data_directory=tmp_path, arguments=SETTINGS) as broker:
         topic, group = produced(broker.kafka_address), new_group()

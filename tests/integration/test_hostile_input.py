@@ -18,7 +18,7 @@ from ottla.record.builder import BatchBuilder
 from ottla.testing.broker_process import BrokerProcess
 from ottla.v1 import log_pb2, log_pb2_grpc, types_pb2
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
 TOPIC = "hostile"
 

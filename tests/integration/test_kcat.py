@@ -18,6 +18,7 @@ from ottla.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from tests.integration.kafka_frames import KafkaConnection
 
 pytestmark = [
+    pytest.mark.slow,
     pytest.mark.integration,
     pytest.mark.skipif(shutil.which("kcat") is None, reason="kcat is not installed"),
 ]

@@ -22,7 +22,7 @@ from tests.integration.closed_broker import (
 )
 from tests.integration.kafka_frames import KafkaConnection
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(120)]
 
 SESSION_MS = 1_500
 

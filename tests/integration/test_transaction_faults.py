@@ -167,9 +167,16 @@ def read_transfers(
         transfers.read(reader, record.partition, record.offset, record.value)
 
 
-@pytest.mark.parametrize("library", ["ottla", "confluent"])
+@pytest.mark.parametrize(
+    ("library", "rounds"),
+    [
+        ("ottla", ROUNDS),
+        ("confluent", ROUNDS),
+        pytest.param("confluent", 1, marks=pytest.mark.smoke),
+    ],
+)
 def test_money_is_neither_made_nor_lost(
-    cluster: ClusterProcesses, tmp_path: Path, library: str
+    cluster: ClusterProcesses, tmp_path: Path, library: str, rounds: int
 ) -> None:
     chance = random.Random(7)
     with Admin(cluster.bootstrap) as admin:
@@ -179,7 +186,7 @@ def test_money_is_neither_made_nor_lost(
     transfers = Transfers(PARTITIONS)
     try:
         with consumer_of(cluster.bootstrap, ACCOUNT_PARTITIONS) as consumer:
-            for _ in range(ROUNDS):
+            for _ in range(rounds):
                 for name in names:
                     tellers.start(name)
                 for _ in range(FAULTS_PER_ROUND):

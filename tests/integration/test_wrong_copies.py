@@ -206,6 +206,7 @@ def test_everything_is_there_and_the_wrong_copy_is_made_whole(
     copies.wait_whole()
 
 
+@pytest.mark.smoke
 def test_bits_that_flip_under_a_running_leader_are_repaired_for_the_reader(copies: Copies) -> None:
     assert copies.missing() == set()  # it has been read once, and was sound
     with Admin(copies.cluster.bootstrap) as admin:

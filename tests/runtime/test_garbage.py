@@ -44,5 +44,6 @@ def test_large_requests_that_leave_nothing_cause_no_full_collection():
     assert printed(REQUESTS) == 0
 
 
+@pytest.mark.slow
 def test_garbage_that_has_grown_old_does_not_pile_up():
     assert printed(CONNECTIONS) < 1_500_000  # 3 million objects were made

@@ -7,6 +7,8 @@ import pytest
 from ottla.simulation.planted_faults import PLANTED_FAULTS
 from ottla.simulation.scenario import Outcome, run_seed
 
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
+
 
 @pytest.mark.parametrize("name", PLANTED_FAULTS)
 def test_a_planted_fault_is_found(name: str) -> None:

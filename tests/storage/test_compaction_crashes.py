@@ -11,6 +11,7 @@ from ottla.model.ids import Offset
 from ottla.record.records import iterate_records
 from ottla.simulation.disk import SimulatedCrash, SimulatedDisk
 from ottla.storage.log_config import CompactionConfig
+from tests.seeds import seeds
 from tests.storage.compacting import compact, keyed
 from tests.storage.world import NOW_MS, World, batches_in, marker
 
@@ -72,7 +73,7 @@ def operations_of_compaction() -> int:
 OPERATIONS = operations_of_compaction()
 
 
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", seeds(2, quick=1))
 def test_log_says_the_same_after_a_crash_at_any_operation_of_a_compaction(seed: int) -> None:
     for number in range(1, OPERATIONS + 1):
         world = written_world(seed)
@@ -92,7 +93,7 @@ def test_log_says_the_same_after_a_crash_at_any_operation_of_a_compaction(seed: 
             raise AssertionError(f"seed {seed}, crash at operation {number}") from error
 
 
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", seeds(2, quick=1))
 def test_log_says_the_same_after_a_crash_while_a_swap_is_finished(seed: int) -> None:
     random = Random(seed)
     for number in range(1 + seed % 2, OPERATIONS + 1, 2):

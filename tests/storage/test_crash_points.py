@@ -7,10 +7,11 @@ from random import Random
 import pytest
 
 from ottla.simulation.disk import SimulatedCrash, SimulatedDisk
+from tests.seeds import seeds
 from tests.storage.crash_script import Life, check, check_that_life_goes_on, run_until_crash, script
 from tests.storage.world import batch
 
-SEEDS = range(3)
+SEEDS = seeds(3, quick=1)
 
 
 def operations_of_script() -> int:

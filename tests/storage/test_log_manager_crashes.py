@@ -16,6 +16,7 @@ from ottla.simulation.disk import SimulatedCrash, SimulatedDisk
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log_config import LogConfig
+from tests.seeds import seeds
 
 DATA = Path("/data")
 WEB, ORDERS, GONE = (TopicPartition(topic, 0) for topic in ("web", "orders", "gone"))
@@ -121,7 +122,7 @@ def operations_of_a_whole_run() -> int:
     return disk.operations
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", seeds(4, quick=1))
 def test_acknowledged_records_survive_a_crash_at_every_point(seed: int) -> None:
     for point in range(1, operations_of_a_whole_run() + 1):
         disk, told = SimulatedDisk(seed * 10_000 + point, crash_at_operation=point), Acknowledged()
@@ -144,7 +145,7 @@ def test_acknowledged_records_survive_a_crash_at_every_point(seed: int) -> None:
                 assert value == told.values[partition, offset], (point, offset)
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", seeds(4, quick=1))
 def test_broker_that_crashed_once_can_go_on_and_stop_cleanly(seed: int) -> None:
     for point in range(1, operations_of_a_whole_run() + 1, 7):
         disk = SimulatedDisk(seed * 10_000 + point, crash_at_operation=point)

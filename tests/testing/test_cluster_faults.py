@@ -23,6 +23,7 @@ def test_producer_survives_the_death_of_a_leader(ottla_shared_cluster: OttlaClus
     assert ottla_shared_cluster.leader_of(topic) is not leader
 
 
+@pytest.mark.smoke
 def test_group_survives_the_death_of_its_coordinator(ottla_shared_cluster: OttlaCluster) -> None:
     topic = ottla_shared_cluster.topic()
     produce(ottla_shared_cluster.kafka, topic, b"order")

@@ -17,7 +17,7 @@ from ottla.testing.cluster_processes import ClusterProcesses
 from ottla.testing.ports import HeldPort
 from tests.tracing.receiver import receiving
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(120)]
 
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "tracing.md"
 TRACE, PARENT = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"

@@ -26,6 +26,11 @@ def _as_seeds(context: click.Context, parameter: click.Parameter, value: str) ->
     metavar="A-B",
     help="Which histories to play; each number gives the same one again.",
 )
+@click.option(
+    "--profile",
+    metavar="NAME",
+    help="The mix of clients and faults: usual (the default), transactions or wrong-files.",
+)
 @click.option("--verbose", is_flag=True, help="Show what happened in every history.")
 @click.option(
     "--fault",
@@ -40,12 +45,16 @@ def _as_seeds(context: click.Context, parameter: click.Parameter, value: str) ->
     metavar="N",
     help="How many histories to play at the same time.",
 )
-def simulate(seeds: range, *, verbose: bool, fault: str | None, jobs: int) -> int:
+def simulate(
+    seeds: range, *, profile: str | None, verbose: bool, fault: str | None, jobs: int
+) -> int:
     """Play whole clusters through crashes, partitions and full disks, in virtual time.
 
     Every broker runs its real state machines on a simulated disk, network and clock. Exit status 1
     if any history broke a promise; the last events and the command that plays it again are shown.
     """
+    if profile is not None and fault is not None:
+        raise click.UsageError("a planted fault has its own profile; specify --fault or --profile")
     from ottla.cli.tools.simulate_run import play  # noqa: PLC0415 -- brings the whole broker along
 
-    return play(seeds, verbose=verbose, fault=fault, jobs=jobs)
+    return play(seeds, profile=profile, verbose=verbose, fault=fault, jobs=jobs)

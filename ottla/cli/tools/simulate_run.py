@@ -11,12 +11,12 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import Future, ProcessPoolExecutor
 from itertools import islice
 from multiprocessing import get_context
-from typing import Final
+from typing import Final, NamedTuple
 
 from ottla.cli.failure import CommandError
 from ottla.cli.output import say
 from ottla.simulation.planted_faults import PLANTED_FAULTS
-from ottla.simulation.scenario import USUAL, Outcome, Profile, run_seed
+from ottla.simulation.scenario import PROFILES, Outcome, Profile, run_seed
 from ottla.simulation.world import Noted
 
 LAST_EVENTS_SHOWN: Final = 60
@@ -26,19 +26,29 @@ GARBAGE_THRESHOLDS: Final = (50_000, 20, 100)
 _HOUR_MS: Final = 3_600_000
 
 
-def play(seeds: Sequence[int], *, verbose: bool, fault: str | None, jobs: int) -> int:
+class _Choice(NamedTuple):
+    """Selects a profile by name, since a profile itself cannot be sent to a worker process."""
+
+    profile: str | None
+    fault: str | None
+
+
+def play(
+    seeds: Sequence[int], *, profile: str | None, verbose: bool, fault: str | None, jobs: int
+) -> int:
     """Play all seeds, ``jobs`` at the same time; return 1 if any of them broke a promise."""
     if fault == "list":
         for name, planted in PLANTED_FAULTS.items():
             print(f"{name}\t{planted.what}")
         return 0
-    _profile(fault)
+    choice = _Choice(profile, fault)
+    _profile(choice)
     outcomes: list[Outcome] = []
     reported_at = time.monotonic()
-    for number, outcome in enumerate(_outcomes(seeds, fault, min(jobs, len(seeds))), start=1):
+    for number, outcome in enumerate(_outcomes(seeds, choice, min(jobs, len(seeds))), start=1):
         outcomes.append(outcome)
         if outcome.violation is not None:
-            _print_failure(outcome, fault)
+            _print_failure(outcome, choice)
         elif verbose:
             _show(outcome.last_events)
             print(
@@ -53,10 +63,10 @@ def play(seeds: Sequence[int], *, verbose: bool, fault: str | None, jobs: int) -
     return 1 if failed else 0
 
 
-def _outcomes(seeds: Sequence[int], fault: str | None, jobs: int) -> Iterator[Outcome]:
+def _outcomes(seeds: Sequence[int], choice: _Choice, jobs: int) -> Iterator[Outcome]:
     if jobs == 1:
         _collect_seldom()
-        yield from (_play_one(seed, fault) for seed in seeds)
+        yield from (_play_one(seed, choice) for seed in seeds)
         return
     with ProcessPoolExecutor(jobs, get_context("fork"), initializer=_begin_process) as pool:
         waiting: deque[Future[Outcome]] = deque()
@@ -64,7 +74,7 @@ def _outcomes(seeds: Sequence[int], fault: str | None, jobs: int) -> Iterator[Ou
         try:
             while True:
                 for seed in islice(remaining, 2 * jobs - len(waiting)):
-                    waiting.append(pool.submit(_play_one, seed, fault))
+                    waiting.append(pool.submit(_play_one, seed, choice))
                 if not waiting:
                     return
                 yield waiting.popleft().result()
@@ -72,8 +82,8 @@ def _outcomes(seeds: Sequence[int], fault: str | None, jobs: int) -> Iterator[Ou
             pool.shutdown(wait=False, cancel_futures=True)
 
 
-def _play_one(seed: int, fault: str | None) -> Outcome:
-    return run_seed(seed, _profile(fault))
+def _play_one(seed: int, choice: _Choice) -> Outcome:
+    return run_seed(seed, _profile(choice))
 
 
 def _begin_process() -> None:
@@ -104,21 +114,24 @@ def summary(outcomes: Sequence[Outcome]) -> str:
     )
 
 
-def _profile(fault: str | None) -> Profile:
+def _profile(choice: _Choice) -> Profile:
+    name, fault = choice
     if fault is None:
-        return USUAL
+        if name is not None and name not in PROFILES:
+            raise CommandError(f"there is no profile {name!r}; use one of {', '.join(PROFILES)}")
+        return PROFILES[name or "usual"]
     planted = PLANTED_FAULTS.get(fault)
     if planted is None:
         raise CommandError(f"there is no fault {fault!r} to plant; 'list' shows those there are")
     return planted.profile
 
 
-def _print_failure(outcome: Outcome, fault: str | None) -> None:
+def _print_failure(outcome: Outcome, choice: _Choice) -> None:
     _show(outcome.last_events[-LAST_EVENTS_SHOWN:])
-    planted = "" if fault is None else f" --fault {fault}"
+    options = "".join(f" --{option} {name}" for option, name in choice._asdict().items() if name)
     print(f"seed {outcome.seed} failed after {outcome.virtual_ms / 1000:.3f} virtual seconds:")
     print(f"  {outcome.violation}")
-    print(f"play it again: ottla simulate --seeds {outcome.seed}-{outcome.seed}{planted}")
+    print(f"play it again: ottla simulate --seeds {outcome.seed}-{outcome.seed}{options}")
     sys.stdout.flush()
 
 

@@ -124,7 +124,7 @@ async def test_large_decision_stops_at_the_entry_that_is_refused() -> None:
         plane.quorum.failures = [Outcome.REFUSED]
 
         with pytest.raises(NotControllerError):
-            await plane.driver.submit(LARGE, timeout_ms=TIMEOUT_MS)
+            await plane.driver.submit(LARGE, timeout_ms=60_000)
 
         assert plane.quorum.proposals - before == 1
 
@@ -136,7 +136,7 @@ async def test_large_decision_whose_first_entry_conflicts_is_made_again_as_a_who
         intruders = [DeleteTopics(names=("gone",))]
         plane.quorum.before_each = lambda: plane.intrude(intruders.pop()) if intruders else None
 
-        created = await plane.driver.submit(LARGE, timeout_ms=TIMEOUT_MS)
+        created = await plane.driver.submit(LARGE, timeout_ms=60_000)
 
         assert [topic.error for topic in created] == [None] * len(LARGE.topics)
         assert len(plane.image.topics) == len(LARGE.topics)

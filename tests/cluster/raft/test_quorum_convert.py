@@ -118,6 +118,7 @@ def test_any_bytes_are_a_frame_or_a_typed_error(content: bytes) -> None:
 
 
 @given(FRAMES, st.data())
+@pytest.mark.slow
 def test_damaged_frame_is_a_frame_or_a_typed_error(frame: Frame, data: st.DataObject) -> None:
     content = bytearray(frame_to_message(frame).SerializeToString())
     for _ in range(data.draw(st.integers(1, 3))):

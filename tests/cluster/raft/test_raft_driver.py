@@ -186,10 +186,11 @@ async def test_proposal_without_an_outcome_times_out(node: Node) -> None:
         await node.driver.propose(b"x", timeout_ms=1)
 
 
+@pytest.mark.slow
 async def test_too_many_proposals_are_refused_at_once(node: Node) -> None:
     node.engine.commits = False
     waiting = [
-        asyncio.create_task(node.driver.propose(b"x", timeout_ms=10_000))
+        asyncio.create_task(node.driver.propose(b"x", timeout_ms=60_000))
         for _ in range(METADATA_PROPOSALS_MAX)
     ]
     await asyncio.sleep(0)

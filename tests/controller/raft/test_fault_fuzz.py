@@ -18,6 +18,7 @@ from ottla.controller.raft.fatal import NodeStoppedError
 from tests.controller.raft.cluster import BrokenPromiseError
 from tests.controller.raft.fuzz import HardenedSubject, Life, RestoringLife
 from tests.controller.raft.stock_cluster import StockCluster
+from tests.seeds import seeds
 
 FIRST_SEED = int(os.environ.get("OTTLA_FUZZ_FIRST_SEED", "0"))
 SEEDS = int(os.environ.get("OTTLA_FUZZ_SEEDS", "30"))
@@ -34,17 +35,17 @@ def _quiet_pysyncobj() -> Iterator[None]:
     logger.setLevel(level)
 
 
-@pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + SEEDS))
+@pytest.mark.parametrize("seed", seeds(SEEDS, quick=SEEDS // 3, first=FIRST_SEED))
 def test_three_voters_keep_every_promise(seed: int) -> None:
     Life(HardenedSubject(3, seed=seed), seed=seed).run(steps=1_500)
 
 
-@pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + SEEDS))
+@pytest.mark.parametrize("seed", seeds(SEEDS, quick=SEEDS // 3, first=FIRST_SEED))
 def test_five_voters_keep_every_promise(seed: int) -> None:
     Life(HardenedSubject(5, seed=seed), seed=seed).run(steps=2_500)
 
 
-@pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + SEEDS // 2))
+@pytest.mark.parametrize("seed", seeds(SEEDS // 2, quick=SEEDS // 3, first=FIRST_SEED))
 def test_links_that_repeat_delay_and_lose_messages_cost_no_promise(seed: int) -> None:
     """A transport must not do that; if one does, it costs time, until its links are replaced."""
     subject = HardenedSubject(3, seed=seed)
@@ -53,11 +54,12 @@ def test_links_that_repeat_delay_and_lose_messages_cost_no_promise(seed: int) ->
 
 
 @pytest.mark.parametrize("voters", [3, 5])
-@pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + SEEDS // 2))
+@pytest.mark.parametrize("seed", seeds(SEEDS // 2, quick=SEEDS // 3, first=FIRST_SEED))
 def test_voters_with_older_directories_cost_no_promise(seed: int, voters: int) -> None:
     RestoringLife(HardenedSubject(voters, seed=seed), seed=seed).run(steps=1_500)
 
 
+@pytest.mark.slow
 def test_voters_with_older_directories_break_a_promise_if_they_vote_at_once() -> None:
     broken = []
     for seed in range(TRUSTING_SEEDS_MAX):
@@ -76,6 +78,7 @@ def test_voters_with_older_directories_break_a_promise_if_they_vote_at_once() ->
 @pytest.mark.usefixtures("_quiet_pysyncobj")
 @pytest.mark.filterwarnings("ignore:unclosed file:ResourceWarning")
 @pytest.mark.parametrize("voters", [3, 5])
+@pytest.mark.slow
 def test_stock_pysyncobj_breaks_a_promise_in_the_same_world(voters: int, tmp_path: Path) -> None:
     """Otherwise the world is too kind, and the tests above prove nothing."""
     broken = []

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.test_tidy import OURS
+from tests.tidy.test_habits import OURS
 
 MS, S = "milliseconds", "seconds"
 THOUSAND = {"_MILLISECONDS_PER_SECOND"}
