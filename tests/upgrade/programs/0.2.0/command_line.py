@@ -95,7 +95,7 @@ def records(profile):
 def cluster(folder, ready, profile):
     run(f"--profile {profile} --user admin topic list", "web")
     ask("cluster finish-upgrade --dry-run --yes -y")
-    ask("cluster elect-leaders --topic web --unclean --leader 0 --yes", "nothing to elect")
+    ask("cluster elect-leaders --topic web --unclean --leader 0 --yes", "elected 1")
     assert json.loads(ask(f"doctor --json --bundle {folder}/bundle.json", status=None))
     assert json.loads((folder / "bundle.json").read_text())
     (folder / "health.toml").write_text('"broker.rack" = "hall"\n')
@@ -111,7 +111,8 @@ def connect(folder, ready, certificates):
         database = f"postgres://ann@{url.removeprefix('http://')}/store"
         for line, output in [
             (f"add shop --from {database} --table users --set snapshot.mode=no_data", "running"),
-            (f"add mirror --from kafka://{ready['kafka']} --topic web --group g", "running"),
+            (f"add mirror --from kafka://{ready['kafka']} --topic web", "running"),
+            (f"add mirror --from kafka://{ready['kafka']} --group g --replace", "running"),
             (f"add mirror --config {folder}/other.json --replace", "running"),
             ("list --json", "shop"),
             ("describe shop --json", "no_data"),
