@@ -768,6 +768,10 @@ EXPIRED_OFFSETS_PER_TICK_MAX: Final = 10_000
 """Offsets looked at for their age in one go, unless one group has more: some milliseconds of the
 event loop."""
 
+DELETE_RETENTION_FINITE_MAX_MS: Final = 100 * 365 * 24 * 3_600_000
+"""A longer ``delete.retention.ms`` means for ever, and no delete horizon is written: records hold
+their timestamps as distances from it, which overflow in clients that count nanoseconds."""
+
 COMPACTION_RETRY_MS: Final = 600_000
 """Before a log is compacted again that could not be: what kept it, as a full disk, may be over."""
 

@@ -10,11 +10,16 @@ always shows when something was lost.
 
     before    [ 0 .. 9 ][ 10 .. 14 ][ 15 .. 29 ][ 30 .. 41 ]
     after     [ 0 .. 9 ][ gap: 10 .. 29        ][ 30 .. 41 ]
+
+A batch has a *removal mark* if compaction removed a tombstone or a transaction marker from its
+offsets because the delete horizon had passed (:mod:`ottla.replication.removals`). The mark is a
+delete horizon of 0, which other readers of the format take for one that has passed.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
 
 from ottla.model.ids import NO_PRODUCER_ID, NO_TIMESTAMP_MS
 from ottla.record.batch import (
@@ -31,6 +36,8 @@ from ottla.record.batch import (
 from ottla.record.compression import Codec, compress
 from ottla.record.keys import latest_timestamp_delta, with_timestamp_delta
 from ottla.record.records import record_bytes
+
+REMOVAL_MARK_MS: Final = 0
 
 
 def with_max_timestamp(batch: RecordBatch, timestamp_ms: int) -> RecordBatch:
@@ -95,19 +102,19 @@ def with_records(
     return with_header(changed, compress(header.codec, b"".join(kept)))
 
 
-def without_records(batch: RecordBatch) -> RecordBatch:
-    """Return the batch with nothing but what it says of its producer."""
+def without_records(batch: RecordBatch, *, marked: bool = False) -> RecordBatch:
+    """Return only the header of the batch; ``marked`` adds a removal mark if it has none."""
     header = batch.header
-    if header.record_count == 0:
+    if header.record_count == 0 and not marked:
         return batch
     attributes = header.attributes & ~(CODEC_MASK | DELETE_HORIZON_BIT)
     changed = header._replace(
         attributes=attributes, base_timestamp=header.max_timestamp, record_count=0
     )
-    return with_header(changed, b"")
+    return with_header(_marked(changed) if marked or has_removal_mark(header) else changed, b"")
 
 
-def gap(offset: int, end_offset: int, *, leader_epoch: int) -> RecordBatch:
+def gap(offset: int, end_offset: int, *, leader_epoch: int, marked: bool = False) -> RecordBatch:
     """Make a batch that stands for offsets from ``offset`` to before ``end_offset``."""
     assert offset < end_offset, (offset, end_offset)
     header = BatchHeader(
@@ -125,7 +132,17 @@ def gap(offset: int, end_offset: int, *, leader_epoch: int) -> RecordBatch:
         base_sequence=NO_SEQUENCE,
         record_count=0,
     )
-    return with_header(header, b"")
+    return with_header(_marked(header) if marked else header, b"")
+
+
+def has_removal_mark(header: BatchHeader) -> bool:
+    """Whether an expired tombstone or transaction marker was removed from the batch's offsets."""
+    return header.base_timestamp == REMOVAL_MARK_MS and header.has_delete_horizon
+
+
+def _marked(header: BatchHeader) -> BatchHeader:
+    attributes = header.attributes | DELETE_HORIZON_BIT
+    return header._replace(attributes=attributes, base_timestamp=REMOVAL_MARK_MS)
 
 
 def is_gap(header: BatchHeader) -> bool:

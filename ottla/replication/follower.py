@@ -42,6 +42,12 @@ such a cut has lost something, and ours may be the last copy: the log stays as i
 copied, and an operator has to decide (:class:`CommittedDiffers`). Only records from before an
 *unclean* election may go: the operator who started it has accepted that.
 
+When a log is rebuilt
+---------------------
+If the leader's compaction has removed a tombstone or a transaction marker beyond our end, we may
+hold records that it applied to. Then we start empty at the leader's log start
+(:mod:`ottla.replication.removals`).
+
 What is acknowledged
 --------------------
 Only what a crash cannot take: what is durable, or for a topic that allows write caching the end of
@@ -61,12 +67,15 @@ Rules for the driver
 from __future__ import annotations
 
 from enum import Enum
-from typing import Protocol, assert_never
+from typing import Final, Protocol, assert_never
 
 from msgspec import Struct
 
 from ottla.model.ids import NO_UNCLEAN_EPOCH, LeaderEpoch, Offset
 from ottla.model.limits import FOLLOWER_BACKOFF_MAX_MS, FOLLOWER_BACKOFF_MIN_MS
+from ottla.replication.removals import RemovalGuard
+
+_ZERO: Final = Offset(0)
 
 # --- Inputs ---------------------------------------------------------------------
 
@@ -90,6 +99,10 @@ class LeaderSent(Struct, frozen=True, kw_only=True):
     end_offset: Offset | None
     high_watermark: Offset
     log_start_offset: Offset
+    replicated_offset: Offset = _ZERO
+    retained_from: Offset = _ZERO
+    has_removal_mark: bool = False
+    """Whether one of the batches has; for all three see :mod:`ottla.replication.removals`."""
 
 
 class LeaderDiverged(Struct, frozen=True, kw_only=True):
@@ -189,6 +202,8 @@ class StartAt(Struct, frozen=True):
     """Drop all of our log and start empty there; then step :class:`LogTruncated`."""
 
     offset: Offset
+    missed_removal: bool = False
+    """Whether the reason is a tombstone or marker that the leader no longer has."""
 
 
 class DeleteBefore(Struct, frozen=True):
@@ -286,6 +301,7 @@ class PartitionFollower:
         write_caching: bool,
         first_generation: int,
         unclean_epoch: LeaderEpoch = NO_UNCLEAN_EPOCH,
+        removal_guard: RemovalGuard | None = None,
     ) -> None:
         """Begin to follow; generations rise from ``first_generation`` on.
 
@@ -300,6 +316,10 @@ class PartitionFollower:
         self._epochs = epochs
         self._write_caching = write_caching
         self._unclean_epoch = unclean_epoch
+        self._removal_guard = removal_guard or RemovalGuard()
+        self._copied_from = _ZERO if log_end_offset == 0 else None
+        """Where our log was last empty; ``None``: it has records from before this leader."""
+        self._replicated_offset = _ZERO
         self._generation = first_generation - 1
         self._state = _State.IDLE
         self._linked = False
@@ -333,6 +353,11 @@ class PartitionFollower:
         Goes back only if an unclean leader makes us cut what was committed.
         """
         return self._high_watermark
+
+    @property
+    def replicated_offset(self) -> Offset:
+        """Every replica has acknowledged what is below, as the leader reported last."""
+        return self._replicated_offset
 
     @property
     def next_generation(self) -> int:
@@ -399,8 +424,13 @@ class PartitionFollower:
         self._backoff_ms = FOLLOWER_BACKOFF_MIN_MS
         self._leader_high_watermark = max(self._leader_high_watermark, event.high_watermark)
         self._leader_log_start_offset = max(self._leader_log_start_offset, event.log_start_offset)
+        self._replicated_offset = event.replicated_offset
         if event.first_offset is None or event.end_offset is None:
             return self._keep_up()
+        if event.has_removal_mark and self._removal_guard.must_rebuild(
+            copied_from=self._copied_from, retained_from=event.retained_from
+        ):
+            return self._start_at(event.log_start_offset, missed_removal=True)
         if event.first_offset == self._log_end_offset:
             return [AppendBatches()]
         is_empty = self._log_start_offset == self._log_end_offset
@@ -436,8 +466,12 @@ class PartitionFollower:
         if not ahead and (not incomparable or (is_empty and offset == self._log_end_offset)):
             # It has what we asked for, by its own account. Perhaps it had not a moment ago.
             return self._refused(now_ms)
+        return self._start_at(offset)
+
+    def _start_at(self, offset: Offset, *, missed_removal: bool = False) -> list[Effect]:
         self._state = _State.CUTTING
-        return [StartAt(offset)]
+        self._copied_from = offset
+        return [StartAt(offset, missed_removal)]
 
     def _refused(self, now_ms: int) -> list[Effect]:
         self._state = _State.REFUSED

@@ -35,7 +35,9 @@ class FollowerProgress:
         "broker_epoch",
         "caught_up_at_ms",
         "end_offset",
+        "last_end_offset",
         "log_start_offset",
+        "lowest_end_offset",
     )
 
     def __init__(self, *, caught_up_at_ms: int | None) -> None:
@@ -44,6 +46,10 @@ class FollowerProgress:
         """The broker epoch in which the follower fetched last."""
         self.end_offset: Offset | None = None
         """It holds every record below; ``None``: not known."""
+        self.last_end_offset = Offset(0)
+        """The end that it reported last, however long ago."""
+        self.lowest_end_offset: Offset | None = None
+        """The lowest end that it has ever reported to this leader."""
         self.log_start_offset: Offset | None = None
         """Where its log begins, whatever happens; ``None``: it has not reported that."""
         self.caught_up_at_ms = caught_up_at_ms
@@ -70,7 +76,9 @@ class FollowerProgress:
             self._mark = leader_end
             self._marked_at_ms = now_ms
         self.broker_epoch = broker_epoch
-        self.end_offset = fetch_offset
+        self.end_offset = self.last_end_offset = fetch_offset
+        if self.lowest_end_offset is None or fetch_offset < self.lowest_end_offset:
+            self.lowest_end_offset = fetch_offset
         self.log_start_offset = log_start_offset
 
     def still_caught_up(self, now_ms: int) -> None:
@@ -78,7 +86,7 @@ class FollowerProgress:
         self.caught_up_at_ms = self._marked_at_ms = now_ms
 
     def forget(self) -> None:
-        """Forget everything but its broker epoch."""
+        """Forget where it is now; its broker epoch and its past reports stay."""
         self.end_offset = None
         self.log_start_offset = None
         self.caught_up_at_ms = None

@@ -335,6 +335,18 @@ class PartitionLeader:
         return self._low_watermark
 
     @property
+    def replicated_offset(self) -> Offset:
+        """Every replica has acknowledged what is below; see :mod:`ottla.replication.removals`."""
+        ends = [follower.last_end_offset for follower in self._followers.values()]
+        return min([self._high_watermark, *ends])
+
+    def retained_from(self, replica: BrokerId) -> Offset:
+        """Return the lowest end that ``replica`` has reported since it was made a follower."""
+        follower = self._followers.get(replica)
+        lowest = None if follower is None else follower.lowest_end_offset
+        return self._log_end_offset if lowest is None else lowest
+
+    @property
     def is_under_min_insync(self) -> bool:
         """Whether too few replicas are in sync to commit anything."""
         return len(self._isr) < self._min_insync_needed

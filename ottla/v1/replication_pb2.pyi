@@ -78,7 +78,7 @@ class FollowResponse(_message.Message):
     def __init__(self, partitions: _Optional[_Iterable[_Union[FollowedPartition, _Mapping]]] = ...) -> None: ...
 
 class FollowedPartition(_message.Message):
-    __slots__ = ("handle", "generation", "error", "diverging", "records", "high_watermark", "log_start_offset", "rest_bytes")
+    __slots__ = ("handle", "generation", "error", "diverging", "records", "high_watermark", "log_start_offset", "rest_bytes", "replicated_offset", "retained_from_offset")
     HANDLE_FIELD_NUMBER: _ClassVar[int]
     GENERATION_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
@@ -87,6 +87,8 @@ class FollowedPartition(_message.Message):
     HIGH_WATERMARK_FIELD_NUMBER: _ClassVar[int]
     LOG_START_OFFSET_FIELD_NUMBER: _ClassVar[int]
     REST_BYTES_FIELD_NUMBER: _ClassVar[int]
+    REPLICATED_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    RETAINED_FROM_OFFSET_FIELD_NUMBER: _ClassVar[int]
     handle: int
     generation: int
     error: _types_pb2.Error
@@ -95,7 +97,9 @@ class FollowedPartition(_message.Message):
     high_watermark: int
     log_start_offset: int
     rest_bytes: int
-    def __init__(self, handle: _Optional[int] = ..., generation: _Optional[int] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., diverging: _Optional[_Union[DivergingEpoch, _Mapping]] = ..., records: _Optional[bytes] = ..., high_watermark: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., rest_bytes: _Optional[int] = ...) -> None: ...
+    replicated_offset: int
+    retained_from_offset: int
+    def __init__(self, handle: _Optional[int] = ..., generation: _Optional[int] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., diverging: _Optional[_Union[DivergingEpoch, _Mapping]] = ..., records: _Optional[bytes] = ..., high_watermark: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., rest_bytes: _Optional[int] = ..., replicated_offset: _Optional[int] = ..., retained_from_offset: _Optional[int] = ...) -> None: ...
 
 class DivergingEpoch(_message.Message):
     __slots__ = ("epoch", "end_offset")

@@ -67,6 +67,7 @@ def compact(
     world: UnopenedWorld,
     *,
     stable_offset: int | None = None,
+    removable_before: int = 2**63 - 1,
     now_ms: int = NOW_MS,
     bytes_max: int = 1 << 30,
     before_swap: Callable[[], None] = lambda: None,
@@ -75,14 +76,20 @@ def compact(
     """Compact the log once, if that is due; return whether it was."""
     log, disk = world.log, world.disk
     stable = log.log_end_offset if stable_offset is None else Offset(stable_offset)
-    found = assess_compaction(log, stable_offset=stable, file_system=disk, wall_ms=now_ms)
+    found = assess_compaction(
+        log,
+        stable_offset=stable,
+        removable_before=removable_before,
+        file_system=disk,
+        wall_ms=now_ms,
+    )
     if found is None or found.plan is None:
         return False
     plan = found.plan
     due = plan.due
     compaction = Compaction(
         log.directory,
-        rules_for(log, plan, wall_ms=now_ms),
+        rules_for(log, plan, removable_before=removable_before, wall_ms=now_ms),
         file_system=disk,
         index_interval_bytes=log.config.index_interval_bytes,
         has_read=has_read,

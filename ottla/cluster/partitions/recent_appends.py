@@ -3,8 +3,8 @@
 Otherwise each follower's stream reads it back from the file, and checks it again. A follower that
 is behind finds nothing here, and does read the file.
 
-Nothing can be stale: an append is kept under the leadership that made it, and a leader never
-truncates.
+Nothing can be stale: an append is kept under the leadership that made it, a leader never
+truncates, and it takes only what is in its active segment, which is not compacted.
 """
 
 from __future__ import annotations

@@ -74,8 +74,10 @@ class SendProgress:
         "_leader_epoch",
         "_log_start_offset",
         "_next_offset",
+        "_retained_from",
         "_sent_high_watermark",
         "_sent_log_start",
+        "_sent_replicated_offset",
         "cold_read",
         "generation",
         "handle",
@@ -116,6 +118,8 @@ class SendProgress:
         self._last_fetch: FollowerFetched | None = None
         self._sent_high_watermark = NO_OFFSET
         self._sent_log_start = NO_OFFSET
+        self._sent_replicated_offset = Offset(0)
+        self._retained_from = self._next_offset
 
     def __repr__(self) -> str:
         return (
@@ -151,6 +155,7 @@ class SendProgress:
         )
         if parts_at is None:
             self.fetched()
+            self._retained_from = self.partition.leader.retained_from(self._follower.broker_id)
         return parts_at
 
     def acknowledge(self, end_offset: int, *, log_start_offset: int | None) -> None:
@@ -188,6 +193,7 @@ class SendProgress:
         return (
             self._last_fetch is not None
             and self.partition.log.log_start_offset == self._sent_log_start
+            and self._replicated_offset() == self._sent_replicated_offset
             and self.partition.fetched_again(self._last_fetch)
         )
 
@@ -215,12 +221,20 @@ class SendProgress:
 
     @property
     def has_updates(self) -> bool:
-        """Whether the high watermark or the log start is not what was sent last."""
+        """Whether one of the partition's offsets is not what was sent last."""
         partition = self.partition
         return partition.is_leader and (
             partition.high_watermark != self._sent_high_watermark
             or partition.log.log_start_offset != self._sent_log_start
+            or self._replicated_offset() != self._sent_replicated_offset
         )
+
+    def _replicated_offset(self) -> Offset:
+        """Only compaction needs it, so other topics send no messages for it."""
+        partition = self.partition
+        if partition.settings.is_compacted and partition.is_leader:
+            return partition.leader.replicated_offset
+        return Offset(0)
 
     def read(self, *, max_bytes: int, minimum_one: bool) -> LogRead | RecentRead | None:
         """Read what follows; ``None``: it has to be read from the disk first.
@@ -290,11 +304,14 @@ class SendProgress:
         partition = self.partition
         self._sent_high_watermark = partition.high_watermark
         self._sent_log_start = partition.log.log_start_offset
+        self._sent_replicated_offset = self._replicated_offset()
         answer = FollowedPartition(
             handle=self.handle,
             generation=self.generation,
             high_watermark=self._sent_high_watermark,
             log_start_offset=self._sent_log_start,
+            replicated_offset=self._sent_replicated_offset,
+            retained_from_offset=self._retained_from,
         )
         response.append((answer, b"" if read is None else read.records))
         if read is not None:

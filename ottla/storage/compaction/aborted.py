@@ -2,24 +2,30 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Iterable
+from operator import attrgetter
+from typing import Final
 
 from ottla.record.batch import BatchHeader
 from ottla.storage.compaction.rules import Aborted
+
+_FIRST_OFFSET: Final = attrgetter("first_offset")
 
 
 class AbortedTransactions:
     """Recognises the batches of aborted transactions."""
 
     def __init__(self, aborted: Iterable[Aborted]) -> None:
-        self._by_producer: dict[int, list[tuple[int, int]]] = {}
-        for each in aborted:
-            ranges = self._by_producer.setdefault(each.producer_id, [])
-            ranges.append((each.first_offset, each.last_offset))
+        self._by_producer: dict[int, list[Aborted]] = {}
+        """In order; the transactions of one producer do not overlap."""
+        for each in sorted(aborted, key=_FIRST_OFFSET):
+            self._by_producer.setdefault(each.producer_id, []).append(each)
 
     def has(self, header: BatchHeader) -> bool:
         """Whether the batch belongs to one of them."""
-        return header.is_transactional and any(
-            first <= header.base_offset < last
-            for first, last in self._by_producer.get(header.producer_id, ())
-        )
+        if not header.is_transactional:
+            return False
+        aborted = self._by_producer.get(header.producer_id, ())
+        begun = bisect_right(aborted, header.base_offset, key=_FIRST_OFFSET)
+        return begun > 0 and header.base_offset < aborted[begun - 1].last_offset

@@ -13,6 +13,9 @@ of a gap                        nothing; a new one takes its place
 that cannot be read             all of it: its checksum is right, so a producer sent it like that
 ==============================  ==================================================================
 
+A tombstone or a marker also stays until every replica has it, and for the pass that removes the
+records it applies to. Its removal leaves a mark; see :mod:`ottla.replication.removals`.
+
 A batch that its producer may send again stays even when it has no records left: its header says
 what is needed to recognise it. Where a batch stays as it was, the same object is returned.
 
@@ -26,10 +29,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ottla.model.errors import CorruptMessageError, InvalidRecordError
+from ottla.model.limits import DELETE_RETENTION_FINITE_MAX_MS
 from ottla.record.batch import BatchHeader, RecordBatch
 from ottla.record.keys import KeyScan, record_ends, scan_keys
 from ottla.record.records import record_bytes
-from ottla.record.rewriting import is_gap, with_records, without_records
+from ottla.record.rewriting import REMOVAL_MARK_MS, gap, is_gap, with_records, without_records
 from ottla.storage.compaction.aborted import AbortedTransactions
 from ottla.storage.compaction.key_hashes import KeyHashes, KnownKeys
 from ottla.storage.compaction.latest_offsets import LatestOffsets
@@ -45,7 +49,11 @@ class BatchFilter:
         What lies beyond ``latest`` stays as it is. ``hashes`` are of the keys before it.
         """
         self._now_ms = rules.now_ms
-        self._horizon_ms = rules.now_ms + rules.delete_retention_ms
+        self._horizon_ms: int | None = None
+        """For what has none yet; ``None``: tombstones and markers stay for ever."""
+        if rules.delete_retention_ms <= DELETE_RETENTION_FINITE_MAX_MS:
+            self._horizon_ms = max(rules.now_ms + rules.delete_retention_ms, REMOVAL_MARK_MS + 1)
+        self._removable_before = min(rules.removable_before, latest.start_offset)
         self._latest = latest
         self._hashes = hashes
         self._last_of_producer = {
@@ -65,7 +73,7 @@ class BatchFilter:
         """The first delete horizon of all that stayed."""
 
     def apply(self, batch: RecordBatch) -> RecordBatch | None:
-        """Return what stays of ``batch``; ``None`` if that is nothing."""
+        """Return what stays of ``batch``; ``None`` if nothing, a gap if only a removal mark."""
         header = batch.header
         if header.base_offset >= self._latest.end_offset:
             return batch
@@ -124,11 +132,22 @@ class BatchFilter:
         """Whether nothing of a batch can have to go, by the hashes of its keys."""
         if not self._latest.has_none_of(known.hashes):
             return False
-        if known.has_tombstones:
-            if not header.has_delete_horizon or header.base_timestamp <= self._now_ms:
-                return False
-            self._note(header.base_timestamp)
+        if not known.has_tombstones:
+            return True
+        if not header.has_delete_horizon:
+            return self._horizon_ms is None
+        if self._has_expired(header):
+            return False
+        self._note(header.base_timestamp)
         return True
+
+    def _has_expired(self, header: BatchHeader) -> bool:
+        """Whether the tombstones of a batch, or its marker, are removed in this pass."""
+        return (
+            header.has_delete_horizon
+            and header.base_timestamp <= self._now_ms
+            and header.next_offset <= self._removable_before
+        )
 
     def _with(
         self,
@@ -141,20 +160,20 @@ class BatchFilter:
         if len(kept) == batch.header.record_count and horizon_ms is None:
             return batch
         if not kept:
-            return self._without_records(batch)
+            return self._without_records(batch, marked=horizon_ms == REMOVAL_MARK_MS)
         return _with_parts(batch, records, scan.ends, kept, horizon_ms=horizon_ms)
 
     def _tombstones(
         self, header: BatchHeader, scan: KeyScan, kept: Sequence[int]
     ) -> tuple[Sequence[int], int | None]:
-        """Return what stays of ``kept``, and the horizon of its tombstones if it is new."""
+        """Return what stays of ``kept``, and the batch's new horizon or removal mark, if any."""
         if not scan.tombstones:
             return kept, None
         tombstones = set(scan.tombstones)
-        if header.has_delete_horizon and header.base_timestamp <= self._now_ms:
-            return [number for number in kept if number not in tombstones], None
         if tombstones.isdisjoint(kept):
             return kept, None
+        if self._has_expired(header):
+            return [number for number in kept if number not in tombstones], REMOVAL_MARK_MS
         if header.has_delete_horizon:
             self._note(header.base_timestamp)
             return kept, None
@@ -169,24 +188,33 @@ class BatchFilter:
             return batch
         if (producer, header.producer_epoch) in self._known_by_marker or not header.record_count:
             return batch
+        if self._has_expired(header):
+            return _marked_gap(header)
         if header.has_delete_horizon:
-            if header.base_timestamp <= self._now_ms:
-                return None
             self._note(header.base_timestamp)
+            return batch
+        if self._horizon_ms is None:
             return batch
         self._note(self._horizon_ms)
         records = record_bytes(batch)
         return with_records(batch, records, [(0, len(records))], horizon_ms=self._horizon_ms)
 
-    def _without_records(self, batch: RecordBatch) -> RecordBatch | None:
+    def _without_records(self, batch: RecordBatch, *, marked: bool = False) -> RecordBatch | None:
         header = batch.header
         if (header.producer_id, header.last_offset) in self._last_of_producer:
-            return without_records(batch)
-        return None
+            return without_records(batch, marked=marked)
+        return _marked_gap(header) if marked else None
 
-    def _note(self, horizon_ms: int) -> None:
+    def _note(self, horizon_ms: int | None) -> None:
+        if horizon_ms is None:
+            return
         if self.next_horizon_ms is None or horizon_ms < self.next_horizon_ms:
             self.next_horizon_ms = horizon_ms
+
+
+def _marked_gap(header: BatchHeader) -> RecordBatch:
+    epoch = header.partition_leader_epoch
+    return gap(header.base_offset, header.next_offset, leader_epoch=epoch, marked=True)
 
 
 def _scanned(batch: RecordBatch) -> tuple[bytes, KeyScan]:

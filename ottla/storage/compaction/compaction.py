@@ -18,6 +18,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from ottla.record.batch import RecordBatch
+from ottla.record.rewriting import is_gap
 from ottla.runtime.files import File, FileSystem
 from ottla.storage.compaction.aborted import AbortedTransactions
 from ottla.storage.compaction.batch_filter import BatchFilter
@@ -144,6 +145,9 @@ class Compaction:
             kept = self._filter.apply(batch)
             if kept is None:
                 writer.drop(batch)
+                continue
+            if is_gap(kept.header):
+                writer.drop(kept, changed=True)
                 continue
             writer.keep(kept, changed=kept is not batch)
             if batch.header.base_offset in aborted:

@@ -10,7 +10,7 @@ last (:mod:`ottla.storage.compaction.key_hashes`). So it waits until there is en
 the *dirty ratio*, dirty bytes by all bytes, must reach ``min.cleanable.dirty.ratio``. With half,
 the work never is more than twice what was written since. Two things do not wait: a record that has
 been there for ``max.compaction.lag.ms``, and a tombstone that should have gone
-``delete.retention.ms`` ago.
+``delete.retention.ms`` ago, provided that every replica has the compacted part.
 
 A new segment may hold what is left of several old ones, as long as these would have fit into one.
 """
@@ -90,6 +90,7 @@ def due_compaction(
     config: CompactionConfig,
     *,
     segment_bytes: int,
+    removable_before: int,
     now_ms: int,
 ) -> DueCompaction | None:
     """Return what to do with a log that has these segments, oldest first; ``None``: nothing."""
@@ -97,7 +98,8 @@ def due_compaction(
     if not clean and not dirty:
         return None
     ratio = progress_of(closed, done, config, now_ms=now_ms).dirty_ratio
-    horizon_ms = done.horizon_ms
+    # A tombstone that is retained for a replica would make the log due again and again.
+    horizon_ms = done.horizon_ms if done.offset <= removable_before else None
     is_late = (horizon_ms is not None and now_ms - horizon_ms >= config.delete_retention_ms) or any(
         segment.oldest_ms != NO_TIMESTAMP_MS and now_ms - segment.oldest_ms > config.lag_max_ms
         for segment in dirty

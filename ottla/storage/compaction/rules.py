@@ -41,6 +41,8 @@ class CompactionRules(Struct, frozen=True, kw_only=True):
     """Wall time."""
     delete_retention_ms: int
     """How long a tombstone, or a marker without a transaction, stays once it has been compacted."""
+    removable_before: int = 0
+    """Tombstones and markers from this offset on stay, whatever their delete horizon."""
     producers: tuple[KnownProducer, ...] = ()
     aborted: tuple[Aborted, ...] = ()
 

@@ -4,7 +4,8 @@ The new segment begins where the first of them does and ends where the last does
 as they are go from file to file as bytes; as long as nothing has changed in a single segment,
 nothing is written at all. Offsets that have no batch any more get a gap
 (:func:`~ottla.record.rewriting.gap`), one for each leader epoch, so that copies of the log know the
-epochs, too.
+epochs, too. A gap with a removal mark ends with the last batch that had one: a replica whose log
+ends after that has missed nothing, and must not be rebuilt.
 
 Everything is synced when :meth:`SegmentWriter.finish` returns. The names end in ``.cleaned``: a
 crash leaves rubbish, and :mod:`ottla.storage.log.swapping` makes a part of the log of it.
@@ -18,7 +19,7 @@ from typing import Final, NamedTuple
 
 from ottla.model.limits import MIB
 from ottla.record.batch import BatchHeader, RecordBatch
-from ottla.record.rewriting import gap, is_gap
+from ottla.record.rewriting import gap, has_removal_mark, is_gap
 from ottla.runtime.files import Buffer, File, FileSystem
 from ottla.storage.format import CLEANED_SUFFIX, LOG_SUFFIX, POSITION_MAX, segment_file
 from ottla.storage.segment.indexes import SegmentIndexes, Span
@@ -37,8 +38,10 @@ class _Gap(NamedTuple):
     """Offsets without a batch, from the last one written on."""
 
     leader_epoch: int
-    original: RecordBatch | None
-    """The batch with the same contents, if there is one."""
+    originals: dict[int, int]
+    """Base offset and end of the gaps that were among them already."""
+    marked_end: int | None
+    """The end of the last of their batches that had a removal mark."""
 
 
 class SegmentWriter:
@@ -86,16 +89,18 @@ class SegmentWriter:
             self._write_gap(batch.header.base_offset)
         self._write(batch, changed=changed)
 
-    def drop(self, batch: RecordBatch) -> None:
-        """Leave a batch out."""
+    def drop(self, batch: RecordBatch, *, changed: bool = False) -> None:
+        """Leave a batch out; its removal mark stays. Raises :exc:`TooLargeError`."""
         header = batch.header
         epoch = header.partition_leader_epoch
-        if self._gap is not None:
-            if self._gap.leader_epoch == epoch:
-                self._gap = _Gap(epoch, None)
-                return
+        if self._gap is not None and self._gap.leader_epoch != epoch:
             self._write_gap(header.base_offset)
-        self._gap = _Gap(epoch, batch if is_gap(header) else None)
+        if self._gap is None:
+            self._gap = _Gap(epoch, {}, None)
+        if is_gap(header) and not changed:
+            self._gap.originals[header.base_offset] = header.next_offset
+        if has_removal_mark(header):
+            self._gap = self._gap._replace(marked_end=header.next_offset)
 
     def has_transactions(self) -> None:
         """Make an index of aborted transactions, even if none is left: it replaces an old one."""
@@ -141,13 +146,12 @@ class SegmentWriter:
 
     def _write_gap(self, end_offset: int) -> None:
         assert self._gap is not None
-        leader_epoch, original = self._gap
+        leader_epoch, originals, marked_end = self._gap
         self._gap = None
-        if original is not None and original.header.next_offset == end_offset:
-            self._write(original, changed=False)
-        else:
-            made = gap(self._next_offset, end_offset, leader_epoch=leader_epoch)
-            self._write(made, changed=True)
+        for end, marked in ((marked_end, True), (end_offset, False)):
+            if end is not None and end > self._next_offset:
+                made = gap(self._next_offset, end, leader_epoch=leader_epoch, marked=marked)
+                self._write(made, changed=originals.get(self._next_offset) != end)
 
     def _write(self, batch: RecordBatch, *, changed: bool) -> None:
         header = batch.header

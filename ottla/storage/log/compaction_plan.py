@@ -38,11 +38,17 @@ class PlannedCompaction(NamedTuple):
 
 
 def assess_compaction(
-    log: PartitionLog, *, stable_offset: Offset, file_system: FileSystem, wall_ms: int
+    log: PartitionLog,
+    *,
+    stable_offset: Offset,
+    removable_before: Offset,
+    file_system: FileSystem,
+    wall_ms: int,
 ) -> Assessment | None:
     """Find what is to be compacted below ``stable_offset``; ``None``: the log never is.
 
-    ``stable_offset`` is the last stable one, at most. Changes nothing; may wait for the disk.
+    ``stable_offset`` is the last stable one, at most. Tombstones and markers stay from
+    ``removable_before`` on. Changes nothing; may wait for the disk.
 
     Raises:
         DamagedLogError: a segment is not sound.
@@ -56,7 +62,12 @@ def assess_compaction(
     closed = log.segments_to_compact(stable_offset)
     progress = progress_of(closed, done, config, now_ms=wall_ms)
     due = due_compaction(
-        closed, done, config, segment_bytes=log.config.segment_bytes, now_ms=wall_ms
+        closed,
+        done,
+        config,
+        segment_bytes=log.config.segment_bytes,
+        removable_before=removable_before,
+        now_ms=wall_ms,
     )
     if due is None:
         return Assessment(progress, None)
@@ -66,7 +77,9 @@ def assess_compaction(
     return Assessment(progress, PlannedCompaction(due, aborted, cuts))
 
 
-def rules_for(log: PartitionLog, plan: PlannedCompaction, *, wall_ms: int) -> CompactionRules:
+def rules_for(
+    log: PartitionLog, plan: PlannedCompaction, *, removable_before: Offset, wall_ms: int
+) -> CompactionRules:
     """Return what the compaction must go by, as of now. On the thread that appends."""
     config = log.config.compaction
     assert config is not None, log
@@ -87,6 +100,7 @@ def rules_for(log: PartitionLog, plan: PlannedCompaction, *, wall_ms: int) -> Co
     return CompactionRules(
         now_ms=wall_ms,
         delete_retention_ms=config.delete_retention_ms,
+        removable_before=removable_before,
         producers=tuple(producers),
         aborted=tuple(
             Aborted(

@@ -28,7 +28,7 @@ from msgspec import Struct
 from ottla.model.errors import CorruptMessageError, StorageError
 from ottla.model.limits import BATCHES_CHECKED_AT_ONCE_MAX, KIB
 from ottla.record.batch import HEADER_BYTES, BatchHeader, read_header, sound_prefix
-from ottla.record.rewriting import gap, is_gap
+from ottla.record.rewriting import gap, has_removal_mark, is_gap
 from ottla.storage.segment.batch_scan import read_bytes, walk_headers
 from ottla.storage.segment.entry_file import WouldWaitError
 from ottla.storage.segment.indexes import check_entry
@@ -226,7 +226,12 @@ def _from_within_gap(read: LogRead, offset: int) -> LogRead:
     header = read_header(read.records)
     if not is_gap(header):
         return read
-    rest = gap(offset, header.next_offset, leader_epoch=header.partition_leader_epoch)
+    rest = gap(
+        offset,
+        header.next_offset,
+        leader_epoch=header.partition_leader_epoch,
+        marked=has_removal_mark(header),
+    )
     return LogRead(
         records=b"".join((rest.view, memoryview(read.records)[header.size_bytes :])),
         base_offset=offset,

@@ -26,7 +26,9 @@ def segments(*sizes_bytes, age_ms=0, offsets=10):
 
 def due(closed, done=FIRST_IS_CLEAN, **config):
     config = CompactionConfig(**config)
-    return due_compaction(closed, done, config, segment_bytes=100, now_ms=NOW_MS)
+    return due_compaction(
+        closed, done, config, segment_bytes=100, removable_before=done.offset, now_ms=NOW_MS
+    )
 
 
 def bases(plan):
