@@ -8,9 +8,11 @@ from pathlib import Path
 from tests.mutants.trial import Package, run
 
 ROOT = Path(__file__).resolve().parents[2]
-CLUSTER = ["tests/cluster/**/test_*.py"]
-SERVERS = ["tests/kafka/**/test_*.py", "tests/grpc_api/test_*.py", "tests/console/test_*.py"]
-ACCESS = ["tests/security/**/test_*.py", "tests/access/**/test_*.py", *CLUSTER, *SERVERS]
+CLUSTER = [
+    f"tests/cluster/{folder}/test_*.py"
+    for folder in ("partitions", "replication", "services", "transactions", "coordinator")
+] + ["tests/cluster/test_*broker.py"]
+ACCESS = ["tests/security/test_*.py", "tests/access/test_*.py", "tests/console/test_*.py"]
 PACKAGES = {
     "transactions": Package(
         [
@@ -22,7 +24,7 @@ PACKAGES = {
             "tests/coordinator/transactions/test_*.py",
             "tests/storage/test_*producer*.py",
             "tests/storage/test_*transaction*.py",
-            "tests/storage/test_*compaction*.py",
+            "tests/storage/test_compaction.py",
             "tests/cluster/transactions/test_*.py",
             "tests/cluster/rpc/test_transaction*.py",
         ],
@@ -30,7 +32,7 @@ PACKAGES = {
     "compaction": Package(
         ["ottla/storage/compaction/*.py", "ottla/cluster/compaction/*.py"],
         [
-            "tests/storage/test_*compaction*.py",
+            "tests/storage/test_compaction.py",
             "tests/storage/test_key_hashes.py",
             "tests/*/compaction/test_*.py",
         ],
@@ -43,9 +45,19 @@ PACKAGES = {
         ],
         ["tests/replication/test_*.py", *CLUSTER],
     ),
-    "access": Package(["ottla/cluster/access/*.py"], ACCESS),
+    "access": Package(
+        ["ottla/cluster/access/*.py"],
+        [*ACCESS, "tests/kafka/whole/test_*.py", "tests/cluster/services/test_authorized*.py"],
+    ),
     "security": Package(
-        ["ottla/security/*.py"], [*ACCESS, "tests/cli/test_certs*.py", "tests/client/test_tls.py"]
+        ["ottla/security/*.py"],
+        [
+            *ACCESS,
+            "tests/cli/test_certs*.py",
+            "tests/client/test_tls.py",
+            "tests/cluster/**/test_*certificates.py",
+            "tests/kafka/network/test_server.py",
+        ],
     ),
 }
 

@@ -40,6 +40,7 @@ REMOVABLE = (
 )
 # A function that loses its only super() needs another closure, and cannot replace the original.
 USES_SUPER = m.Call(m.Name("super"))
+ASSERTS = m.Call(m.Name("assert_never") | m.Name("AssertionError"))
 
 
 @dataclass(frozen=True)
@@ -127,7 +128,7 @@ class _Finder(cst.CSTVisitor):
     def _slips(self, node, parent):
         """An omitted statement or operand, or a name mixed up with a similar one."""
         if isinstance(node, cst.BaseSmallStatement):
-            if m.matches(node, REMOVABLE) and not m.findall(node, USES_SUPER):
+            if m.matches(node, REMOVABLE) and not m.findall(node, USES_SUPER | ASSERTS):
                 yield cst.Pass()
         elif isinstance(node, cst.BooleanOperation):
             for operand in (node.left, node.right):

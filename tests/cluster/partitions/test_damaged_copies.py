@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import errno
+import logging
 from collections.abc import AsyncIterator
 
 import pytest
@@ -9,7 +11,7 @@ import pytest
 from ottla.model.errors import StorageError
 from ottla.storage.segment.damage import Damage, DamagedLogError
 from tests.cluster.replication.copying import CopyingWorld, Pair
-from tests.cluster.world import DIRECTORY, ME, OTHER, World, batch, until
+from tests.cluster.world import DIRECTORY, ME, OTHER, BusyReaders, World, batch, until
 
 
 @pytest.fixture
@@ -134,3 +136,79 @@ async def test_damage_that_a_truncation_meets_costs_that_copy_and_not_the_direct
     await until(lambda: pair.one.log_end("orders") == 3)
     assert pair.one.directory.failure is None
     assert pair.records(pair.one) == pair.records(pair.two)
+
+
+async def test_offline_replica_of_a_deleted_topic_is_deleted(pair: Pair) -> None:
+    damage(pair.two)
+
+    await pair.put(topics={}, topic_names={})
+
+    (left,) = (name for name in pair.two.disk.list(DIRECTORY) if name.startswith("orders"))
+    assert left.endswith("-delete")
+
+
+async def test_damaged_replica_is_not_served_and_is_forgotten_when_it_moves(pair: Pair) -> None:
+    name = pair.two.partition("orders").topic_partition
+    damage(pair.two)
+    with pytest.raises(StorageError, match="offline"):
+        pair.two.replicas.hosted(name)
+
+    await pair.change(replicas=(ME,), in_sync_replicas=(ME,))
+
+    assert pair.two.replicas.offline == {}
+
+
+async def test_damaged_replica_that_an_operator_elects_leads_with_what_is_sound(pair, caplog):
+    damage(pair.two)
+
+    await pair.change(leader=OTHER, in_sync_replicas=(OTHER,), unclean_epoch=1)
+
+    assert pair.two.partition("orders").is_leader
+    assert pair.two.replicas.offline == {}
+    assert "replica.loss_accepted" in caplog.messages
+
+
+async def test_damage_found_during_a_truncation_leaves_the_log_alone(pair: Pair) -> None:
+    await pair.two.disconnect()
+    await pair.one.appended(name="orders", acks=1)
+    await pair.one.flushed()
+    busy = BusyReaders(pair.one.log_thread)
+    await pair.change(leader=OTHER)
+    await until(lambda: pair.one.partition("orders").is_truncating)
+
+    damage(pair.one)
+
+    busy.end()
+    assert pair.one.replicas.offline == {}
+
+
+async def test_repair_is_logged_once(pair: Pair, caplog) -> None:
+    caplog.set_level(logging.INFO, logger="ottla")
+    damage(pair.two)
+    await pair.change(in_sync_replicas=(ME,))
+
+    for _ in range(2):
+        await pair.change(in_sync_replicas=(ME, OTHER))
+
+    assert caplog.messages.count("replica.repaired") == 1
+
+
+async def test_damaged_log_that_cannot_be_removed_is_logged(pair: Pair, caplog) -> None:
+    damage(pair.two)
+    await pair.change(in_sync_replicas=(ME,))
+    for operation in ("rename", "remove"):
+        pair.two.disk.fail(operation, errno.EIO, times=100)
+
+    await pair.change(in_sync_replicas=(ME, OTHER))
+
+    await until(lambda: "replica.damaged_copy_kept" in caplog.messages)
+
+
+async def test_damaged_log_that_cannot_be_set_aside_stays_offline(pair: Pair) -> None:
+    damage(pair.two)
+    pair.two.disk.fail("rename", errno.EIO, times=100)
+
+    await pair.change(in_sync_replicas=(ME,))
+
+    assert pair.two.directory.failure is not None
+    assert [str(partition) for partition in pair.two.replicas.offline] == ["orders-0"]

@@ -40,7 +40,7 @@ def test_records_are_refused_that_would_take_the_reserve(disk: Disk) -> None:
     disk.directory.check_writable(1 * MIB)
     disk.free_mib = 80
 
-    with pytest.raises(DiskFullError, match=r"80\.0 MiB left, 80\.0 MiB are kept in reserve"):
+    with pytest.raises(DiskFullError, match=r"has 80\.0 MiB left, 80\.0 MiB are kept .* 100\.0 "):
         disk.directory.check_writable(1 * MIB)
 
 
@@ -101,3 +101,15 @@ def test_failed_directory_stays_failed(disk: Disk) -> None:
 
     with pytest.raises(StorageError, match="broken"):
         disk.directory.check_writable()
+
+
+def test_directory_that_is_not_full_needs_no_probe(disk: Disk) -> None:
+    assert not disk.directory.look()
+
+
+def test_growth_is_measured_from_the_free_space(disk: Disk) -> None:
+    for minute in range(61):
+        disk.free_mib = 500 - minute
+        disk.directory.measure_growth(minute * 60_000)
+
+    assert disk.directory.growth_bytes_per_hour == 60 * MIB
