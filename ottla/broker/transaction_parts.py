@@ -93,6 +93,7 @@ def wire_transactions(
     verifier = TransactionVerifier(coordinators)
     markers = BrokerTransactionMarkersService(
         replicas,
+        image=lambda: metadata.image,
         groups=groups,
         verifier=verifier,
         commits=log_context.commits,
@@ -108,7 +109,7 @@ def wire_transactions(
     def markers_at(leader: BrokerId) -> TransactionMarkersService:
         return markers if leader == broker_id else remote.at(leader)
 
-    writer = MarkerWriter(image=lambda: metadata.image, markers_at=markers_at, clock=clock)
+    writer = MarkerWriter(metadata, markers_at=markers_at, clock=clock)
     new_machine = partial(machine, transaction_settings(config.transactions))
     shards = _shards(config, control, replicas, log_context, writer, new_machine=new_machine)
     service = BrokerTransactionsService(

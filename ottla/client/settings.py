@@ -269,8 +269,8 @@ class ProducerSettings(ConnectionSettings):
     open transaction aborted."""
 
     transaction_timeout_ms: int = 60_000
-    """A transaction that is open for longer is aborted, and its producer fenced. At most the
-    brokers' ``transaction.max.timeout.ms``."""
+    """A transaction that is open for longer is aborted; the producer can begin another. At most
+    the brokers' ``transaction.max.timeout.ms``."""
 
     partitioner: Partitioner | None = None
     """Chooses partitions instead of the built-in partitioner, which agrees with the Java

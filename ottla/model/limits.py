@@ -635,6 +635,10 @@ TRANSACTION_GRACE_MS: Final = 10_000
 """For a transaction that has timed out while its coordinator was replaced: its producer may have
 been unable to end it."""
 
+TRANSACTION_COMMIT_WAIT_MS: Final = 2_000
+"""How long the response to a commit waits for its markers, which usually take milliseconds. Well
+below the timeouts that clients give a commit."""
+
 TRANSACTION_END_WAIT_MS: Final = 500
 """How long a producer's next request waits for the markers of its last transaction, before it
 gets a retriable error: they take some milliseconds, and clients pause for a tenth of a second."""

@@ -18,20 +18,31 @@ class TransactionPartition(_message.Message):
 class WriteMarkersRequest(_message.Message):
     __slots__ = ("markers", "incarnation_id", "number", "broker_id")
     class Marker(_message.Message):
-        __slots__ = ("producer_id", "producer_epoch", "coordinator_epoch", "commit", "epoch_is_raised", "partitions")
+        __slots__ = ("producer_id", "producer_epoch", "coordinator_epoch", "commit", "epoch_is_raised", "partitions", "leaderships", "coordinator_partition")
         PRODUCER_ID_FIELD_NUMBER: _ClassVar[int]
         PRODUCER_EPOCH_FIELD_NUMBER: _ClassVar[int]
         COORDINATOR_EPOCH_FIELD_NUMBER: _ClassVar[int]
         COMMIT_FIELD_NUMBER: _ClassVar[int]
         EPOCH_IS_RAISED_FIELD_NUMBER: _ClassVar[int]
         PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+        LEADERSHIPS_FIELD_NUMBER: _ClassVar[int]
+        COORDINATOR_PARTITION_FIELD_NUMBER: _ClassVar[int]
         producer_id: int
         producer_epoch: int
         coordinator_epoch: int
         commit: bool
         epoch_is_raised: bool
         partitions: _containers.RepeatedCompositeFieldContainer[TransactionPartition]
-        def __init__(self, producer_id: _Optional[int] = ..., producer_epoch: _Optional[int] = ..., coordinator_epoch: _Optional[int] = ..., commit: _Optional[bool] = ..., epoch_is_raised: _Optional[bool] = ..., partitions: _Optional[_Iterable[_Union[TransactionPartition, _Mapping]]] = ...) -> None: ...
+        leaderships: _containers.RepeatedCompositeFieldContainer[WriteMarkersRequest.Leadership]
+        coordinator_partition: int
+        def __init__(self, producer_id: _Optional[int] = ..., producer_epoch: _Optional[int] = ..., coordinator_epoch: _Optional[int] = ..., commit: _Optional[bool] = ..., epoch_is_raised: _Optional[bool] = ..., partitions: _Optional[_Iterable[_Union[TransactionPartition, _Mapping]]] = ..., leaderships: _Optional[_Iterable[_Union[WriteMarkersRequest.Leadership, _Mapping]]] = ..., coordinator_partition: _Optional[int] = ...) -> None: ...
+    class Leadership(_message.Message):
+        __slots__ = ("topic_id", "leader_epoch")
+        TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+        LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+        topic_id: bytes
+        leader_epoch: int
+        def __init__(self, topic_id: _Optional[bytes] = ..., leader_epoch: _Optional[int] = ...) -> None: ...
     MARKERS_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_ID_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]

@@ -8,8 +8,9 @@ from collections import Counter
 import pytest
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
-from ottla.client import NewTopic
+from ottla.client import NewTopic, TransactionAbortableError
 from ottla.client.blocking import Admin as BlockingAdmin
+from ottla.client.blocking import Producer as BlockingProducer
 from ottla.testing.broker_process import BrokerProcess
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(180)]
@@ -166,3 +167,31 @@ def test_transaction_that_is_open_for_too_long_delays_no_reader(
     deadline = time.monotonic() + WAIT_S
     while read_to_end(bootstrap, "late") != [b"behind"]:
         assert time.monotonic() < deadline
+
+
+@pytest.mark.parametrize("writes_on", [False, True], ids=["commits", "writes and commits"])
+def test_own_producer_continues_after_its_transaction_timed_out(shared_broker, writes_on):
+    name = f"continued-{writes_on}"
+    create(shared_broker, name)
+    bootstrap = shared_broker.kafka_address
+    with BlockingProducer(
+        shared_broker.grpc_address, transactional_id=name, transaction_timeout_ms=1_500
+    ) as writer:
+        writer.begin_transaction()
+        writer.send(name, b"late")
+        writer.flush()
+        with BlockingProducer(shared_broker.grpc_address) as plain:
+            plain.send(name, b"plain")
+        deadline = time.monotonic() + WAIT_S
+        while read_to_end(bootstrap, name) != [b"plain"]:
+            assert time.monotonic() < deadline
+        if writes_on:
+            writer.send(name, b"later")
+        with pytest.raises(TransactionAbortableError):
+            writer.commit_transaction()
+        writer.abort_transaction()
+
+        with writer.transaction():
+            writer.send(name, b"next")
+
+    assert read_to_end(bootstrap, name) == [b"plain", b"next"]

@@ -329,9 +329,10 @@ class Producer:
         """Wait until everything that was sent is acknowledged, then let it count, all at once.
 
         Raises:
-            TransactionAbortableError: something in it failed. Abort it; then it may be tried again.
+            TransactionAbortableError: something in it failed, or it was open for too long. Abort
+                it; then it may be retried.
             ProducerFencedError: another producer has begun with the same ``transactional_id``, or
-                the transaction was open for too long. It is aborted. Stop this producer.
+                an operator aborted the transaction. Stop this producer.
             RequestTimedOutError: no coordinator answered for ``max_block_ms``. It may be committed;
                 call this again to find out.
             InvalidTransactionStateError: no transaction is open.

@@ -11,12 +11,12 @@ A failed part of a request is a result, as in :mod:`ottla.cluster.api.services`.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from msgspec import Struct
 
 from ottla.model.errors import OttlaError
-from ottla.model.ids import BrokerId, ProducerId, TopicPartition
+from ottla.model.ids import BrokerId, LeaderEpoch, ProducerId, TopicId, TopicPartition
 from ottla.model.transactions import ProducerIdentity, TransactionState
 
 Outcome = OttlaError | None
@@ -117,6 +117,13 @@ class TransactionsService(Protocol):
         """Describe one; :exc:`TransactionalIdNotFoundError` if there is none."""
 
 
+class Leadership(NamedTuple):
+    """One leader's term in one partition. A topic that is created again has new ones."""
+
+    topic_id: TopicId
+    leader_epoch: LeaderEpoch
+
+
 class TransactionMarker(Struct, frozen=True):
     """The end of a producer's transaction, for partitions that took part."""
 
@@ -128,6 +135,11 @@ class TransactionMarker(Struct, frozen=True):
     epoch_is_raised: bool = False
     """Whether the records of the transaction have an older epoch than :attr:`producer`, as in
     KIP-890's second version. Then a late copy of the marker cannot end the next transaction."""
+    leaderships: Sequence[Leadership] = ()
+    """For each partition, the only leadership in which the marker may be appended. Empty, and not
+    checked, in markers from operators and from brokers of 0.2.0."""
+    coordinator_partition: int | None = None
+    """The partition of ``__transaction_state`` whose leader epoch :attr:`coordinator_epoch` is."""
 
 
 class TransactionMarkersService(Protocol):

@@ -1,8 +1,9 @@
 """``ottla.v1.TransactionMarkers``: what coordinators and leaders of other brokers ask of this one.
 
-A coordinator that got no answer in time writes its markers again, perhaps to another leader. The
-first request may still be on its way, and come when the producer has begun its next transaction: it
-would end that. So requests are numbered, and one that comes after a later one is refused.
+A coordinator that got no response in time writes its markers again. The first request may still be
+on its way, and arrive when the producer has begun its next transaction: it would end that. So
+requests are numbered, and one that arrives after a later one is rejected. For the other fences,
+see :mod:`ottla.cluster.services.transaction_markers`.
 """
 
 from __future__ import annotations

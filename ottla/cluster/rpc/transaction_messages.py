@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Final
+from uuid import UUID
 
-from ottla.cluster.api.transactions import Outcome, TransactionMarker
+from ottla.cluster.api.transactions import Leadership, Outcome, TransactionMarker
 from ottla.grpc_common.errors import to_message
-from ottla.model.errors import error_for
-from ottla.model.ids import ProducerEpoch, ProducerId, TopicPartition
+from ottla.model.errors import InvalidRequestError, error_for
+from ottla.model.ids import LeaderEpoch, ProducerEpoch, ProducerId, TopicId, TopicPartition
 from ottla.model.transactions import ProducerIdentity
 from ottla.v1 import transaction_markers_pb2 as pb
+
+_TOPIC_ID_BYTES: Final = 16
 
 
 def marker_message(marker: TransactionMarker) -> pb.WriteMarkersRequest.Marker:
@@ -21,17 +25,36 @@ def marker_message(marker: TransactionMarker) -> pb.WriteMarkersRequest.Marker:
         commit=marker.commit,
         epoch_is_raised=marker.epoch_is_raised,
         partitions=map(partition_message, marker.partitions),
+        leaderships=[
+            pb.WriteMarkersRequest.Leadership(topic_id=topic_id.bytes, leader_epoch=leader_epoch)
+            for topic_id, leader_epoch in marker.leaderships
+        ],
+        coordinator_partition=marker.coordinator_partition,
     )
 
 
 def marker(message: pb.WriteMarkersRequest.Marker) -> TransactionMarker:
-    """Read what :func:`marker_message` wrote."""
+    """Read what :func:`marker_message` wrote; :exc:`InvalidRequestError` if it is malformed."""
+    if len(message.leaderships) not in (0, len(message.partitions)) or any(
+        len(each.topic_id) != _TOPIC_ID_BYTES for each in message.leaderships
+    ):
+        raise InvalidRequestError(
+            f"a marker for {len(message.partitions)} partitions needs as many leaderships, each "
+            f"with a topic id of {_TOPIC_ID_BYTES} bytes, or none"
+        )
     return TransactionMarker(
         producer=producer(message.producer_id, message.producer_epoch),
         coordinator_epoch=message.coordinator_epoch,
         commit=message.commit,
         partitions=list(map(partition, message.partitions)),
         epoch_is_raised=message.epoch_is_raised,
+        leaderships=tuple(
+            Leadership(TopicId(UUID(bytes=each.topic_id)), LeaderEpoch(each.leader_epoch))
+            for each in message.leaderships
+        ),
+        coordinator_partition=message.coordinator_partition
+        if message.HasField("coordinator_partition")
+        else None,
     )
 
 

@@ -5,6 +5,19 @@ and committed when all in-sync replicas have it. What it changes is a function o
 (:mod:`ottla.storage.log.producer_state`), so it holds wherever the log is: after a restart, and on
 the next leader.
 
+A producer of the first transaction protocol keeps its epoch, so a late copy of a marker would end
+its *next* transaction. Each way in which a copy can be late has a fence:
+
+=====================================  ============================================================
+the copy                               is rejected by
+=====================================  ============================================================
+comes from a deposed coordinator       the coordinator epoch of the producer's last marker; and the
+                                       metadata, for when expiry or retention has dropped that
+was sent to an earlier leadership      the leadership that it names: the repetition went to another
+                                       broker, and this one leads again
+was sent to this leadership, given up  the number of its request, which the repetition has passed
+=====================================  ============================================================
+
 The log of a partition of ``__consumer_offsets`` is written to by the coordinator of its groups
 alone, which also has to learn what became of the offsets. So it is handed those markers.
 """
@@ -12,17 +25,24 @@ alone, which also has to learn what became of the offsets. So it is handed those
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from itertools import zip_longest
 from typing import Protocol
 
-from ottla.cluster.api.transactions import Outcome, TransactionMarker
+from ottla.cluster.api.transactions import Leadership, Outcome, TransactionMarker
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.cluster.services.transaction_verification import TransactionVerifier
-from ottla.model.errors import OttlaError, RequestTimedOutError
+from ottla.model.errors import (
+    NotLeaderOrFollowerError,
+    OttlaError,
+    RequestTimedOutError,
+    TransactionCoordinatorFencedError,
+)
 from ottla.model.ids import Offset, TopicPartition
+from ottla.model.image import ClusterImage
 from ottla.model.limits import MARKER_COMMIT_TIMEOUT_MS
-from ottla.model.topic_names import CONSUMER_OFFSETS
+from ottla.model.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from ottla.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.replication.leader import ACKS_ALL
 from ottla.runtime import purgatory
@@ -49,12 +69,14 @@ class BrokerTransactionMarkersService:
         self,
         partitions: ReplicaManager,
         *,
+        image: Callable[[], ClusterImage],
         groups: GroupTransactions,
         verifier: TransactionVerifier,
         commits: Purgatory[TopicPartition],
         clock: Clock,
     ) -> None:
         self._partitions = partitions
+        self._image = image
         self._groups = groups
         self._verifier = verifier
         self._commits = commits
@@ -64,7 +86,10 @@ class BrokerTransactionMarkersService:
         """Append all, then wait for all: one sync covers them."""
         deadline_ms = self._clock.now_ms() + MARKER_COMMIT_TIMEOUT_MS
         appended = [
-            [self._append(marker, topic_partition) for topic_partition in marker.partitions]
+            [
+                self._append(marker, name, leadership)
+                for name, leadership in zip_longest(marker.partitions, marker.leaderships)
+            ]
             for marker in markers
         ]
         return [
@@ -73,14 +98,19 @@ class BrokerTransactionMarkersService:
         ]
 
     def _append(
-        self, marker: TransactionMarker, topic_partition: TopicPartition
+        self,
+        marker: TransactionMarker,
+        topic_partition: TopicPartition,
+        leadership: Leadership | None,
     ) -> tuple[Partition, Offset] | OttlaError:
         """Append a marker unless it is there; return up to where the log must be committed."""
         try:
             partition = self._partitions.led(topic_partition)
+            self._check_sender(marker, partition, leadership)
+            is_new = changes_state(partition, marker)
             if not marker.epoch_is_raised:
                 self._verifier.marker_comes(topic_partition, marker.producer)
-            if changes_state(partition, marker):
+            if is_new:
                 if topic_partition.topic == CONSUMER_OFFSETS:
                     self._groups.end_transaction(topic_partition.partition, marker)
                 else:
@@ -88,6 +118,27 @@ class BrokerTransactionMarkersService:
         except OttlaError as error:
             return error
         return partition, partition.log.log_end_offset
+
+    def _check_sender(
+        self, marker: TransactionMarker, partition: Partition, leadership: Leadership | None
+    ) -> None:
+        """Raise if the marker was sent to another leadership, or by a deposed coordinator."""
+        current = Leadership(partition.topic_id, partition.leader.leader_epoch)
+        if leadership is not None and leadership != current:
+            raise NotLeaderOrFollowerError(
+                f"a marker for {partition.topic_partition} was sent to leader epoch "
+                f"{leadership.leader_epoch} of topic {leadership.topic_id}, and this is epoch "
+                f"{current.leader_epoch} of {current.topic_id}; refresh the metadata and retry"
+            )
+        if marker.coordinator_partition is None:
+            return
+        name = TopicPartition(TRANSACTION_STATE, marker.coordinator_partition)
+        state = self._image().partition(name)
+        if state is not None and state.leader_epoch > marker.coordinator_epoch:
+            raise TransactionCoordinatorFencedError(
+                f"a marker comes from coordinator epoch {marker.coordinator_epoch}, and {name} is "
+                f"at leader epoch {state.leader_epoch}; its current leader writes the marker"
+            )
 
     async def _committed(
         self, appended: tuple[Partition, Offset] | OttlaError, deadline_ms: int

@@ -115,6 +115,7 @@ class HostedTransactions(HostedShard[TransactionShard]):
                 commit=transaction.commit,
                 partitions=sorted(transaction.partitions),
                 epoch_is_raised=transaction.epoch_is_raised,
+                coordinator_partition=self.log.topic_partition.partition,
             )
         )
         completion = CompleteTransaction(

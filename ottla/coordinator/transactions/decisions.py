@@ -25,6 +25,7 @@ from ottla.model.errors import (
     InvalidTransactionStateError,
     PolicyViolationError,
     ProducerFencedError,
+    TransactionAbortableError,
 )
 from ottla.model.ids import ProducerEpoch
 from ottla.model.limits import TRANSACTION_PARTITIONS_MAX
@@ -51,7 +52,18 @@ def init_producer(
         raise _still_ending(request.transactional_id)
     if known.state is TransactionState.ONGOING:
         return _abort_left_open(known, request, now_ms)
-    return known if is_repeated else _next_producer(known, request, now_ms)
+    return _continued(known, request) if is_repeated else _next_producer(known, request, now_ms)
+
+
+def _continued(
+    known: TransactionMetadata, request: InitProducer | EndTransaction
+) -> TransactionMetadata | None:
+    """Return the id for a producer whose epoch was raised without its learning the next."""
+    if not known.needs_fresh_id:
+        return known
+    if known.is_prepared:
+        raise _still_ending(request.transactional_id)
+    return None if request.fresh_id is None else known.with_fresh_id(request.fresh_id)
 
 
 def _abort_left_open(
@@ -84,7 +96,9 @@ def _next_producer(
 
 
 def _has_been_given_the_next(known: TransactionMetadata, current: ProducerIdentity) -> bool:
-    """Whether a producer asks again because the answer with its next identity was lost."""
+    """Whether a producer missed its next identity, by a lost response or by a timeout."""
+    if current == known.ended_identity:
+        return True
     if known.state is TransactionState.ONGOING or current.epoch != known.last_epoch:
         return False
     if current.producer_id == known.producer.producer_id:
@@ -114,9 +128,12 @@ def end_transaction(
 ) -> TransactionMetadata | None:
     """Return the id with its transaction decided."""
     if known is not None and _is_repeated(known, request):
-        if (known.state in ENDED_BY_COMMIT) is not request.commit:
+        is_committed = known.state in ENDED_BY_COMMIT
+        if request.commit and request.raise_epoch and not is_committed:
+            raise _aborted_already(request.transactional_id, known)
+        if is_committed is not request.commit:
             raise _not_possible(request, f"its state is {known.state.value}")
-        return known
+        return _continued(known, request)
     known = check_producer(known, request)
     if known.is_prepared:
         raise _still_ending(request.transactional_id)
@@ -131,7 +148,7 @@ def end_transaction(
 
 
 def _is_repeated(known: TransactionMetadata, request: EndTransaction) -> bool:
-    """Whether the transaction that is to end has ended by the same request before."""
+    """Whether the transaction that is to end has ended already, by a request or by its timeout."""
     if request.raise_epoch:
         return request.producer == known.ended_identity
     return (
@@ -156,7 +173,7 @@ def check_producer(
             f"transactional id {request.transactional_id!r} has producer id "
             f"{known.identity.producer_id} and not {producer_id}"
         )
-    if request.producer != known.identity:
+    if request.producer != known.identity or known.needs_fresh_id:
         raise _fenced(request.transactional_id, epoch, known)
     return known
 
@@ -168,6 +185,15 @@ def _fenced(
         f"epoch {epoch} of transactional id {transactional_id!r} is over, and epoch "
         f"{known.identity.epoch} has begun: another producer took over, the transaction was open "
         f"for longer than {known.timeout_ms} ms, or an operator aborted it; end this producer"
+    )
+
+
+def _aborted_already(
+    transactional_id: str, known: TransactionMetadata
+) -> TransactionAbortableError:
+    return TransactionAbortableError(
+        f"the transaction of {transactional_id!r} was aborted, by its producer or because it was "
+        f"open for longer than {known.timeout_ms} ms; abort it and begin another"
     )
 
 

@@ -10,11 +10,12 @@
 
 The record of ``PREPARE_COMMIT`` or ``PREPARE_ABORT`` decides the outcome, which never changes.
 
-An epoch that is raised fences the producer that still uses the one before. Who takes over an id, or
-was too slow, is fenced by the markers themselves: they carry an epoch that no producer was ever
-given. With the second version of transactions (KIP-890) every end raises the epoch, and the markers
-carry the one of the next transaction, so that nothing of the last can come late. Epochs are 16
-bits; the last one is for markers only, and who has used up the others gets another producer id.
+An epoch that is raised fences the producer that still uses the one before. After a takeover, or an
+abort by an operator, the markers carry an epoch that no producer is ever given. With the second
+version of transactions (KIP-890) every end raises the epoch, and the markers carry the one of the
+next transaction, so that nothing of the last can come late. A timeout ends a transaction the same
+way: its producer gets the next epoch when it aborts. Epochs are 16 bits; the last one is for
+markers only, and a producer that has used up the others gets another producer id.
 """
 
 from __future__ import annotations
@@ -94,6 +95,11 @@ class TransactionMetadata(Struct, frozen=True, kw_only=True):
         return self.producer.epoch >= EPOCH_OF_PRODUCERS_MAX
 
     @property
+    def needs_fresh_id(self) -> bool:
+        """Whether markers took the last epoch, and the producer has no id to continue with yet."""
+        return self.identity.epoch > EPOCH_OF_PRODUCERS_MAX
+
+    @property
     def is_prepared(self) -> bool:
         """Whether the outcome is decided and markers are being written."""
         return self.state in PREPARED
@@ -112,6 +118,15 @@ class TransactionMetadata(Struct, frozen=True, kw_only=True):
             previous_id=self.previous_id if producer.producer_id == previous_id else previous_id,
             timeout_ms=timeout_ms,
             updated_at_ms=now_ms,
+        )
+
+    def with_fresh_id(self, fresh_id: ProducerId) -> TransactionMetadata:
+        """Return it with the id that follows the last epoch; see :attr:`needs_fresh_id`."""
+        assert self.state in IDLE, self
+        return replace(
+            self,
+            producer=ProducerIdentity(fresh_id, FIRST_EPOCH),
+            previous_id=self.producer.producer_id,
         )
 
     # --- Transactions ---
@@ -137,8 +152,10 @@ class TransactionMetadata(Struct, frozen=True, kw_only=True):
     def ended_raising(
         self, *, commit: bool, fresh_id: ProducerId | None, now_ms: int
     ) -> TransactionMetadata:
-        """Return it decided; the producer goes on with the next epoch, or with ``fresh_id``."""
-        assert not self.has_used_up_epochs or fresh_id is not None, self
+        """Return it decided; the producer goes on with the next epoch, or with ``fresh_id``.
+
+        After the last epoch and without ``fresh_id``, the result :attr:`needs_fresh_id`.
+        """
         producer_id, epoch = self.producer
         assert epoch <= EPOCH_OF_PRODUCERS_MAX, self
         raised = replace(

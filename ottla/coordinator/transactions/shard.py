@@ -16,7 +16,7 @@ A broker that was cut off, or stood still, may still answer as the coordinator w
 already. What it takes into its log gets no commit. A refusal that ends a producer for good needs no
 record, so it gets one: what is known of the id is written again, and the refusal waits for that.
 
-A transaction that is open for longer than its producer allowed is aborted, and the producer fenced.
+A transaction that is open for longer than its producer allowed is aborted at the next epoch.
 Ids that were not used for ``transactional.id.expiration.ms`` are forgotten.
 """
 
@@ -193,7 +193,8 @@ class TransactionShard:
                 break
             metadata = self._known[transactional_id]
             if metadata.state is TransactionState.ONGOING:
-                self._change(transactional_id, metadata.fenced(now_ms=now_ms), now_ms, effects)
+                aborted = metadata.ended_raising(commit=False, fresh_id=None, now_ms=now_ms)
+                self._change(transactional_id, aborted, now_ms, effects)
             else:
                 assert not metadata.is_prepared, metadata
                 del self._known[transactional_id]

@@ -24,7 +24,7 @@ class EndTxnHandler:
         self._transactions = transactions
 
     async def __call__(self, context: RequestContext, request: EndTxnRequest) -> EndTxnResponse:
-        """Answer once the outcome is decided; from version 5 with what the producer goes on."""
+        """End the transaction; from version 5 the response has the producer's next identity."""
         try:
             producer_id, producer_epoch = await self._transactions.end(
                 request.transactional_id,

@@ -226,7 +226,10 @@ class ProducerStates:
     def check_marker(
         self, producer_id: int, epoch: int, *, coordinator_epoch: int, epoch_is_raised: bool
     ) -> bool:
-        """Return whether a marker has something to say; ``False``: it is in the log already.
+        """Return whether a marker must be appended; ``False``: the log already has all of it.
+
+        A later coordinator's repetition ends no transaction, but is appended all the same: its
+        coordinator epoch fences the deposed coordinator, whose own copy may still arrive.
 
         Args:
             producer_id: whose transaction is to end.
@@ -252,7 +255,9 @@ class ProducerStates:
         _check_epoch(producer_id, epoch, known)
         if epoch > known.epoch:
             return True
-        return known.transaction_first_offset != NO_OFFSET and not epoch_is_raised
+        if known.transaction_first_offset != NO_OFFSET:
+            return not epoch_is_raised
+        return coordinator_epoch > known.coordinator_epoch
 
     # --- After an append, and when the log is read again ----------------------------------
 

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
+from uuid import UUID
 
 import grpc
 import pytest
 
-from ottla.cluster.api.transactions import Outcome, TransactionMarker
+from ottla.cluster.api.transactions import Leadership, Outcome, TransactionMarker
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.transaction_markers import BrokerTransactionCoordinators, RemoteMarkers
 from ottla.cluster.rpc.transaction_markers_servicer import TransactionMarkersServicer
@@ -26,7 +27,13 @@ ME, OTHER = BrokerId(1), BrokerId(2)
 PRODUCER = ProducerIdentity(ProducerId(7), ProducerEpoch(3))
 WEB = [TopicPartition("web", number) for number in range(2)]
 MARKER = TransactionMarker(
-    PRODUCER, coordinator_epoch=4, commit=True, partitions=WEB, epoch_is_raised=True
+    PRODUCER,
+    coordinator_epoch=4,
+    commit=True,
+    partitions=WEB,
+    epoch_is_raised=True,
+    leaderships=(Leadership(UUID(int=5), 0), Leadership(UUID(int=5), 8)),
+    coordinator_partition=0,
 )
 
 

@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+from uuid import UUID
 
+import pytest
+
+from ottla.cluster.api.transactions import Leadership
 from ottla.model.errors import (
     InvalidProducerEpochError,
     NotLeaderOrFollowerError,
@@ -12,8 +16,9 @@ from ottla.model.errors import (
     UnknownTopicOrPartitionError,
 )
 from ottla.model.limits import MARKER_COMMIT_TIMEOUT_MS
+from ottla.model.topic_names import TRANSACTION_STATE
 from tests.cluster.transactions.transactional_world import TransactionalWorld, producer
-from tests.cluster.world import OTHER, error_of, until
+from tests.cluster.world import ME, OTHER, error_of, until
 
 
 async def test_marker_lets_readers_of_committed_records_go_on(world: TransactionalWorld) -> None:
@@ -127,5 +132,71 @@ async def test_marker_for_a_partition_that_is_led_elsewhere_is_refused(
     await world.change_partition("web", 0, leader=OTHER)
 
     (outcome,) = await world.end()
+
+    assert error_of(outcome) is NotLeaderOrFollowerError
+
+
+@pytest.mark.parametrize("commit", [True, False])
+async def test_repetition_by_the_next_coordinator_fences_the_deposed_one(world, commit):
+    await world.written()
+    await world.end(coordinator_epoch=4, commit=commit)
+    await world.end(coordinator_epoch=5, commit=commit)
+    await world.written(sequence=1)
+
+    (outcome,) = await world.end(coordinator_epoch=4, commit=commit)
+
+    assert error_of(outcome) is TransactionCoordinatorFencedError
+    assert world.stable_end() == 3
+
+
+async def test_repetition_by_the_next_coordinator_leaves_the_next_epoch_alone(world):
+    await world.written(by=producer(epoch=0))
+    await world.end(by=producer(epoch=1), epoch_is_raised=True, coordinator_epoch=4)
+    await world.written(by=producer(epoch=1))
+
+    await world.end(by=producer(epoch=1), epoch_is_raised=True, coordinator_epoch=5)
+
+    assert world.stable_end() == 2
+
+
+@pytest.mark.parametrize(
+    ("coordinator_epoch", "is_taken"), [(0, False), (1, True), (2, True)], ids=str
+)
+async def test_metadata_fences_a_coordinator_that_the_log_does_not_remember(
+    world, coordinator_epoch, is_taken
+):
+    await world.create_topic(TRANSACTION_STATE)
+    await world.change_partition(TRANSACTION_STATE, 0, leader=OTHER, replicas=(ME, OTHER))
+    await world.written()
+
+    (outcome,) = await world.end(coordinator_epoch=coordinator_epoch, coordinator_partition=0)
+
+    assert outcome is None if is_taken else error_of(outcome) is TransactionCoordinatorFencedError
+    assert world.stable_end() == (2 if is_taken else 0)
+
+
+async def test_marker_for_the_current_leadership_is_appended(world):
+    await world.written()
+
+    assert await world.end(leaderships=[Leadership(world.partition().topic_id, 0)]) == [None]
+
+    assert world.stable_end() == 2
+
+
+async def test_marker_for_an_earlier_leadership_of_this_broker_is_rejected(world):
+    earlier = Leadership(world.partition().topic_id, 0)
+    await world.change_partition("web", 0, leader_epoch=2)
+    await world.written()
+
+    (outcome,) = await world.end(leaderships=[earlier])
+
+    assert error_of(outcome) is NotLeaderOrFollowerError
+    assert world.stable_end() == 0
+
+
+async def test_marker_for_an_earlier_topic_of_that_name_is_rejected(world):
+    await world.written()
+
+    (outcome,) = await world.end(leaderships=[Leadership(UUID(int=12345), 0)])
 
     assert error_of(outcome) is NotLeaderOrFollowerError

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from ottla.cluster.api.transactions import TransactionListing, TransactionMarker
+from ottla.cluster.api.transactions import Leadership, TransactionListing, TransactionMarker
 from ottla.model.errors import (
     ConcurrentTransactionsError,
     InvalidProducerEpochError,
@@ -19,7 +19,7 @@ from ottla.model.errors import (
     UnknownTopicOrPartitionError,
     UnsupportedVersionError,
 )
-from ottla.model.ids import NO_BROKER, ProducerEpoch, ProducerId, TopicPartition
+from ottla.model.ids import NO_BROKER, BrokerId, ProducerEpoch, ProducerId, TopicPartition
 from ottla.model.limits import TRANSACTION_END_WAIT_MS
 from ottla.model.metadata_levels import FIRST_LEVEL
 from ottla.model.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
@@ -35,6 +35,15 @@ ID = "payments"
 @pytest.fixture
 async def world() -> AsyncIterator[TransactionWorld]:
     world = TransactionWorld()
+    await world.start()
+    yield world
+    await world.stop()
+
+
+@pytest.fixture
+async def patient_world():
+    """A world in which a commit waits for its markers for longer than any test."""
+    world = TransactionWorld(commit_wait_ms=3_600_000)
     await world.start()
     yield world
     await world.stop()
@@ -168,6 +177,95 @@ async def test_next_coordinator_writes_markers_that_are_missing(world: Transacti
     first, *_, last = world.leader(ME).markers
     assert last.commit
     assert last.coordinator_epoch > first.coordinator_epoch
+
+
+async def test_marker_names_its_coordinator_and_the_leadership_that_it_is_sent_to(world):
+    await world.change_partition("web", 0, leader=OTHER, replicas=(ME, OTHER))
+
+    await world.transactions.end(ID, await begun(world), commit=True)
+    await until_completed(world)
+
+    (marker,) = world.leader(OTHER).markers
+    assert marker.leaderships == (Leadership(world.image.topics["web"].topic_id, 1),)
+    assert marker.coordinator_partition == 0
+
+
+async def test_marker_turns_to_a_new_leader_while_all_calls_hang(world):
+    third = BrokerId(3)
+    await world.change_partition("web", 1, leader=third, replicas=(ME, third))
+    producer = await begun(world, WEB, WEB_TOO)
+    world.leader(ME).lets_go.clear()
+    world.leader(third).lets_go.clear()
+    await world.transactions.end(ID, producer, commit=True)
+    await until(lambda: world.leader(ME).calls and world.leader(third).calls)
+
+    await world.change_partition("web", 0, leader=OTHER, replicas=(ME, OTHER))
+    await until(lambda: world.leader(OTHER).calls)
+
+    assert [marker.partitions for marker in world.leader(OTHER).markers] == [[WEB]]
+    assert await state(world) is TransactionState.PREPARE_COMMIT
+
+
+async def test_marker_that_waits_for_its_turn_turns_to_a_new_leader(world):
+    world.leader(ME).lets_go.clear()
+    first, second = (
+        TransactionMarker(ProducerIdentity(number, 0), 0, commit=True, partitions=[partition])
+        for number, partition in enumerate((WEB, WEB_TOO))
+    )
+    hanging = asyncio.ensure_future(world.writer.write(first))
+    await until(lambda: world.leader(ME).calls)
+    waiting = asyncio.ensure_future(world.writer.write(second))
+
+    await world.change_partition("web", 1, leader=OTHER, replicas=(ME, OTHER))
+
+    await waiting
+    world.leader(ME).lets_go.set()
+    await hanging
+    assert [marker.partitions for marker in world.leader(ME).markers] == [[WEB]]
+
+
+async def test_hanging_call_is_abandoned_when_its_topic_is_deleted(world):
+    producer = await begun(world)
+    world.leader(ME).lets_go.clear()
+    await world.transactions.end(ID, producer, commit=True)
+    await until(lambda: world.leader(ME).calls)
+
+    await world.delete_topic("web")
+
+    await until_completed(world)
+
+
+async def test_commit_is_acknowledged_after_its_markers(patient_world):
+    world = patient_world
+    producer = await begun(world)
+    world.leader(ME).lets_go.clear()
+    ending = asyncio.ensure_future(world.transactions.end(ID, producer, commit=True))
+    await until(lambda: world.leader(ME).calls)
+    assert await state(world) is TransactionState.PREPARE_COMMIT
+    assert not ending.done()
+
+    world.leader(ME).lets_go.set()
+
+    assert await ending == producer
+
+
+async def test_decided_commit_succeeds_though_its_coordinator_is_deposed(patient_world):
+    world = patient_world
+    producer = await begun(world)
+    world.leader(ME).lets_go.clear()
+    ending = asyncio.ensure_future(world.transactions.end(ID, producer, commit=True))
+    await until(lambda: world.leader(ME).calls)
+
+    await world.change_partition(TRANSACTION_STATE, 0, leader=OTHER, replicas=(ME, OTHER))
+
+    assert await ending == producer
+
+
+async def test_abort_does_not_wait_for_its_markers(patient_world):
+    producer = await begun(patient_world)
+    patient_world.leader(ME).lets_go.clear()
+
+    assert await patient_world.transactions.end(ID, producer, commit=False) == producer
 
 
 async def test_markers_that_come_together_go_together(world: TransactionWorld) -> None:

@@ -53,7 +53,7 @@ class LeaderOfTest:
 class TransactionWorld(World):
     """One broker that leads both partitions of ``__transaction_state``."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, commit_wait_ms: int = 0) -> None:
         super().__init__()
         self.leaders: dict[BrokerId, LeaderOfTest] = {}
         self.lease = LeaseOfTest()
@@ -75,9 +75,7 @@ class TransactionWorld(World):
             clock=self.clock,
             remove_later=self.maintenance.remove_later,
         )
-        self.writer = writer = MarkerWriter(
-            image=lambda: self.metadata.image, markers_at=self.leader, clock=self.clock
-        )
+        self.writer = writer = MarkerWriter(self.metadata, markers_at=self.leader, clock=self.clock)
 
         def new_shard(partition: Partition) -> HostedTransactions:
             return HostedTransactions(GroupLog(partition, log_context), context, writer)
@@ -107,6 +105,7 @@ class TransactionWorld(World):
             ),
             lease=self.lease,
             clock=self.clock,
+            commit_wait_ms=commit_wait_ms,
         )
         self._running: asyncio.Task[None] | None = None
 

@@ -41,6 +41,7 @@ class TransactionalGroups(GroupWorld):
         )
         self.markers = BrokerTransactionMarkersService(
             self.replicas,
+            image=lambda: self.metadata.image,
             groups=self.shards,
             verifier=verifier,
             commits=self.waiters.commits,

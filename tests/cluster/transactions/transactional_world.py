@@ -74,6 +74,7 @@ class TransactionalWorld(World):
         )
         self.markers = BrokerTransactionMarkersService(
             self.replicas,
+            image=lambda: self.metadata.image,
             groups=NoGroupTransactions(),
             verifier=self.verifier,
             commits=self.waiters.commits,
@@ -125,7 +126,7 @@ class TransactionalWorld(World):
         commit: bool = True,
         numbers: Collection[int] = (0,),
         coordinator_epoch: int = 3,
-        epoch_is_raised: bool = False,
+        **fields: object,
     ) -> list[Outcome]:
         """Write the markers of one transaction."""
         marker = TransactionMarker(
@@ -133,7 +134,7 @@ class TransactionalWorld(World):
             coordinator_epoch=coordinator_epoch,
             commit=commit,
             partitions=[TopicPartition("web", number) for number in numbers],
-            epoch_is_raised=epoch_is_raised,
+            **fields,
         )
         (outcomes,) = await self.markers.write_markers([marker])
         return outcomes

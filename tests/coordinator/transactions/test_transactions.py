@@ -273,6 +273,82 @@ def test_transaction_that_is_open_for_too_long_is_aborted(coordinator: Coordinat
         coordinator.end(producer)
 
 
+def timed_out(coordinator, epoch):
+    """Return a producer at ``epoch`` whose transaction the coordinator has aborted."""
+    producer = ProducerIdentity(ProducerId(7), ProducerEpoch(epoch))
+    known = TransactionMetadata(
+        producer=producer, timeout_ms=MINUTE_MS, updated_at_ms=coordinator.now_ms
+    )
+    record = transaction_record("payments", known)
+    coordinator.log.append((record.key, record.value))
+    coordinator.fail_over()
+    coordinator.add(producer)
+    coordinator.wait(MINUTE_MS)
+    return producer
+
+
+def abort(coordinator, producer):
+    return coordinator.end(producer, commit=False, raise_epoch=True)
+
+
+def init_again(coordinator, producer):
+    return coordinator.init(current=producer)
+
+
+BOTH_RECOVERIES = pytest.mark.parametrize("recover", [abort, init_again])
+
+
+@BOTH_RECOVERIES
+@pytest.mark.parametrize("epoch", [0, 2**15 - 2], ids=["first epoch", "last epoch"])
+@pytest.mark.parametrize("fails_over", [False, True], ids=["same coordinator", "next coordinator"])
+def test_producer_continues_after_a_timeout(coordinator, recover, epoch, fails_over):
+    producer = timed_out(coordinator, epoch)
+    coordinator.complete_all()
+    if fails_over:
+        coordinator.fail_over()
+
+    following = recover(coordinator, producer)
+
+    assert following != producer
+    assert recover(coordinator, producer) == following, "a lost response is repeated"
+    coordinator.add(following)
+    coordinator.end(following, raise_epoch=True)
+    assert coordinator.state() is TransactionState.PREPARE_COMMIT
+
+
+@BOTH_RECOVERIES
+def test_producer_gets_no_fresh_id_while_the_markers_of_the_old_are_written(coordinator, recover):
+    producer = timed_out(coordinator, 2**15 - 2)
+
+    with pytest.raises(ConcurrentTransactionsError):
+        recover(coordinator, producer)
+
+
+@BOTH_RECOVERIES
+def test_producer_that_timed_out_stays_fenced_by_a_successor(coordinator, recover):
+    producer = timed_out(coordinator, 0)
+    coordinator.complete_all()
+    coordinator.init()
+
+    with pytest.raises(ProducerFencedError):
+        recover(coordinator, producer)
+
+
+def test_commit_after_a_timeout_tells_the_producer_to_abort(coordinator):
+    producer = timed_out(coordinator, 0)
+
+    with pytest.raises(TransactionAbortableError, match="open for longer than 60000 ms"):
+        coordinator.end(producer, raise_epoch=True)
+
+
+def test_epoch_that_is_for_markers_only_is_no_producers(coordinator):
+    producer = timed_out(coordinator, 2**15 - 2)
+    coordinator.complete_all()
+
+    with pytest.raises(ProducerFencedError):
+        abort(coordinator, producer._replace(epoch=2**15 - 1))
+
+
 def test_new_coordinator_gives_a_late_transaction_a_moment(coordinator: Coordinator) -> None:
     producer = coordinator.init(timeout_ms=MINUTE_MS)
     coordinator.add(producer)
