@@ -58,7 +58,7 @@ demo-warehouse: $(WAREHOUSE) ## page views in an Iceberg table every hour; the w
 	@.venv-warehouse/bin/python examples/warehouse/demo.py $(if $(QUICK),--quick)
 
 test: $(READY)       ## the test suite, real processes included; under four minutes on two cores
-	@$(PY) -m pytest -q -rfEs -n 3 --dist loadscope $(if $(NO_SKIPS),--no-skips) $(IN_TESTS) \
+	@$(PY) -m pytest -q -rfEs -n 3 --dist loadscope --no-loadscope-reorder $(if $(NO_SKIPS),--no-skips) $(IN_TESTS) \
 	  -m "not (slow or smoke or faults or upgrade)"
 
 smoke: $(READY)      ## one test with real processes and faults per guarantee

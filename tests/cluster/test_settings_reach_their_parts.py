@@ -136,6 +136,7 @@ async def put_together(**settings: str) -> dict[str, object]:
         return leaves((parts, served, server, asked_later, own_disk), without=kept)
 
 
+@pytest.mark.slow
 async def test_each_setting_reaches_the_part_that_works_by_it() -> None:
     base, again = await put_together(), await put_together()
     by_chance = {path for path in base.keys() | again.keys() if base.get(path) != again.get(path)}

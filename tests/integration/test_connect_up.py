@@ -57,6 +57,7 @@ def up(tmp_path: Path) -> Iterator[subprocess.Popen[str]]:
             running.kill()
 
 
+@pytest.mark.slow
 def test_failed_task_and_killed_worker_are_started_again(up: subprocess.Popen[str]) -> None:
     assert up.stdout is not None
     assert up.stderr is not None

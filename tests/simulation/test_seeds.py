@@ -10,12 +10,12 @@ import pytest
 
 from ottla.simulation.scenario import TRANSACTIONS, WRONG_FILES, Profile, run_seed
 
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
+
 SEEDS_PER_TEST = 3
 SHORT = Profile(duration_ms=(3_000, 3_000), members=1.0, transactions=1.0)
 PRINT_DIGEST = """
 from ottla.simulation.scenario import Profile, run_seed
-
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 outcome = run_seed(7, Profile(duration_ms=(3_000, 3_000), members=1.0, transactions=1.0))
 print(outcome.digest, outcome.events)
 """

@@ -91,15 +91,16 @@ async def test_new_settings_request_no_flush_during_a_truncation(pair: Pair) -> 
     await begin_truncation(pair)
     await until(lambda: pair.one.disk.waiting)
 
+    partition = pair.one.partition("orders")
+    before = partition.flush_requested  # by the change of role, if the sync had begun by then
     (part,) = pair.image.topics["orders"].partitions
     altering = asyncio.create_task(pair.put_orders(part=part, flush_messages="1"))
-    partition = pair.one.partition("orders")
     await until(lambda: partition.log.config.flush_messages == 1)
     requested = partition.flush_requested
     await finish_truncation(pair)
     await altering
 
-    assert not requested
+    assert requested == before
 
 
 async def test_log_of_a_deleted_topic_stays_until_its_truncation_ends(pair: Pair) -> None:
