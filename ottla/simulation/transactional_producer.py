@@ -95,7 +95,11 @@ class TransactionalProducer:
             if group is None:
                 raise
             commit = False  # another member has the partition by now
-        await self._end(producer, transaction, commit=commit)
+        try:
+            await self._end(producer, transaction, commit=commit)
+        except TransactionAbortableError:  # it has timed out
+            commit = False
+            await self._end(producer, transaction, commit=commit)
         return commit
 
     async def begin(self) -> ProducerIdentity:

@@ -295,8 +295,13 @@ async def test_transaction_that_is_open_for_too_long_is_aborted(cluster: FakeClu
         cluster.transactions.pass_time(6_000)
 
         assert cluster.topics["web"][0].open_transactions == {}
-        with pytest.raises(ProducerFencedError, match="5000 ms"):
+        with pytest.raises(TransactionAbortableError, match="5000 ms"):
             await producer.commit_transaction()
+        await producer.abort_transaction()
+        async with producer.transaction():
+            await producer.send("web", b"next")
+
+    assert committed(cluster) == [b"next"]
 
 
 async def test_commit_whose_answer_is_lost_is_asked_for_again(trio: FakeCluster) -> None:
