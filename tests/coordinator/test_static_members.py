@@ -9,6 +9,7 @@ from ottla.coordinator.settings import GroupSettings
 from ottla.model.errors import (
     FencedInstanceIdError,
     GroupSubscribedToTopicError,
+    RebalanceInProgressError,
     UnknownMemberIdError,
 )
 from ottla.model.ids import TopicPartition
@@ -124,18 +125,32 @@ def test_static_member_that_comes_back_with_another_protocol_causes_a_rebalance(
     assert again.has_joined(token).protocol_name == "roundrobin"
 
 
-def test_static_member_may_subscribe_to_something_else_without_a_rebalance() -> None:
+@pytest.mark.parametrize("topics", [("t", "u"), ("u",), ()], ids=["more", "other", "none"])
+def test_static_member_that_returns_with_other_topics_causes_a_rebalance(topics) -> None:
     shell = Shell()
     static, other = Member(shell, instance_id="s"), Member(shell)
     stable(static, other)
     again = restarted(static)
-    again.protocols = {"range": subscription("u")}
+    again.protocols = {"range": subscription(*topics)}
+
+    again.ask_to_join()
+
+    with pytest.raises(RebalanceInProgressError):
+        other.heartbeat()
+
+
+def test_static_member_that_returns_with_other_metadata_causes_no_rebalance() -> None:
+    shell = Shell()
+    static, other = Member(shell, instance_id="s"), Member(shell)
+    stable(static, other)
+    again = restarted(static)
+    again.protocols = {"range": subscription("t") + b"generation"}
 
     again.has_joined(again.ask_to_join())
 
     other.heartbeat()
     description = shell.answered(DescribeClassicGroup(group_id="g"))
-    assert subscription("u") in {member.metadata for member in description.members}
+    assert again.protocols["range"] in {member.metadata for member in description.members}
 
 
 def test_static_member_that_starts_again_while_the_leader_assigns_causes_a_rebalance() -> None:
@@ -221,11 +236,11 @@ def test_description_names_the_instance_ids() -> None:
 
 def test_topics_that_a_static_member_comes_back_with_are_noted() -> None:
     shell = Shell()
-    static = Member(shell, instance_id="s")
-    stable(static, Member(shell))
+    static, other = Member(shell, instance_id="s"), Member(shell)
+    stable(static, other)
     again = restarted(static)
     again.protocols = {"range": subscription("u")}
-    again.has_joined(again.ask_to_join())
+    stable(again, other)
 
     request = DeleteOffsets(group_id="g", partitions=[TopicPartition("u", 0)])
     (outcome,) = shell.answered(request)

@@ -25,6 +25,7 @@ from collections.abc import Sequence
 
 from ottla.coordinator.classic.group import ClassicGroup, ClassicState
 from ottla.coordinator.classic.member import ClassicMember, without_repetition
+from ottla.coordinator.classic.subscription import subscribed_topics
 from ottla.coordinator.effects import Effects, Token
 from ottla.coordinator.requests import Joined, JoinGroup, MemberProtocol
 from ottla.model.errors import (
@@ -174,17 +175,27 @@ class ClassicJoining:
         )
         group.release(member, fenced, self._effects)
         group.rename(member, member_id)
+        stable = group.state is ClassicState.STABLE
+        topics_before = self._topics_of(member) if stable else None
         self._note(member)
         member.client_id, member.client_host = request.client_id, request.client_host
-        stable = group.state is ClassicState.STABLE
-        if not stable or self._members.choose_protocol() != group.protocol_name:
+        if (
+            not stable
+            or self._members.choose_protocol() != group.protocol_name
+            or self._topics_of(member) != topics_before
+        ):
             # While the leader assigns, it may be assigning to the old id.
             self._await(member)
             return
         group.is_alive(member, self._now_ms)
-        group.note_topics()
         group.store(self._effects)
         self._effects.answer(self._token, self._own_place(member, leader_before))
+
+    def _topics_of(self, member: ClassicMember) -> frozenset[str] | None:
+        """Return a consumer's topics; the rest of its metadata changes with every restart."""
+        if not self._group.is_of_consumers:
+            return None
+        return subscribed_topics([member.metadata(self._group.protocol_name)])
 
     def _own_place(self, member: ClassicMember, leader_before: str | None) -> Joined:
         joined = self._group.joined(member)

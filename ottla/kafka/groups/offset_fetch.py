@@ -7,6 +7,11 @@ topics named by their ids (10).
 A client that gets the offset of a deleted record finds that out when it fetches, and goes by
 its own policy then, by default to the end of the log: it would skip what is still there. So it
 gets the first offset that there is, as far as this broker has a copy of the partition to know it.
+
+librdkafka does not repeat the request after ``NOT_COORDINATOR``, and its consumer then never starts
+(https://github.com/confluentinc/librdkafka/issues/5586). It does repeat it, at the coordinator that
+it has looked up meanwhile, if a partition is unstable. So when the coordinator is elsewhere or
+still loading, the requested partitions carry ``UNSTABLE_OFFSET_COMMIT`` beside the group's error.
 """
 
 from __future__ import annotations
@@ -22,10 +27,12 @@ from ottla.kafka.data.current_leaders import Cluster
 from ottla.kafka.groups.common import code_of, of_each
 from ottla.kafka.handling import Api, RequestContext
 from ottla.model.errors import (
+    CoordinatorLoadInProgressError,
     CoordinatorNotAvailableError,
     NotCoordinatorError,
     OttlaError,
     UnknownTopicIdError,
+    UnstableOffsetCommitError,
 )
 from ottla.model.ids import NO_OFFSET, Offset, TopicId, TopicPartition
 from ottla.model.replacing import replace
@@ -48,6 +55,7 @@ LogStart: TypeAlias = Callable[[TopicPartition], Offset | None]
 
 _GROUP_ERROR_FROM: Final = 2
 """Before, an error of the group is one of each partition."""
+_UNSTABLE_FROM: Final = 7
 _SEVERAL_FROM: Final = 8
 _TOPIC_IDS_FROM: Final = 10
 
@@ -96,6 +104,7 @@ class OffsetFetchHandler:
     async def _one_group(
         self, context: RequestContext, request: OffsetFetchRequest
     ) -> OffsetFetchResponse:
+        error_code = 0
         try:
             offsets = await self._fetch(
                 groups.FetchOffsets(
@@ -106,13 +115,16 @@ class OffsetFetchHandler:
             )
         except OttlaError as error:
             error = _as_known(error)
-            if context.api_version >= _GROUP_ERROR_FROM:
-                return OffsetFetchResponse(error_code=error.code)
-            offsets = [
-                CommittedOffset(topic_partition=partition, error=error)
-                for partition in _partitions(request.topics) or ()
-            ]
+            partitions = _partitions(request.topics) or ()
+            if context.api_version < _GROUP_ERROR_FROM:
+                offsets = [CommittedOffset(topic_partition=one, error=error) for one in partitions]
+            else:
+                error_code = error.code
+                offsets = (
+                    _unstable(partitions, error) if context.api_version >= _UNSTABLE_FROM else []
+                )
         return OffsetFetchResponse(
+            error_code=error_code,
             topics=[
                 OffsetFetchResponseTopic(
                     name=name,
@@ -128,7 +140,7 @@ class OffsetFetchHandler:
                     ],
                 )
                 for name, of_topic in _by_topic(offsets)
-            ]
+            ],
         )
 
     # --- Several groups ---
@@ -139,13 +151,7 @@ class OffsetFetchHandler:
         offsets = await self._fetch(
             _fetch(requested, _partitions(requested.topics), require_stable=require_stable)
         )
-        return OffsetFetchResponseGroup(
-            group_id=requested.group_id,
-            topics=[
-                OffsetFetchResponseTopics(name=name, partitions=list(map(_answered, of_topic)))
-                for name, of_topic in _by_topic(offsets)
-            ],
-        )
+        return OffsetFetchResponseGroup(group_id=requested.group_id, topics=_named(offsets))
 
     async def _by_ids(
         self, requested: OffsetFetchRequestGroup, *, require_stable: bool
@@ -212,6 +218,21 @@ def _by_topic(
     return groupby(sorted(offsets, key=topic), topic)
 
 
+def _named(offsets: Iterable[CommittedOffset]) -> list[OffsetFetchResponseTopics]:
+    return [
+        OffsetFetchResponseTopics(name=name, partitions=list(map(_answered, of_topic)))
+        for name, of_topic in _by_topic(offsets)
+    ]
+
+
+def _unstable(partitions: Iterable[TopicPartition], error: OttlaError) -> list[CommittedOffset]:
+    """Return the partitions to send with a group's error; see the module."""
+    if not isinstance(error, NotCoordinatorError | CoordinatorLoadInProgressError):
+        return []
+    unstable = UnstableOffsetCommitError(str(error))
+    return [CommittedOffset(topic_partition=one, error=unstable) for one in partitions]
+
+
 def _answered(one: CommittedOffset) -> OffsetFetchResponsePartitions:
     return OffsetFetchResponsePartitions(
         partition_index=one.topic_partition.partition,
@@ -239,7 +260,12 @@ def _unknown(topic: OffsetFetchRequestTopics) -> OffsetFetchResponseTopics:
 
 
 def _refused(requested: OffsetFetchRequestGroup, error: OttlaError) -> OffsetFetchResponseGroup:
-    return OffsetFetchResponseGroup(group_id=requested.group_id, error_code=_as_known(error).code)
+    error = _as_known(error)
+    # Topics that were requested by id have no name.
+    named = _partitions(topic for topic in requested.topics or () if topic.name) or ()
+    return OffsetFetchResponseGroup(
+        group_id=requested.group_id, error_code=error.code, topics=_named(_unstable(named, error))
+    )
 
 
 def _as_known(error: OttlaError) -> OttlaError:

@@ -6,7 +6,9 @@ import pytest
 
 from ottla.coordinator import requests as groups
 from ottla.model.errors import (
+    CoordinatorLoadInProgressError,
     CoordinatorNotAvailableError,
+    GroupAuthorizationError,
     GroupSubscribedToTopicError,
     NonEmptyGroupError,
     NotCoordinatorError,
@@ -174,13 +176,37 @@ async def test_the_oldest_version_has_errors_of_partitions_only() -> None:
     assert (found.error_code, found.committed_offset) == (16, -1)
 
 
-@pytest.mark.parametrize("version", range(2, 8))
+@pytest.mark.parametrize("version", range(2, 7))
 async def test_an_error_of_the_group_stands_alone(version: int) -> None:
     kafka_server = GroupServer()
     kafka_server.groups.answers[groups.FetchOffsets] = NotCoordinatorError("elsewhere")
     topics = [OffsetFetchRequestTopic(name="web", partition_indexes=[0])]
     response = await kafka_server.ask(version, OffsetFetchRequest(group_id="group", topics=topics))
     assert (response.error_code, response.topics) == (16, [])
+
+
+@pytest.mark.parametrize("version", [7, 8, 9])
+@pytest.mark.parametrize(
+    ("error", "codes"),
+    [
+        (NotCoordinatorError, [UnstableOffsetCommitError.code]),
+        (CoordinatorLoadInProgressError, [UnstableOffsetCommitError.code]),
+        (GroupAuthorizationError, []),
+    ],
+)
+async def test_partitions_are_unstable_while_no_coordinator_is_here(version, error, codes):
+    kafka_server = GroupServer()
+    kafka_server.groups.answers[groups.FetchOffsets] = error("not here")
+    if version == 7:
+        topics = [OffsetFetchRequestTopic(name="web", partition_indexes=[0])]
+        response = await kafka_server.ask(version, OffsetFetchRequest(group_id="a", topics=topics))
+    else:
+        topics = [OffsetFetchRequestTopics(name="web", partition_indexes=[0])]
+        request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id="a", topics=topics)])
+        (response,) = (await kafka_server.ask(version, request)).groups
+
+    assert response.error_code == error.code
+    assert [one.error_code for topic in response.topics for one in topic.partitions] == codes
 
 
 async def test_an_open_transaction_is_an_error_of_its_partition() -> None:
