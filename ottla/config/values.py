@@ -278,10 +278,8 @@ class TopicDefault(Struct, frozen=True):
         return self.row.takes
 
     def canonical(self, text: str) -> str | None:
-        value = self.row.parse(text)  # refuses in the broker's words
-        kept = self.row.kept(value)
-        # Brokers start with a configuration that earlier versions took; it shows what counts.
-        return canonical_value(self.topic_key, text if kept == value else str(kept))
+        self.row.parse(text)  # rejects with the broker's name of the setting
+        return canonical_value(self.topic_key, text)
 
 
 class Multiple(Struct, frozen=True):

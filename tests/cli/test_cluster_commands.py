@@ -55,6 +55,18 @@ def test_upgrade_is_finished_once(served: ServedCluster, capsys: CaptureFixture)
     assert "nothing to finish" in done(served, capsys, "cluster", "finish-upgrade")
 
 
+@pytest.mark.parametrize("level", [1, 2], ids=["level to raise", "latest of the broker asked"])
+def test_upgrade_is_not_finished_half_way(capsys, level):
+    with ServedCluster(brokers=2) as served:
+        served.do(lambda cluster: setattr(cluster, "metadata_level", level))
+        served.do(lambda cluster: setattr(cluster.brokers[-1], "version", "10.0"))
+
+        said = refused(served, capsys, "cluster", "finish-upgrade", "--yes")
+
+        assert "the brokers have different versions (9.9 on broker" in said
+        assert served.do(lambda cluster: cluster.metadata_level) == level
+
+
 def test_nothing_is_done_without_a_terminal(served: ServedCluster, capsys: CaptureFixture) -> None:
     said = refused(served, capsys, "cluster", "readmit-voter", "2")
 

@@ -278,6 +278,7 @@ class FakeBroker:
         self.cluster = cluster
         self.id = number
         self.port = 0
+        self.version = "9.9"
         self.batches_sent = 0
         """Answers to readers with something in them."""
         self.credentials: grpc.ServerCredentials | None = None

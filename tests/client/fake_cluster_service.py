@@ -149,7 +149,7 @@ class FakeClusterService(cluster_pb2_grpc.ClusterServicer):
         self, request: cluster_pb2.DescribeBrokerRequest, context: Any
     ) -> cluster_pb2.DescribeBrokerResponse:
         response = cluster_pb2.DescribeBrokerResponse(
-            id=self.broker.id, version="9.9", started_at_ms=5
+            id=self.broker.id, version=self.broker.version, started_at_ms=5
         )
         directory = response.log_directories.add(path="/data", total_bytes=10, usable_bytes=3)
         directory.error.CopyFrom(described(StorageError("the disk is full")))

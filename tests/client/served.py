@@ -16,7 +16,8 @@ Result = TypeVar("Result")
 class ServedCluster:
     """Use as a context manager; touch the cluster only through :meth:`do`."""
 
-    def __init__(self) -> None:
+    def __init__(self, brokers: int = 1) -> None:
+        self._brokers = brokers
         self._is_up = threading.Event()
         self._thread = threading.Thread(target=lambda: asyncio.run(self._serve()), name="fake")
 
@@ -48,7 +49,7 @@ class ServedCluster:
     async def _serve(self) -> None:
         self._loop = asyncio.get_running_loop()
         self._stopping = asyncio.Event()
-        self._cluster = FakeCluster()
+        self._cluster = FakeCluster(brokers=self._brokers)
         self._cluster.create("web")
         await self._cluster.start()
         self.bootstrap = self._cluster.bootstrap

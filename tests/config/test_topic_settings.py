@@ -242,7 +242,6 @@ def test_resolved_settings_are_numbers_from_all_three_sources() -> None:
     assert settings.write_caching is False
 
 
-def test_largest_message_is_what_can_be_kept() -> None:
-    assert canonical_value("max.message.bytes", "104857600") == "104857600"
-    with pytest.raises(InvalidConfigError, match="from 0 to 104857600"):
-        canonical_value("max.message.bytes", "104857601")
+@pytest.mark.parametrize("text", ["104857600", "104857601", "2147483647"])
+def test_larger_message_size_than_can_be_stored_is_capped(text: str) -> None:
+    assert canonical_value("max.message.bytes", text) == "104857600"

@@ -227,14 +227,10 @@ async def _quorum(admin: Admin) -> QuorumDescription:
 def finish_upgrade(connection: Connection, *, dry_run: bool, yes: bool) -> None:
     """Warn that there is no way back, and raise the metadata level to the latest."""
 
-    async def look(admin: Admin) -> ClusterDescription:
-        cluster = await admin.describe_cluster()
-        if cluster.metadata_level < cluster.latest_metadata_level:
-            await admin.raise_metadata_level(cluster.latest_metadata_level, validate_only=True)
-        return cluster
+    async def look(admin: Admin) -> tuple[int, ClusterDescription]:
+        return await admin.raise_metadata_level(validate_only=True), await admin.describe_cluster()
 
-    cluster = with_admin(connection, look)
-    level = cluster.latest_metadata_level
+    level, cluster = with_admin(connection, look)
     if cluster.metadata_level >= level:
         print(f"nothing to finish: the cluster is at metadata level {cluster.metadata_level}")
         return

@@ -33,7 +33,6 @@ from ottla.client.admin.transactions import (
     TransactionAdmin,
 )
 from ottla.client.admin.values import (
-    ClusterDescription,
     CreatedTopic,
     NewTopic,
     TopicDescription,
@@ -48,7 +47,6 @@ from ottla.client.settings import (
     read_settings,
 )
 from ottla.model.administration import (
-    BrokerDescription,
     ConfigChange,
     ConfigEntry,
     ConfigResource,
@@ -56,7 +54,7 @@ from ottla.model.administration import (
 )
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
-from ottla.v1 import cluster_pb2, configs_pb2, log_pb2, topics_pb2
+from ottla.v1 import configs_pb2, log_pb2, topics_pb2
 
 
 class Admin(ClusterAdmin, GroupAdmin, TransactionAdmin, AccessAdmin):
@@ -296,33 +294,6 @@ class Admin(ClusterAdmin, GroupAdmin, TransactionAdmin, AccessAdmin):
             }
 
         await self._usable().call_each(list(listed), str, attempt)
-
-    # --- Cluster ------------------------------------------------------------------------------
-
-    async def describe_cluster(self) -> ClusterDescription:
-        """Describe the cluster as a whole."""
-        answer = await self._usable().call_any(
-            lambda broker: broker.cluster.DescribeCluster, cluster_pb2.DescribeClusterRequest()
-        )
-        return admin_convert.cluster_description(answer)
-
-    async def describe_broker(
-        self, broker_id: int | None = None, *, with_partitions: bool = True
-    ) -> BrokerDescription:
-        """Describe a broker, asking it; ``None``: whichever answers first.
-
-        Raises BrokerIdNotRegisteredError if there is no such broker, or it is not serving.
-        """
-        request = cluster_pb2.DescribeBrokerRequest(without_partitions=not with_partitions)
-        if broker_id is None:
-            answer = await self._usable().call_any(
-                lambda broker: broker.cluster.DescribeBroker, request
-            )
-            return admin_convert.broker_description(answer)
-        answer = await self._usable().call_one(
-            broker_id, lambda broker: broker.cluster.DescribeBroker, request
-        )
-        return admin_convert.broker_description(answer)
 
     # --- Partitions ---------------------------------------------------------------------------
 
