@@ -34,7 +34,8 @@ COMPACTION_ROWS: Final = (
         "log.cleaner.backoff.ms",
         Number(minimum=1, maximum=INT32_MAX, unit="ms"),
         "15000",
-        "How often logs are looked at for something to compact.",
+        "How often logs are checked for something to compact; more often where a topic's "
+        "max.compaction.lag.ms requires it.",
     ),
     CompactionRow(
         "log.cleaner.dedupe.buffer.size",

@@ -252,30 +252,52 @@ def crc_matches(batch: RecordBatch) -> bool:
 
 def sound_prefix(
     buffer: Buffer, *, base_offset: int, end_offset: int, batches_max: int
-) -> tuple[int, int] | None:
+) -> tuple[int, int, bool] | None:
     """Return size and next offset of the sound batches that ``buffer`` begins with.
 
     Those are whole, have the right checksum, follow each other from ``base_offset`` on, and end at
-    or before ``end_offset``. ``None``: there are more than ``batches_max`` of them.
+    or before ``end_offset``. ``None``: there are more than ``batches_max`` of them. The third
+    value is false if all of them have records.
     """
     view = memoryview(buffer)
     size = len(view)
-    position, next_offset = 0, base_offset
+    position, next_offset, has_empty = 0, base_offset, False
     for _ in range(batches_max + 1):
         if position + HEADER_BYTES > size:
-            return position, next_offset
+            return position, next_offset, has_empty
         base, length, magic, crc, last_delta = _OUTLINE.unpack_from(view, position)
         end = position + BASE_BYTES + length
+        if not position + HEADER_BYTES < end <= size:
+            if position + HEADER_BYTES != end:
+                return position, next_offset, has_empty
+            has_empty = True
         if (
             base != next_offset
             or magic != MAGIC
-            or not position + HEADER_BYTES <= end <= size
             or base + last_delta >= end_offset
             or crc32c(view[position + CHECKED_FROM : end]) != crc
         ):
-            return position, next_offset
+            return position, next_offset, has_empty
         position, next_offset = end, base + last_delta + 1
     return None
+
+
+def without_inner_empty_batches(buffer: Buffer) -> Buffer:
+    """Return sound batches without those that have no records, except for the last one.
+
+    That one tells a reader where to go on. Some clients fail on two empty batches in a row.
+    """
+    view = memoryview(buffer)
+    size = len(view)
+    runs: list[memoryview] = []
+    start = position = 0
+    while position < size:
+        end = position + BASE_BYTES + _OUTLINE.unpack_from(view, position)[1]
+        if end == position + HEADER_BYTES and end < size:
+            runs.append(view[start:position])
+            start = end
+        position = end
+    return b"".join([*runs, view[start:]]) if runs else buffer
 
 
 # --- Writing into the header --------------------------------------------------------

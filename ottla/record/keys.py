@@ -254,9 +254,11 @@ def latest_timestamp_delta(records: bytes, starts: Iterable[int]) -> int:
 def with_timestamp_delta(records: bytes, start: int, end: int, *, later_by: int) -> bytes:
     """Copy the record between ``start`` and ``end`` with a timestamp delta that is so much larger.
 
-    So its timestamp stays the same in a batch whose base timestamp is that much smaller.
+    So its timestamp stays the same in a batch whose base timestamp is that much smaller, unless it
+    is so extreme that the delta would not fit into 64 bits.
     """
     _, position = read_varint(records, start)
     delta, rest = read_varlong(records, position + 1)
-    stamp = records[position : position + 1] + encode(delta + later_by)
+    delta = max(-(2**63), min(delta + later_by, 2**63 - 1))
+    stamp = records[position : position + 1] + encode(delta)
     return encode(len(stamp) + end - rest) + stamp + records[rest:end]

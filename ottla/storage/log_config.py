@@ -12,6 +12,8 @@ from ottla.record.batch import TimestampType
 
 INT64_MAX = 2**63 - 1
 
+_LEAD_MIN_MS = 60_000
+
 
 class CompactionConfig(Struct, frozen=True, kw_only=True):
     """When a log is compacted, and what that leaves; the defaults are Kafka's."""
@@ -24,6 +26,21 @@ class CompactionConfig(Struct, frozen=True, kw_only=True):
     """Older records do not wait until there are enough."""
     delete_retention_ms: int = 24 * 3_600_000
     """How long a deletion can still be read after it was compacted."""
+
+    @property
+    def lead_ms(self) -> int:
+        """How long before ``lag_max_ms`` compaction becomes due, so that it is done by then."""
+        return min(self._slack_ms // 2, max(self.lag_max_ms // 10, _LEAD_MIN_MS))
+
+    @property
+    def open_max_ms(self) -> int:
+        """How long a record may stay in the active segment, whose newest must age after that."""
+        return self._slack_ms - self.lead_ms
+
+    @property
+    def _slack_ms(self) -> int:
+        # With equal lags, every record would need a segment of its own.
+        return max(self.lag_max_ms - self.lag_min_ms, self.lag_max_ms // 10)
 
 
 class LogConfig(Struct, frozen=True, kw_only=True):

@@ -181,6 +181,8 @@ class PartitionFetched(Struct, frozen=True):
     """Where the reader's records part from the log, if they do; then nothing was read."""
     aborted: Sequence[AbortedTransaction] = ()
     """For readers of committed records: those in :attr:`records`, by their first offsets."""
+    has_empty_batches: bool = False
+    """False if all batches that were read have records."""
 
 
 class FetchFailed(Struct, frozen=True):

@@ -125,6 +125,7 @@ class ConsumerReader:
                 log, fetch_offset=offset, last_fetched_epoch=requested.last_fetched_epoch
             )
         records: Buffer = b""
+        has_empty_batches = False
         next_offset = offset
         aborted: Sequence[AbortedTransaction] = ()
         end_offset = last_stable_offset if requested.read_committed else high_watermark
@@ -140,7 +141,7 @@ class ConsumerReader:
             except DamagedLogError as error:
                 partition.damage_found(error)
                 raise
-            records = read.records
+            records, has_empty_batches = read.records, read.has_empty_batches
             # Past what was asked for, even if a batch in the middle of which it lies is the last.
             next_offset = Offset(max(offset, read.next_offset))
         if records:
@@ -157,6 +158,7 @@ class ConsumerReader:
             preferred,
             diverging,
             aborted,
+            has_empty_batches,
         )
 
     async def _read_committed(

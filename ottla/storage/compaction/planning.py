@@ -9,7 +9,7 @@ A compaction reads all of it, though most keys only where they are new or were w
 last (:mod:`ottla.storage.compaction.key_hashes`). So it waits until there is enough that is new:
 the *dirty ratio*, dirty bytes by all bytes, must reach ``min.cleanable.dirty.ratio``. With half,
 the work never is more than twice what was written since. Two things do not wait: a record that has
-been there for ``max.compaction.lag.ms``, and a tombstone that should have gone
+been there for nearly ``max.compaction.lag.ms``, and a tombstone that should have gone
 ``delete.retention.ms`` ago, provided that every replica has the compacted part.
 
 A new segment may hold what is left of several old ones, as long as these would have fit into one.
@@ -32,7 +32,7 @@ class ClosedSegment(SegmentToCompact, frozen=True, kw_only=True):
     """A segment that may be compacted: committed, on disk, and not written to any more."""
 
     oldest_ms: int
-    """The timestamp of its first batch; -1 if it has none."""
+    """Since when its first record has been waiting; -1 if unknown."""
     newest_ms: int
     """Its largest timestamp, or else when it was written; -1 if unknown."""
 
@@ -47,11 +47,6 @@ class DueCompaction(Struct, frozen=True, kw_only=True):
     dirty_ratio: float
     is_late: bool
     """Whether something has waited for as long as it may."""
-
-    @property
-    def size_bytes(self) -> int:
-        """Of all that is read."""
-        return sum(segment.size_bytes for group in self.groups for segment in group)
 
     @property
     def urgency(self) -> tuple[bool, float]:
@@ -101,7 +96,8 @@ def due_compaction(
     # A tombstone that is retained for a replica would make the log due again and again.
     horizon_ms = done.horizon_ms if done.offset <= removable_before else None
     is_late = (horizon_ms is not None and now_ms - horizon_ms >= config.delete_retention_ms) or any(
-        segment.oldest_ms != NO_TIMESTAMP_MS and now_ms - segment.oldest_ms > config.lag_max_ms
+        segment.oldest_ms != NO_TIMESTAMP_MS
+        and now_ms - segment.oldest_ms > config.lag_max_ms - config.lead_ms
         for segment in dirty
     )
     if not is_late and (not dirty or ratio < config.dirty_ratio_min):

@@ -106,6 +106,7 @@ class LogState(Struct, kw_only=True):
         )
         assert segment.log.size == 0, segment.log
         segment.begin()
+        segment.begun_ms = now_ms
         self.durability.file_made()
         return segment
 

@@ -50,6 +50,8 @@ class LogRead(Struct, frozen=True, kw_only=True):
     """Of the first batch, which may begin before the offset asked for."""
     next_offset: int
     """Exclusive end of the last batch: where to read on."""
+    has_empty_batches: bool = False
+    """False if all batches have records, as in a log that was never compacted."""
 
 
 class SegmentReader:
@@ -101,7 +103,7 @@ class SegmentReader:
         )
         if sound is None:
             raise WouldWaitError
-        size, next_offset = sound
+        size, next_offset, has_empty_batches = sound
         if not size:
             raise self._unsound(start)
         self._positions.note(next_offset, start + size)
@@ -109,6 +111,7 @@ class SegmentReader:
             records=content if size == len(content) else memoryview(content)[:size],
             base_offset=first.base_offset,
             next_offset=next_offset,
+            has_empty_batches=has_empty_batches,
         )
 
     def place_of(self, offset: int) -> tuple[int, int]:
@@ -236,6 +239,7 @@ def _from_within_gap(read: LogRead, offset: int) -> LogRead:
         records=b"".join((rest.view, memoryview(read.records)[header.size_bytes :])),
         base_offset=offset,
         next_offset=read.next_offset,
+        has_empty_batches=True,
     )
 
 

@@ -77,9 +77,11 @@ class Segment:
         "_first_timestamp_ms",
         "_indexes_checked",
         "base_offset",
+        "begun_ms",
         "created_ms",
         "directory",
         "extent",
+        "first_written_ms",
         "indexes",
         "log",
         "positions",
@@ -125,6 +127,10 @@ class Segment:
         """Whether all of it, indexes included, was synced after it was closed."""
         self.created_ms = created_ms
         """When it was begun, or first seen by this process if that is not known."""
+        self.begun_ms = NO_TIMESTAMP_MS
+        """When it was begun, if this process did that."""
+        self.first_written_ms = created_ms
+        """When its first batch was appended, at the latest."""
         self._first_timestamp_ms: int | None = None
         self._indexes_checked = False
 
@@ -259,6 +265,17 @@ class Segment:
         if self.extent.size_bytes == 0:
             return False
         return now_ms - max(self.oldest_ms(), self.created_ms) > age_ms
+
+    def waiting_since_ms(self) -> int:
+        """Return since when its first batch has been there; it must have one.
+
+        The timestamp counts unless it is missing or in the future, for it survives a restart. May
+        wait for the disk.
+        """
+        oldest_ms = self.oldest_ms()
+        if oldest_ms == NO_TIMESTAMP_MS:
+            return self.first_written_ms
+        return min(oldest_ms, self.first_written_ms)
 
     def append(self, buffers: Sequence[Buffer], spans: Sequence[Span], next_offset: int) -> None:
         """Append batches, whose bytes are ``buffers``, with one write.

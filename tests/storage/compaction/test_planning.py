@@ -60,9 +60,9 @@ def test_timestamps_in_the_future_delay_nothing_without_a_minimum_lag():
     assert due(segments(1, 50, age_ms=-1)) is not None
 
 
-def test_record_older_than_the_maximum_lag_does_not_wait_for_the_ratio():
-    assert due(segments(99, 1, age_ms=100), lag_max_ms=100) is None
-    assert due(segments(99, 1, age_ms=101), lag_max_ms=100).is_late
+def test_record_that_nears_the_maximum_lag_does_not_wait_for_the_ratio():
+    assert due(segments(99, 1, age_ms=50), lag_max_ms=100) is None
+    assert due(segments(99, 1, age_ms=51), lag_max_ms=100).is_late
 
 
 def test_segment_without_timestamps_is_never_late():
@@ -95,7 +95,6 @@ def test_group_holds_as_many_segments_as_fit_into_one():
     plan = due(segments(60, 40, 1, 99, 1))
 
     assert bases(plan) == [[0, 10], [20, 30], [40]]
-    assert plan.size_bytes == 201
 
 
 def test_group_spans_no_more_offsets_than_an_index_can_hold():
