@@ -71,7 +71,7 @@ slow: $(READY)       ## tests that take long, or need more than Python packages
 faults: $(READY)     ## brokers that are killed, hung, cut off, filled up, flooded; run it as root
 	@$(PYTEST) -m "faults and not upgrade" $(IN_TESTS)
 
-containers: $(READY) ## docker-compose.yml as it is, plain and with TLS; needs a container engine
+containers: $(READY) ## docker-compose.yml as it is, plain and with TLS, and a broker in 512 MiB; needs a container engine
 	@$(PYTEST) tests/containers
 
 fuzz: $(READY)       ## damaged frames for the codec of Kafka's protocol

@@ -42,7 +42,8 @@ COMPACTION_ROWS: Final = (
         Number(minimum=1, unit="bytes"),
         "134217728",
         "Memory for the keys of new records while a log is compacted, some 220 bytes each. A log "
-        "with more of them is compacted in several passes.",
+        "with more of them is compacted in several passes. At most an eighth of the broker's "
+        "memory limit is used.",
     ),
     CompactionRow(
         "log.cleaner.io.max.bytes.per.second",

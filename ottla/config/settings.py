@@ -302,8 +302,8 @@ _OWN_ROWS: Final = (
         section=Section.CONNECTIONS,
         kind=Number(minimum=1024, maximum=INT32_MAX, unit="bytes"),
         default="57671680",
-        documentation="Records in one answer to a reader, unless a single batch is larger. Answers "
-        "are smaller while many connections read, so that all of them fit into memory.",
+        documentation="Records in one response to a reader, unless a single batch is larger. "
+        "Responses are smaller when little of the broker's memory for them is free.",
     ),
     BrokerSetting(
         key="quota.window.num",

@@ -14,6 +14,7 @@ from typing import Final, Self
 
 from ottla.cluster.api.access import CALLER, Caller
 from ottla.cluster.api.gate import Gate, GateState, SessionGate, StreamEnd
+from ottla.grpc_api.admission import Admission
 from ottla.grpc_api.callers import Callers, host_of
 from ottla.grpc_api.connections import Connections
 from ottla.grpc_common.errors import Context, abort, abort_incident
@@ -26,8 +27,8 @@ from ottla.model.errors import (
     ThrottlingQuotaExceededError,
 )
 from ottla.model.limits import GRPC_CALLS_MAX
+from ottla.runtime.broker_memory import BrokerMemory
 from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.request_memory import RequestMemory
 
 AUTHENTICATION_FAILED: Final = Event("grpc.authentication_failed", Severity.WARNING)
 """A client did not prove who it is; ``reason`` says what was wrong."""
@@ -40,10 +41,11 @@ class Calls:
     """Shared by the servicers of one server."""
 
     def __init__(
-        self, *, gate: Gate, instruments: Instruments, memory: RequestMemory | None = None
+        self, *, gate: Gate, instruments: Instruments, memory: BrokerMemory | None = None
     ) -> None:
-        self.memory: Final = memory or RequestMemory(None)
-        """For requests on their way in; Kafka's protocol uses the same."""
+        self.memory: Final = memory or BrokerMemory()
+        """For requests and responses; Kafka's protocol uses the same."""
+        self.admission: Final = Admission(self.memory)
         self.gate = gate
         self.calls_max = GRPC_CALLS_MAX
         """Requests being served at a time; more are refused."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import cast
 
 from ottla.cluster.api.services import (
@@ -16,9 +16,11 @@ from ottla.cluster.api.services import (
 from ottla.grpc_api import structured
 from ottla.grpc_api.structured import ANSWER_BYTES_MAX
 from ottla.grpc_common.errors import to_message
+from ottla.grpc_common.fields import field_start
 from ottla.model.errors import InvalidRecordError, OttlaError, RefusedBatchError, Result
 from ottla.model.ids import NO_OFFSET, NO_TIMESTAMP_MS, LeaderEpoch, Offset, TopicPartition
 from ottla.record.batch import RecordBatch, split_batches
+from ottla.runtime.files import Buffer
 from ottla.v1 import log_pb2, types_pb2
 
 # --- Produce ------------------------------------------------------------------------
@@ -107,17 +109,25 @@ def to_fetch(
     ]
 
 
-def fetched(results: Iterable[PartitionFetched | FetchFailed]) -> log_pb2.FetchResponse:
-    """Answer a fetch request, or one round of a stream, with batches."""
-    response = log_pb2.FetchResponse()
+def fetched(results: Iterable[PartitionFetched | FetchFailed]) -> bytes:
+    """Return a serialized ``FetchResponse`` with batches.
+
+    The batches are copied once; protobuf would hold three copies of them at the same time.
+    """
+    parts: list[Buffer] = []
     for result in results:
+        response = log_pb2.FetchResponse()
         if isinstance(result, FetchFailed):
             _add_failed(response, result.topic_partition, result.error)
-        else:
-            answer = _add(response, result)
-            answer.next_offset = result.next_offset
-            answer.batches = bytes(result.records)
-    return response
+            parts.append(response.SerializeToString())
+            continue
+        partition = _add(response, result)
+        partition.next_offset = result.next_offset
+        fields = partition.SerializeToString()
+        fields += field_start(partition.BATCHES_FIELD_NUMBER, len(result.records))
+        size_bytes = len(fields) + len(result.records)
+        parts += (field_start(response.PARTITIONS_FIELD_NUMBER, size_bytes), fields, result.records)
+    return b"".join(parts)
 
 
 def fetched_records(
@@ -139,30 +149,30 @@ def fetched_records(
 
 
 def streamed_records(
-    results: Iterable[PartitionFetched | FetchFailed],
-) -> tuple[list[log_pb2.FetchResponse], list[TopicPartition]]:
-    """Answer one round of a stream with records, in as many messages as it takes.
+    results: Iterable[PartitionFetched | FetchFailed], failed: list[TopicPartition]
+) -> Iterator[log_pb2.FetchResponse]:
+    """Yield the messages for one round of a stream; compressed batches may fill many.
 
-    Also returns the partitions that failed on the way, which have to leave the stream.
+    Partitions that fail on the way are added to ``failed``; they have to leave the stream.
     """
-    responses = [log_pb2.FetchResponse()]
-    failed: list[TopicPartition] = []
+    response = log_pb2.FetchResponse()
     size_bytes = 0
     for result in results:
         if isinstance(result, FetchFailed):
-            _add_failed(responses[-1], result.topic_partition, result.error)
+            _add_failed(response, result.topic_partition, result.error)
             continue
         for part in structured.parts_of(result):
             if size_bytes + part.size_bytes > ANSWER_BYTES_MAX and size_bytes:
-                responses.append(log_pb2.FetchResponse())
+                yield response
+                response = log_pb2.FetchResponse()
                 size_bytes = 0
             size_bytes += part.size_bytes
-            _add_part(responses[-1], result, part)
+            _add_part(response, result, part)
             if part.error is not None:
                 if part.records:
-                    _add_failed(responses[-1], result.topic_partition, part.error)
+                    _add_failed(response, result.topic_partition, part.error)
                 failed.append(result.topic_partition)
-    return responses, failed
+    yield response
 
 
 def _add(response: log_pb2.FetchResponse, result: PartitionFetched) -> log_pb2.PartitionFetched:

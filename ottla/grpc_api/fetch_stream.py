@@ -9,7 +9,7 @@ credit is used up, which ends the call.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -18,35 +18,53 @@ import grpc
 from ottla.cluster.api.gate import StreamEnd
 from ottla.cluster.api.services import FetchFailed, FetchService, FetchStream, PartitionFetched
 from ottla.grpc_api import convert
+from ottla.grpc_api.slow_readers import start_sending
 from ottla.grpc_api.structured import in_background
 from ottla.grpc_common.streams import WRITE_ENDS_MS, next_request
 from ottla.model.ids import TopicPartition
+from ottla.runtime.response_memory import Reservation
 from ottla.v1 import log_pb2
 
 if TYPE_CHECKING:
-    FetchContext = grpc.aio.ServicerContext[log_pb2.FetchStreamRequest, log_pb2.FetchResponse]
+    FetchContext = grpc.aio.ServicerContext[
+        log_pb2.FetchStreamRequest, log_pb2.FetchResponse | bytes
+    ]
 
 
-async def serve_fetch_stream(service: FetchService, context: FetchContext, end: StreamEnd) -> None:
+async def serve_fetch_stream(
+    service: FetchService,
+    context: FetchContext,
+    end: StreamEnd,
+    reserve: Callable[..., Reservation],
+) -> None:
     """Serve one call until the client ends it; raises what the service raises."""
     first = await next_request(context)
     if first is None:
         return
+    reservation = reserve(structured=first.structured)
     stream = service.open_stream(
-        max_wait_ms=first.max_wait_ms, min_bytes=first.min_bytes, max_bytes=first.max_bytes
+        max_wait_ms=first.max_wait_ms,
+        min_bytes=first.min_bytes,
+        max_bytes=first.max_bytes,
+        reservation=reservation,
     )
     try:
         _steer(stream, first)
-        await _serve(stream, context, end, structured=first.structured)
+        await _serve(stream, context, end, reservation, structured=first.structured)
     finally:
         stream.close()
 
 
 async def _serve(
-    stream: FetchStream, context: FetchContext, end: StreamEnd, *, structured: bool
+    stream: FetchStream,
+    context: FetchContext,
+    end: StreamEnd,
+    reservation: Reservation,
+    *,
+    structured: bool,
 ) -> None:
     """Read and write until the writer is done, a side fails, the broker stops or the call ends."""
-    writer = asyncio.create_task(_write(stream, context, structured=structured))
+    writer = asyncio.create_task(_write(stream, context, reservation, structured=structured))
     others = [
         asyncio.create_task(_read(stream, context)),
         asyncio.create_task(_refuse_when_closing(end)),
@@ -81,17 +99,42 @@ async def _read(stream: FetchStream, context: FetchContext) -> None:
     stream.end_of_credit()
 
 
-async def _write(stream: FetchStream, context: FetchContext, *, structured: bool) -> None:
+async def _write(
+    stream: FetchStream, context: FetchContext, reservation: Reservation, *, structured: bool
+) -> None:
     async for results in stream.responses():
         if structured:
-            responses, failed = await in_background(
-                size_of(results), partial(convert.streamed_records, results)
-            )
-            stream.remove(failed)
+            await _write_records(stream, context, results, reservation)
         else:
-            responses = [convert.fetched(results)]
-        for response in responses:
-            await context.write(response)
+            await _write_batches(context, results, reservation)
+        results.clear()  # The stream still refers to the list.
+        reservation.release()
+
+
+async def _write_batches(
+    context: FetchContext, results: list[PartitionFetched | FetchFailed], reservation: Reservation
+) -> None:
+    response = convert.fetched(results)
+    results.clear()
+    start_sending(reservation, context)
+    await context.write(response)
+
+
+async def _write_records(
+    stream: FetchStream,
+    context: FetchContext,
+    results: Sequence[PartitionFetched | FetchFailed],
+    reservation: Reservation,
+) -> None:
+    failed: list[TopicPartition] = []
+    responses = convert.streamed_records(results, failed)
+    size_bytes = size_of(results)
+    while response := await in_background(size_bytes, partial(next, responses, None)):
+        stream.remove(failed)
+        failed.clear()
+        reservation.keep(max(reservation.held_bytes, size_bytes + response.ByteSize()))
+        start_sending(reservation, context)
+        await context.write(response)
 
 
 def size_of(results: Sequence[PartitionFetched | FetchFailed]) -> int:

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from ottla.cluster.api.services import FirstFrom, OffsetToFind, Services, SpecialPosition
 from ottla.grpc_api import convert
+from ottla.grpc_api.admitted_calls import AdmittedContext
 from ottla.grpc_api.calls import Call, Calls
 from ottla.grpc_api.fetch_stream import serve_fetch_stream, size_of
 from ottla.grpc_api.produce_stream import ProduceStream, begin_produce
+from ottla.grpc_api.slow_readers import start_sending
 from ottla.grpc_api.structured import in_background
 from ottla.grpc_common.errors import to_message
 from ottla.model.errors import InvalidRequestError, OttlaError
@@ -22,7 +24,9 @@ from ottla.model.ids import (
     ProducerId,
     TopicPartition,
 )
+from ottla.model.limits import GRPC_RESPONSE_COPIES, GRPC_STRUCTURED_RESPONSE_COPIES
 from ottla.runtime.clock import Clock
+from ottla.runtime.response_memory import Reservation
 from ottla.v1 import log_pb2, log_pb2_grpc
 
 if TYPE_CHECKING:
@@ -53,21 +57,27 @@ class LogServicer(log_pb2_grpc.LogServicer):
     ) -> None:
         del request_iterator  # the context reads, so that reading can stop while we are behind
         async with self._calls.stream("ProduceStream", context) as call:
-            stream = ProduceStream(
-                self._services.produce, context, self._clock, call, self._calls.memory
-            )
+            reception = cast("AdmittedContext", context).reception
+            stream = ProduceStream(self._services.produce, context, self._clock, call, reception)
             await stream.run()
 
-    async def Fetch(self, request: log_pb2.FetchRequest, context: Context) -> log_pb2.FetchResponse:
+    async def Fetch(  # type: ignore[override]
+        self, request: log_pb2.FetchRequest, context: Context
+    ) -> log_pb2.FetchResponse | bytes:
         async with self._calls.call("Fetch", context) as call:
-            return await self._fetch(request, call)
+            reservation = self._reservation(context, structured=request.structured)
+            response = await self._fetch(request, call, reservation)
+            start_sending(reservation, context)
+            return response
 
     async def FetchStream(  # type: ignore[override]
         self, request_iterator: object, context: FetchContext
     ) -> None:
         del request_iterator
         async with self._calls.stream("FetchStream", context) as call:
-            await serve_fetch_stream(self._services.fetch, context, call.end)
+            await serve_fetch_stream(
+                self._services.fetch, context, call.end, partial(self._reservation, context)
+            )
 
     async def ListOffsets(
         self, request: log_pb2.ListOffsetsRequest, context: Context
@@ -91,19 +101,31 @@ class LogServicer(log_pb2_grpc.LogServicer):
         begun = await begin_produce(self._services.produce, request, self._clock)
         return await begun.response()
 
-    async def _fetch(self, request: log_pb2.FetchRequest, call: Call) -> log_pb2.FetchResponse:
+    def _reservation(self, context: Context, *, structured: bool) -> Reservation:
+        """Return the memory for the responses of a call, which is released when that has ended."""
+        copies = GRPC_STRUCTURED_RESPONSE_COPIES if structured else GRPC_RESPONSE_COPIES
+        reservation = self._calls.memory.responses.reservation(copies=copies)
+        context.add_done_callback(lambda _: reservation.release())  # type: ignore[arg-type]
+        return reservation
+
+    async def _fetch(
+        self, request: log_pb2.FetchRequest, call: Call, reservation: Reservation
+    ) -> log_pb2.FetchResponse | bytes:
         results = await self._services.fetch.fetch(
             convert.to_fetch(request),
             max_wait_ms=request.max_wait_ms,
             min_bytes=request.min_bytes,
             max_bytes=request.max_bytes,
             waited=call.leave_out,
+            reservation=reservation,
         )
         if not request.structured:
             return convert.fetched(results)
-        return await in_background(
+        response = await in_background(
             size_of(results), partial(convert.fetched_records, results, max_bytes=request.max_bytes)
         )
+        reservation.keep(response.ByteSize())
+        return response
 
     async def _list_offsets(
         self, request: log_pb2.ListOffsetsRequest

@@ -28,13 +28,12 @@ from ottla.cluster.api.services import (
     WritingTransaction,
 )
 from ottla.grpc_api import convert
+from ottla.grpc_api.admission import Reception
 from ottla.grpc_api.calls import StreamCall
-from ottla.grpc_api.request_room import RequestRoom
-from ottla.grpc_api.structured import in_background
+from ottla.grpc_api.structured import INLINE_BYTES_MAX, in_background
 from ottla.grpc_common.streams import next_request
 from ottla.model.errors import RequestTimedOutError, ThrottlingQuotaExceededError
 from ottla.model.limits import (
-    ANNOUNCED_REQUEST_BYTES_MIN,
     KAFKA_FRAME_BYTES_PER_S_MIN,
     KAFKA_FRAME_TIME_MIN_MS,
     PRODUCE_STREAM_UNANSWERED_BYTES_MAX,
@@ -42,7 +41,6 @@ from ottla.model.limits import (
 from ottla.runtime.clock import Clock
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.memory import memory_limit_bytes
-from ottla.runtime.request_memory import RequestMemory
 from ottla.v1 import log_pb2
 
 if TYPE_CHECKING:
@@ -109,7 +107,7 @@ def _to_append(
 
 def _without_records(request: log_pb2.ProduceRequest, size_bytes: int) -> log_pb2.ProduceRequest:
     """Let go of the bytes: only names are needed for the answer."""
-    if size_bytes >= ANNOUNCED_REQUEST_BYTES_MIN:
+    if size_bytes > INLINE_BYTES_MAX:
         # The memory of a message is freed as a whole.
         names = log_pb2.ProduceRequest(correlation_id=request.correlation_id)
         for requested in request.partitions:
@@ -121,6 +119,10 @@ def _without_records(request: log_pb2.ProduceRequest, size_bytes: int) -> log_pb
     return request
 
 
+def _cancel(task: asyncio.Task[None], _: object) -> None:
+    task.cancel()
+
+
 class ProduceStream:
     """One call, from its first request to its end."""
 
@@ -130,9 +132,9 @@ class ProduceStream:
         context: ProduceContext,
         clock: Clock,
         call: StreamCall,
-        memory: RequestMemory,
+        reception: Reception,
     ) -> None:
-        self._room = RequestRoom(memory)
+        self._reception = reception
         self._service = service
         self._end = call.end
         self._answered = call.answered
@@ -147,22 +149,24 @@ class ProduceStream:
         reader = may_go_unretrieved(asyncio.create_task(self._read()))
         reader.add_done_callback(lambda _: self._changed.set())
         closing = asyncio.create_task(self._end.wait_closing())
-        closing.add_done_callback(lambda _: reader.cancel())
+        closing.add_done_callback(partial(_cancel, reader))
         try:
             await self._write_until_done(reader)
         finally:
             closing.cancel()
             reader.cancel()
-            self._room.release()
         if reader.cancelled():  # the broker stops; what it had taken is answered
             raise self._end.refusal()
-        reader.result()  # raises the error of the request that failed as a whole
+        try:
+            reader.result()  # raises the error of the request that failed as a whole
+        finally:
+            del reader  # The error's traceback would close a cycle that keeps the request.
 
     async def _read(self) -> None:
         while (request := await self._next_request()) is not None:
             begun = await begin_produce(self._service, request, self._clock)
             del request  # or it would stay until the next one comes
-            self._room.release()
+            self._reception.release()
             self._unanswered.append(begun)
             self._unanswered_bytes += begun.size_bytes
             self._changed.set()
@@ -175,7 +179,7 @@ class ProduceStream:
             request = await next_request(self._context)
             while request is not None and request.next_request_bytes:
                 size_bytes = request.next_request_bytes
-                await self._room.wait(size_bytes)
+                await self._reception.announce(size_bytes)
                 patience_ms = KAFKA_FRAME_TIME_MIN_MS + (
                     size_bytes * 1000 // KAFKA_FRAME_BYTES_PER_S_MIN
                 )

@@ -22,6 +22,7 @@ from ottla.record.batch import split_batches
 from ottla.record.builder import BatchBuilder
 from ottla.record.compression import Codec
 from ottla.record.records import Record, iterate_records
+from ottla.runtime.memory import decompression_slots
 from ottla.v1 import log_pb2, types_pb2
 
 T = TypeVar("T")
@@ -49,7 +50,14 @@ _CODECS: Final = {
 
 async def in_background(size_bytes: int, work: Callable[[], T]) -> T:
     """Run ``work``, on a thread if it is about more than a few bytes."""
-    return work() if size_bytes <= INLINE_BYTES_MAX else await asyncio.to_thread(work)
+    if size_bytes <= INLINE_BYTES_MAX:
+        return work()
+    return await asyncio.to_thread(_in_slot, work)
+
+
+def _in_slot(work: Callable[[], T]) -> T:
+    with decompression_slots():
+        return work()
 
 
 # --- In -------------------------------------------------------------------------------

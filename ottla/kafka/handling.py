@@ -22,6 +22,7 @@ from ottla.config.addresses import Address
 from ottla.model.errors import OttlaError, ThrottlingQuotaExceededError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS, ADMIN_TIMEOUT_MAX_MS
+from ottla.runtime.response_memory import Reservation
 from ottla.security.session import SaslSession
 from ottla.wire.api_keys import ApiKey
 
@@ -68,6 +69,8 @@ class RequestContext(Struct, frozen=True, kw_only=True):
     leave_out: Callable[[float], None] = lambda _: None
     """Called with the seconds in which the request waited as the client wished, as in a long
     poll, so that the duration of the request is that of its work."""
+    reservation: Reservation | None = None
+    """The memory for the records of a Fetch; the connection releases it when they are sent."""
 
     @property
     def user(self) -> str:

@@ -50,16 +50,35 @@ takes longer to ask again does not wait for the broker."""
 FETCH_TURN_PARTITIONS: Final = 250
 """The same for partitions that are looked at, whether they have something or not."""
 
-KAFKA_FETCH_BYTES_MAX: Final = 512 * MIB
-"""Records in all answers of Kafka's protocol that are on their way to readers. A connection has one
-answer at a time, which holds at most its share, so that a thousand slow readers cost no more
-memory than ten."""
+MEMORY_WAIT_MAX_MS: Final = 20_000
+"""For memory to receive a request or to read a batch; clients give up on a request after 30 s. The
+amounts of memory follow the broker's limit, in :mod:`ottla.model.memory_budget`."""
 
-KAFKA_FETCH_SHARE_BYTES_MIN: Final = 1 * MIB
-"""A connection's share is not less, however many there are: one batch of the default size."""
+RESPONSE_TIME_MIN_MS: Final = 5_000
+RESPONSE_BYTES_PER_S_MIN: Final = 1 * MIB
+"""While other readers wait for its memory, a client must take a response within 5 s plus 1 s per
+MiB."""
 
-KAFKA_FETCH_SHARE_MS: Final = 2 * 60_000
-"""A connection has a share for so long after its last fetch; twice as long as a fetch may wait."""
+MEMORY_CHECK_INTERVAL_MIN_MS: Final = 2
+MEMORY_CHECK_INTERVAL_MAX_MS: Final = 1_000
+GRPC_RECEIVED_BYTES_PER_S_MAX: Final = 2 * GIB
+"""Memory is measured, which takes microseconds, before gRPC can fill a quarter of what is free."""
+
+GRPC_IDLE_TURN_MS: Final = 250
+"""A call that sends nothing for this long no longer keeps others from being received."""
+
+GRPC_SHED_PAUSE_MS: Final = 50
+"""For rejected calls to end before a large message occupies the event loop."""
+
+GRPC_STREAM_WINDOW_BYTES_MIN: Final = 64 * KIB
+GRPC_STREAM_WINDOW_BYTES_PROBED: Final = 4 * MIB
+"""HTTP/2's default window, and the least that gRPC grants each call if it may choose."""
+
+GRPC_RESPONSE_COPIES: Final = 2
+"""Records are in memory twice while gRPC sends them: as Python's bytes and in gRPC's buffer."""
+
+GRPC_STRUCTURED_RESPONSE_COPIES: Final = 6
+"""The same for records as messages: also as the batch, and three times while they are converted."""
 
 CLIENT_RATES_MAX: Final = 10_000
 """Clients, or users, whose rates a broker keeps in one direction: a megabyte or two. Of more, those
@@ -92,10 +111,6 @@ PRODUCE_TIMEOUT_MAX_MS: Final = 600_000
 PRODUCE_STREAM_UNANSWERED_BYTES_MAX: Final = 64 * MIB
 """Held in memory for one stream while its acknowledgements are outstanding: a second of the
 fastest disk that we measured, at 64 KiB batches."""
-
-REQUEST_MEMORY_SHARE: Final = 8
-"""Of the memory that a broker may use, one part in so many is for requests that are received or
-served. gRPC, indexes, groups and replication need the rest."""
 
 ANNOUNCED_REQUEST_BYTES_MIN: Final = 2 * MIB
 """Larger requests of a stream are announced, so that the broker receives them only when there is

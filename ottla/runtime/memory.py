@@ -1,4 +1,4 @@
-"""What happens to memory that was freed.
+"""How much memory the process may use and does use, and what happens to memory that was freed.
 
 A request or a response of a busy broker is one buffer of a few hundred kilobytes to some megabytes,
 and is used for a moment. The C library of Linux (glibc) gives such a buffer back to the kernel at
@@ -14,35 +14,69 @@ from __future__ import annotations
 import ctypes
 import os
 import resource
+import threading
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 from typing import Final
 
-from ottla.model.limits import ORDINARY_REQUEST_BYTES
-
-KEPT_BYTES_MAX: Final = 64 << 20
-"""Freed memory beyond this goes back to the kernel: room for the messages of a few busy streams."""
+from ottla.model.memory_budget import MemoryBudget
 
 _M_TRIM_THRESHOLD: Final = -1
 _M_MMAP_THRESHOLD: Final = -3
+_M_ARENA_MAX: Final = -8
+_ARENAS_PER_CORE: Final = 8
+"""The default of glibc."""
 
 
 def keep_freed_memory(library: object | None = None) -> bool:
-    """Have this process keep up to 64 MiB of what it frees for what it needs next.
+    """Have this process keep as much freed memory for reuse as its budget allows.
 
     Returns whether the C library took the advice: this process's, unless another is given. Call it
-    before the process is busy.
+    before the process starts threads.
     """
     if "CS_GNU_LIBC_VERSION" not in os.confstr_names:
         return False
     mallopt = getattr(library or ctypes.CDLL(None), "mallopt", None)
     if mallopt is None:
         return False  # musl knows the name above, and has no such function
-    # A message is mapped alone, and unmapped when it is freed, from the second value on.
+    budget = memory_budget()
+    if budget.arenas < _ARENAS_PER_CORE * (os.cpu_count() or 1):
+        mallopt(_M_ARENA_MAX, budget.arenas)
     return bool(
-        mallopt(_M_TRIM_THRESHOLD, KEPT_BYTES_MAX)
-        and mallopt(_M_MMAP_THRESHOLD, 2 * ORDINARY_REQUEST_BYTES)
+        mallopt(_M_TRIM_THRESHOLD, budget.kept_bytes)
+        and mallopt(_M_MMAP_THRESHOLD, budget.mapped_bytes)
     )
+
+
+def return_freed_memory() -> None:
+    """Return all freed memory to the kernel, if the C library can; takes milliseconds."""
+    trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
+    if trim is not None:
+        trim(0)
+
+
+@cache
+def memory_budget() -> MemoryBudget:
+    """Return the bounds of this process, by the limit that it had when first asked."""
+    return MemoryBudget(memory_limit_bytes())
+
+
+@cache
+def decompression_slots() -> threading.Semaphore:
+    """Return what a thread holds while it works on records that may be compressed."""
+    return threading.Semaphore(memory_budget().decompressions)
+
+
+def memory_used_bytes() -> int:
+    """Return how much of its limit this process uses; 0 where that is unknown (outside Linux)."""
+    try:
+        with open("/proc/self/statm", "rb", buffering=0) as figures:  # noqa: PTH123 -- faster
+            mapped, resident, of_files = map(int, figures.read(128).split()[:3])
+    except OSError:
+        return 0
+    limits_addresses = resource.getrlimit(resource.RLIMIT_AS)[0] == memory_budget().limit_bytes
+    return (mapped if limits_addresses else resident - of_files) * resource.getpagesize()
 
 
 _new_bytearray: Final = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.c_void_p, ctypes.c_ssize_t)(

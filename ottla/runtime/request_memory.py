@@ -6,7 +6,8 @@ large request asks before its buffer grows, and if there is no room, nothing mor
 connection until there is.
 
 One of those that wait may always go on, or requests that are all half received could wait for each
-other for ever. So the bound can be passed by the size of one request.
+other for ever. The next one does so only when that request has been served, so the bound is
+exceeded by one request and not by a queue of them.
 """
 
 from __future__ import annotations
@@ -14,24 +15,23 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 
-from ottla.model.limits import (
-    KAFKA_STALLED_CROWDED_TIME_MAX_MS,
-    KAFKA_STALLED_TIME_MAX_MS,
-    REQUEST_MEMORY_SHARE,
-)
+from ottla.model.limits import KAFKA_STALLED_CROWDED_TIME_MAX_MS, KAFKA_STALLED_TIME_MAX_MS
 
 
 class RequestMemory:
     """Counts bytes; one for a broker, on its event loop."""
 
-    def __init__(self, bytes_max: int | None, *, of_bytes: int | None = None) -> None:
-        """``None``: no bound. Of ``of_bytes``, all that the broker has, requests get a share."""
-        if bytes_max is not None and of_bytes is not None:
-            bytes_max = min(bytes_max, of_bytes // REQUEST_MEMORY_SHARE)
+    def __init__(self, bytes_max: int | None) -> None:
+        """``None``: no bound."""
         self._bytes_max = bytes_max
         self._waiting: deque[Claim] = deque()
         self._exempt: Claim | None = None
         self.used_bytes = 0
+
+    @property
+    def is_awaited(self) -> bool:
+        """Whether a request waits for memory."""
+        return bool(self._waiting)
 
     def claim(self, resume: Callable[[], None]) -> Claim:
         """Return what one connection holds, nothing so far; ``resume`` after it had to wait."""
@@ -42,7 +42,9 @@ class RequestMemory:
 
     def _grant(self, claim: Claim, size: int) -> bool:
         # Those that wait already have their turn first.
-        if self._exempt is claim or (not self._waiting and self._has_room(size)):
+        if (self._exempt is claim and not claim.awaits_serving) or (
+            not self._waiting and self._has_room(size)
+        ):
             return True
         if self._exempt is None:
             self._exempt = claim
@@ -76,14 +78,21 @@ class RequestMemory:
 class Claim:
     """What one connection holds of the memory."""
 
-    __slots__ = ("_memory", "held_bytes", "resume", "wanted_bytes")
+    __slots__ = ("_memory", "_unserved_bytes", "held_bytes", "resume", "wanted_bytes")
 
     def __init__(self, memory: RequestMemory, resume: Callable[[], None]) -> None:
         self._memory = memory
+        self._unserved_bytes = 0
+        """What must be given back before a request that exceeded the bound has been served."""
         self.resume = resume
         self.held_bytes = 0
         self.wanted_bytes = 0
         """More than 0 while it waits."""
+
+    @property
+    def awaits_serving(self) -> bool:
+        """Whether a request that exceeded the bound is whole, and has not been served."""
+        return self._unserved_bytes > 0
 
     def add(self, size: int) -> None:
         """Count a small buffer, whether or not there is room."""
@@ -99,22 +108,25 @@ class Claim:
         return True
 
     def received(self) -> None:
-        """A large request is whole: another one may go on although there is no room."""
-        if self._memory._exempt is self:  # noqa: SLF001
-            self._memory._exempt = None  # noqa: SLF001
-            self._memory._wake()  # noqa: SLF001
+        """A large request is whole; if it exceeded the bound, another may once it is served."""
+        if self._memory._exempt is self and not self.awaits_serving:  # noqa: SLF001
+            self._unserved_bytes = self.held_bytes
 
     def give_back(self, size: int) -> None:
         """The buffer of a request is not needed any more."""
         self.held_bytes -= size
         self._memory.used_bytes -= size
+        if self.awaits_serving:
+            self._unserved_bytes = max(0, self._unserved_bytes - size)
+            if not self._unserved_bytes:
+                self._memory._exempt = None  # noqa: SLF001
         if self._memory._waiting:  # noqa: SLF001
             self._memory._wake()  # noqa: SLF001
 
     def give_all_back(self) -> None:
         """The connection is gone."""
         self._memory.used_bytes -= self.held_bytes
-        self.held_bytes = 0
+        self.held_bytes = self._unserved_bytes = 0
         self._memory._forget(self)  # noqa: SLF001
 
 

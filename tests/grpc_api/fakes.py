@@ -182,9 +182,10 @@ class ListedLogs:
         min_bytes: int,
         max_bytes: int,
         response_bytes_max: int = 0,
+        reservation=None,
         waited: Callable[[float], None] = lambda _seconds: None,
     ) -> list[PartitionFetched | FetchFailed]:
-        del max_wait_ms, min_bytes, response_bytes_max
+        del max_wait_ms, min_bytes, response_bytes_max, reservation
         waited(0.0)
         if max_bytes < 0:
             raise InvalidRequestError(f"max_bytes is {max_bytes}; it cannot be negative")
@@ -210,7 +211,7 @@ class ListedLogs:
             Offset(0),
         )
 
-    def open_stream(self, *, max_wait_ms: int, min_bytes: int, max_bytes: int) -> ListedStream:
+    def open_stream(self, *, max_wait_ms: int, min_bytes: int, max_bytes: int, **_) -> ListedStream:
         del max_wait_ms, min_bytes, max_bytes
         return ListedStream(self)
 

@@ -17,6 +17,7 @@ from ottla.config.broker_config import broker_config
 from ottla.model.errors import StorageError
 from ottla.record.batch import split_batches
 from ottla.record.builder import BatchBuilder
+from ottla.runtime.broker_memory import BrokerMemory
 from ottla.v1 import (
     cluster_pb2,
     cluster_pb2_grpc,
@@ -40,6 +41,7 @@ class RunningBroker:
     def __init__(self, **settings: str) -> None:
         self.disk = SlowDisk(seed=0)
         self.settings = {key.replace("__", "."): value for key, value in settings.items()}
+        self.memory: BrokerMemory | None = None
         self.broker: Broker | None = None
 
     async def start(self) -> RunningBroker:
@@ -50,7 +52,7 @@ class RunningBroker:
             "log.dir": str(DIRECTORY),
             **self.settings,
         }
-        self.broker = Broker(broker_config(values), file_system=self.disk)
+        self.broker = Broker(broker_config(values), file_system=self.disk, memory=self.memory)
         await self.broker.start()
         # Larger messages than the broker takes can be sent, to see what it says.
         options = [

@@ -6,6 +6,7 @@ from ottla.cluster.api.services import PartitionFetched
 from ottla.grpc_api import convert
 from ottla.model.ids import BrokerId, Offset, TopicPartition
 from ottla.v1 import log_pb2
+from ottla.v1.log_pb2 import FetchResponse
 
 WEB_0 = TopicPartition("web", 0)
 
@@ -27,8 +28,8 @@ def test_rack_is_that_of_all_partitions_of_a_message() -> None:
 
 
 def test_preferred_replica_is_named_if_there_is_one() -> None:
-    (named,) = convert.fetched([result(BrokerId(0))]).partitions
-    (unnamed,) = convert.fetched([result(None)]).partitions
+    (named,) = FetchResponse.FromString(convert.fetched([result(BrokerId(0))])).partitions
+    (unnamed,) = FetchResponse.FromString(convert.fetched([result(None)])).partitions
 
     assert named.preferred_read_replica == 0
     assert named.HasField("preferred_read_replica")

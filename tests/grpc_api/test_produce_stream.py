@@ -10,7 +10,6 @@ import pytest
 
 from ottla.model.limits import PRODUCE_STREAM_UNANSWERED_BYTES_MAX
 from ottla.record.builder import BatchBuilder
-from ottla.runtime.request_memory import RequestMemory
 from ottla.v1 import log_pb2, log_pb2_grpc
 from tests.grpc_api.fakes import Server
 
@@ -107,9 +106,10 @@ def announcement(size_bytes: int) -> log_pb2.ProduceRequest:
 async def test_announced_request_waits_for_memory_and_its_announcement_has_no_answer(
     running: Server, log: Any
 ) -> None:
-    memory = running.server.calls.memory = RequestMemory(1_000)
+    memory = running.server.calls.memory.requests
+    all_bytes = running.server.calls.memory.budget.request_bytes
     others = [memory.claim(lambda: None) for _ in range(2)]
-    assert all(other.ask(900) for other in others)  # one more than fit may always go on
+    assert all(other.ask(all_bytes - 100) for other in others)  # one more than fit may always go on
     stream = log.ProduceStream(requests(request(1), announcement(100), request(2)))
     assert (await stream.read()).correlation_id == 1
     await running.logs.wait_begun(1)

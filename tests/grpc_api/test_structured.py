@@ -112,7 +112,8 @@ def test_failed_partition_is_answered_beside_the_others() -> None:
 def test_stream_sends_a_batch_that_expands_in_several_messages() -> None:
     large = read(expanding(*[1 << 20] * 20), next_offset=20)
 
-    responses, failed = convert.streamed_records([large])
+    failed = []
+    responses = list(convert.streamed_records([large], failed))
 
     offsets = [r.offset for response in responses for r in response.partitions[0].records]
     assert offsets == list(range(20))
@@ -122,7 +123,8 @@ def test_stream_sends_a_batch_that_expands_in_several_messages() -> None:
 
 
 def test_stream_learns_which_partition_has_to_leave_it() -> None:
-    responses, failed = convert.streamed_records([read(malformed(), next_offset=3)])
+    failed = []
+    responses = list(convert.streamed_records([read(malformed(), next_offset=3)], failed))
 
     records, error = responses[0].partitions
     assert (len(records.records), records.error.code) == (2, 0)

@@ -62,7 +62,7 @@ def test_those_that_wait_go_on_in_the_order_in_which_they_came() -> None:
     assert connections.resumed == ["c", "d"]
 
 
-def test_one_goes_on_when_the_one_before_has_been_received() -> None:
+def test_one_goes_on_when_the_one_before_has_been_served() -> None:
     connections = Connections(100)
     claims = {name: connections.claim(name) for name in "abc"}
     claims["a"].ask(100)
@@ -70,6 +70,8 @@ def test_one_goes_on_when_the_one_before_has_been_received() -> None:
     claims["c"].ask(100)
 
     claims["b"].received()
+    assert connections.resumed == []
+    claims["b"].give_back(100)
 
     assert connections.resumed == ["c"]
 

@@ -48,6 +48,7 @@ from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicIm
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
 from ottla.record.batch import RecordBatch, TimestampType
 from ottla.runtime.files import Buffer
+from ottla.runtime.response_memory import Reservation
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.log.producer_state import ProducerEntry
 from ottla.storage.segment.transaction_index import AbortedTransaction
@@ -226,19 +227,32 @@ class FetchService(Protocol):
         max_bytes: int,
         response_bytes_max: int = ...,
         waited: Callable[[float], None] = ...,
+        reservation: Reservation | None = None,
     ) -> list[PartitionFetched | FetchFailed]:
         """Read once, waiting for ``min_bytes``; 0 means the default for each number but the wait.
 
         ``response_bytes_max`` is the most that ``max_bytes`` may be, as far as a response of the
         server goes. ``waited`` is called with the seconds in which the request waited as the
-        client wished.
+        client wished. Records are read only as far as ``reservation`` gets memory for them; the
+        caller releases it.
 
         Raises:
             InvalidRequestError: too many partitions, one named twice, a number out of range.
+            ThrottlingQuotaExceededError: too many requests are waiting, or no memory became free.
         """
 
-    def open_stream(self, *, max_wait_ms: int, min_bytes: int, max_bytes: int) -> FetchStream:
-        """Open a continuous read with no partition and no credit yet."""
+    def open_stream(
+        self,
+        *,
+        max_wait_ms: int,
+        min_bytes: int,
+        max_bytes: int,
+        reservation: Reservation | None = None,
+    ) -> FetchStream:
+        """Open a continuous read with no partition and no credit yet.
+
+        The caller releases ``reservation`` after each response, before it asks for the next.
+        """
 
 
 # --- Offsets ------------------------------------------------------------------------

@@ -33,11 +33,12 @@ from ottla.cluster.services.reading import (
     ReadLimits,
     partition_max_bytes,
 )
-from ottla.model.errors import InvalidRequestError, OttlaError
+from ottla.model.errors import InvalidRequestError, OttlaError, ThrottlingQuotaExceededError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.limits import FETCH_CREDIT_BYTES_MAX, PARTITIONS_PER_REQUEST_MAX
 from ottla.runtime.clock import Clock
 from ottla.runtime.purgatory import Outcome, Purgatory, Waiter
+from ottla.runtime.response_memory import Reservation
 
 IDLE_CHECK_MS: Final = 60_000
 """An idle cursor looks at its partition this often, in any case."""
@@ -77,7 +78,10 @@ class BrokerFetchStream:
         stable_reads: Purgatory[TopicPartition],
         clock: Clock,
         gate: Gate,
+        reservation: Reservation | None = None,
     ) -> None:
+        """The caller releases ``reservation`` after each response, before it asks for the next."""
+        self._reservation = reservation
         self._reader = reader
         self._limits = limits
         self._reads = reads
@@ -161,7 +165,7 @@ class BrokerFetchStream:
 
         Raises:
             BrokerNotAvailableError: the broker stops.
-            ThrottlingQuotaExceededError: too many requests are waiting in this broker.
+            ThrottlingQuotaExceededError: too many requests are waiting, or no memory became free.
         """
         stopping = asyncio.ensure_future(self._gate.wait_closing())
         stopping.add_done_callback(lambda _: self._changed.set())
@@ -198,6 +202,7 @@ class BrokerFetchStream:
         return (
             size_bytes >= self._limits.min_bytes
             or self._credit_bytes <= 0
+            or (self._reservation is not None and self._reservation.is_awaited)
             or self._clock.now_ms() >= deadline_ms
             # A failure is worth knowing now.
             or isinstance(collected[-1], FetchFailed)
@@ -222,8 +227,11 @@ class BrokerFetchStream:
             room_bytes = min(
                 cursor.max_bytes, self._limits.max_bytes - size_bytes, self._credit_bytes
             )
-            fetched = await self._read(cursor, ReadLimits(room_bytes, minimum_one=size_bytes == 0))
+            limits = ReadLimits(room_bytes, size_bytes == 0, self._reservation)
+            fetched = await self._read(cursor, limits)
             if fetched is None:
+                if self._reservation is not None and not size_bytes:
+                    self._reservation.release()
                 continue
             if isinstance(fetched, FetchFailed) or fetched.records:
                 collected.append(fetched)
@@ -253,6 +261,8 @@ class BrokerFetchStream:
         """Read at the cursor; ``None`` if the client moved or removed it meanwhile."""
         try:
             fetched = await self._reader.read(cursor.requested, cursor.offset, limits)
+        except ThrottlingQuotaExceededError:
+            raise
         except OttlaError as error:
             if cursor.is_removed:
                 return None

@@ -50,6 +50,7 @@ from ottla.model.limits import (
 )
 from ottla.model.replacing import replace
 from ottla.runtime.files import Buffer
+from ottla.runtime.response_memory import Reservation
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.segment.damage import DamagedLogError
 from ottla.storage.segment.reader import LogRead
@@ -62,6 +63,8 @@ class ReadLimits(Struct, frozen=True):
     max_bytes: int
     minimum_one: bool
     """Return a batch even if it is larger than ``max_bytes``."""
+    reservation: Reservation | None = None
+    """The memory of the response, which may allow less, or make its first batch wait."""
 
 
 class ConsumerReader:
@@ -103,10 +106,30 @@ class ConsumerReader:
                 follower does not have what is.
             OffsetOutOfRangeError: ``offset`` is outside the log.
             StorageError: the disk failed.
+            ThrottlingQuotaExceededError: no memory for the first batch became free in time.
 
         Where the reader's records differ from the log, or another replica is preferred and the
         reader goes there, the result has that and is empty.
         """
+        read = await self._read_now(requested, offset, limits)
+        if isinstance(read, PartitionFetched):
+            return read
+        reservation = limits.reservation
+        assert reservation is not None
+        try:
+            while isinstance(read, LogRead):
+                await reservation.wait(read.oversized_bytes)
+                # With all checks again: the leader may have changed meanwhile.
+                read = await self._read_now(requested, Offset(read.next_offset), limits)
+        finally:
+            if isinstance(read, LogRead) or not read.records:
+                reservation.release()
+        return replace(read, offset=offset)
+
+    async def _read_now(
+        self, requested: PartitionToFetch, offset: Offset, limits: ReadLimits
+    ) -> PartitionFetched | LogRead:
+        """Read, or return the empty read of a first batch for which no memory is reserved yet."""
         partition = self._find(requested)
         preferred: BrokerId | None = None
         if partition.is_leader:
@@ -131,16 +154,11 @@ class ConsumerReader:
         end_offset = last_stable_offset if requested.read_committed else high_watermark
         stays = preferred is None or not requested.goes_to_preferred
         if diverging is None and stays and not _gets_nothing(partition, offset, limits, end_offset):
-            try:
-                if requested.read_committed:
-                    read, aborted = await self._read_committed(
-                        partition, offset, limits, end_offset, requested
-                    )
-                else:
-                    read = await self._read_log(partition, offset, limits, end_offset)
-            except DamagedLogError as error:
-                partition.damage_found(error)
-                raise
+            read, aborted = await self._read_reserved(
+                partition, offset, limits, end_offset, requested
+            )
+            if read.oversized_bytes and limits.minimum_one and limits.reservation is not None:
+                return read
             records, has_empty_batches = read.records, read.has_empty_batches
             # Past what was asked for, even if a batch in the middle of which it lies is the last.
             next_offset = Offset(max(offset, read.next_offset))
@@ -160,6 +178,39 @@ class ConsumerReader:
             aborted,
             has_empty_batches,
         )
+
+    async def _read_reserved(
+        self,
+        partition: Partition,
+        offset: Offset,
+        limits: ReadLimits,
+        end_offset: Offset,
+        requested: PartitionToFetch,
+    ) -> tuple[LogRead, Sequence[AbortedTransaction]]:
+        """Read as much as there is memory for without waiting, and reserve what was read."""
+        reservation, held_bytes = limits.reservation, 0
+        if reservation is not None:
+            # What a response without records holds has been granted for its first batch.
+            granted_bytes = reservation.held_bytes if limits.minimum_one else 0
+            held_bytes = reservation.held_bytes - granted_bytes
+            max_bytes = granted_bytes + reservation.take(limits.max_bytes - granted_bytes)
+            limits = ReadLimits(max_bytes, minimum_one=False)
+        aborted: Sequence[AbortedTransaction] = ()
+        try:
+            if requested.read_committed:
+                read, aborted = await self._read_committed(
+                    partition, offset, limits, end_offset, requested
+                )
+            else:
+                read = await self._read_log(partition, offset, limits, end_offset)
+            held_bytes += _allocated_bytes(read.records)
+        except DamagedLogError as error:
+            partition.damage_found(error)
+            raise
+        finally:
+            if reservation is not None:
+                reservation.keep(held_bytes)
+        return read, aborted
 
     async def _read_committed(
         self,
@@ -240,6 +291,11 @@ class ConsumerReader:
             assert partition.following is not None, partition
             partition.following.is_read = True
             return partition
+
+
+def _allocated_bytes(records: Buffer) -> int:
+    """Return the memory that records take: a view keeps all of what was read."""
+    return memoryview(records.obj).nbytes if isinstance(records, memoryview) else len(records)
 
 
 def _gets_nothing(partition: Partition, offset: Offset, limits: ReadLimits, end: Offset) -> bool:

@@ -31,6 +31,7 @@ from ottla.model.errors import Result
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import FETCH_RESPONSE_BYTES_MAX
 from ottla.runtime.busy_time import measured
+from ottla.runtime.response_memory import Reservation
 from ottla.storage.log.producer_state import ProducerEntry
 
 T = TypeVar("T")
@@ -127,6 +128,7 @@ class ShapedFetchService:
         max_bytes: int,
         response_bytes_max: int = FETCH_RESPONSE_BYTES_MAX,
         waited: Callable[[float], None] = lambda _: None,
+        reservation: Reservation | None = None,
     ) -> list[PartitionFetched | FetchFailed]:
         results = await _timed(
             self._inner.fetch(
@@ -136,6 +138,7 @@ class ShapedFetchService:
                 max_bytes=max_bytes,
                 response_bytes_max=response_bytes_max,
                 waited=waited,
+                reservation=reservation,
             ),
             self._quotas.time_rate(*caller_names()),
         )
@@ -145,9 +148,19 @@ class ShapedFetchService:
             waited(wait_ms / 1000)
         return results
 
-    def open_stream(self, *, max_wait_ms: int, min_bytes: int, max_bytes: int) -> FetchStream:
+    def open_stream(
+        self,
+        *,
+        max_wait_ms: int,
+        min_bytes: int,
+        max_bytes: int,
+        reservation: Reservation | None = None,
+    ) -> FetchStream:
         stream = self._inner.open_stream(
-            max_wait_ms=max_wait_ms, min_bytes=min_bytes, max_bytes=max_bytes
+            max_wait_ms=max_wait_ms,
+            min_bytes=min_bytes,
+            max_bytes=max_bytes,
+            reservation=reservation,
         )
         return _ShapedStream(stream, self._quotas)
 

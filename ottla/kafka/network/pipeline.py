@@ -43,6 +43,7 @@ from ottla.model.limits import (
 )
 from ottla.model.replacing import replace
 from ottla.runtime.files import Buffer
+from ottla.runtime.response_memory import Reservation
 from ottla.wire.api_keys import ApiKey
 
 _TURN_S: Final = 0.002
@@ -52,8 +53,8 @@ _TURN_S: Final = 0.002
 class Outlet(Protocol):
     """The connection, as its pipeline sees it."""
 
-    def send(self, response: Sequence[Buffer]) -> None:
-        """Send the parts of a response, one after another."""
+    def send(self, response: Sequence[Buffer], reservation: Reservation | None) -> None:
+        """Send the parts of a response, one after another; then release its memory."""
 
     def may_begin(self) -> bool:
         """Whether responses are taken; if not, :meth:`Pipeline.look_again` is called when so."""
@@ -157,6 +158,7 @@ class Pipeline:
         if self._mute is not None:
             self._mute.cancel()
         for answer in self._begun:
+            answer.request.abandon()
             if answer.outstanding is not None:
                 _close_unused(answer.outstanding)
         self._begun.clear()
@@ -203,7 +205,11 @@ class Pipeline:
         if isinstance(outcome, Begun):
             self._in_line(_Answer(request, outcome))
         else:
-            response = await outcome
+            try:
+                response = await outcome
+            except BaseException:
+                request.abandon()
+                raise
             if isinstance(response, Begun):
                 self._in_line(_Answer(request, response))
             elif self._begun:
@@ -301,7 +307,7 @@ class Pipeline:
         if response is None:
             request.finished()
         else:
-            self._outlet.send(request.answer(response))
+            self._outlet.send(request.answer(response), request.reservation)
         self._outlet.answered(request.size)
 
     def _keep_quiet(self, seconds: float) -> None:

@@ -32,12 +32,12 @@ from ottla.model.limits import (
     KAFKA_RECEIVE_BYTES,
     KAFKA_SWEEP_BATCH_MAX,
     KAFKA_SWEEP_INTERVAL_MS,
-    KAFKA_UNSENT_BYTES_MAX,
 )
 from ottla.model.replacing import replace
+from ottla.runtime.broker_memory import BrokerMemory
 from ottla.runtime.network import default_gateway
 from ottla.runtime.posix import open_files_limit
-from ottla.runtime.request_memory import RequestMemory, UnsentResponses
+from ottla.runtime.request_memory import UnsentResponses
 from ottla.security.certificate_files import CertificateFiles, Current
 from ottla.security.session import Sasl, SaslSession
 from ottla.security.tls import server_context
@@ -64,7 +64,7 @@ class KafkaServer:
         *,
         machine: str,
         instruments: KafkaInstruments,
-        memory: RequestMemory | None = None,
+        memory: BrokerMemory | None = None,
     ) -> None:
         """``machine`` is the name under which others reach this one.
 
@@ -74,7 +74,7 @@ class KafkaServer:
         self._sasl = Sasl({})
         self._quotas: QuotasService | None = None
         self._limits = limits
-        self._memory = memory or RequestMemory(limits.queued_bytes_max)
+        self._memory = memory or BrokerMemory(queued_bytes_max=limits.queued_bytes_max)
         self._machine = machine
         self._instruments = instruments
         self._connections_max = min(limits.connections_max, open_files_limit() // 2)
@@ -140,9 +140,10 @@ class KafkaServer:
                 request_bytes_max=limits.request_bytes_max,
                 instruments=self._instruments,
                 quotas=quotas,
+                responses=self._memory.responses,
             ),
-            memory=self._memory,
-            unsent=UnsentResponses(KAFKA_UNSENT_BYTES_MAX),
+            memory=self._memory.requests,
+            unsent=UnsentResponses(self._memory.budget.unsent_bytes),
             received=memoryview(bytearray(KAFKA_RECEIVE_BYTES)),
             request_bytes_max=limits.request_bytes_max,
             idle_max_ms=limits.idle_max_ms,

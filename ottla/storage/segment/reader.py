@@ -52,6 +52,8 @@ class LogRead(Struct, frozen=True, kw_only=True):
     """Exclusive end of the last batch: where to read on."""
     has_empty_batches: bool = False
     """False if all batches have records, as in a log that was never compacted."""
+    oversized_bytes: int = 0
+    """The size of the first batch, if nothing was read because that exceeds ``max_bytes``."""
 
 
 class SegmentReader:
@@ -90,8 +92,15 @@ class SegmentReader:
         self._check_first(first, base_offset, offset)
         if first.size_bytes > self._extent.size_bytes - start:
             raise self._unsound(start)
-        if first.next_offset > end_offset or (first.size_bytes > max_bytes and not minimum_one):
+        if first.next_offset > end_offset:
             return nothing
+        if first.size_bytes > max_bytes and not minimum_one:
+            return LogRead(
+                records=b"",
+                base_offset=offset,
+                next_offset=offset,
+                oversized_bytes=first.size_bytes,
+            )
         wanted = max(wanted, first.size_bytes)
         if len(content) < wanted:
             content = self._read(start, wanted)

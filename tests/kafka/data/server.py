@@ -19,7 +19,7 @@ from ottla.kafka.data.current_leaders import CurrentLeaders
 from ottla.kafka.data.delete_records import DeleteRecordsHandler
 from ottla.kafka.data.describe_producers import DescribeProducersHandler
 from ottla.kafka.data.fetch import FetchHandler
-from ottla.kafka.data.fetch_sessions import FetchSessions, FetchShares
+from ottla.kafka.data.fetch_sessions import FetchSessions
 from ottla.kafka.data.init_producer_id import InitProducerIdHandler
 from ottla.kafka.data.list_offsets import ListOffsetsHandler
 from ottla.kafka.data.offset_for_leader_epoch import OffsetForLeaderEpochHandler
@@ -117,7 +117,7 @@ class DataServer:
             leaders,
             self.quotas,
             sessions=self.sessions,
-            shares=FetchShares(answer_bytes_max=FETCH_BYTES_MAX),
+            response_bytes_max=FETCH_BYTES_MAX,
             clock=world.clock,
         )
         self.list_offsets_handler = ListOffsetsHandler(world.offsets)

@@ -7,10 +7,9 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from ottla.kafka.data.fetch_sessions import FetchShares
 from ottla.kafka.handling import Throttled
 from ottla.model.ids import Offset, TopicPartition
-from ottla.model.limits import FETCH_RESPONSE_BYTES_MAX, KAFKA_FETCH_SHARE_MS, MIB
+from ottla.model.limits import FETCH_RESPONSE_BYTES_MAX, MIB
 from ottla.record.batch import TRANSACTIONAL_BIT, split_batches, with_header
 from ottla.wire.messages.fetch import (
     FetchPartition,
@@ -450,32 +449,3 @@ async def test_a_follower_serves_readers_from_version_11_on(
     await kafka_server.follow()
 
     assert (await kafka_server.fetched(version=version)).error_code == code
-
-
-# --- Memory -----------------------------------------------------------------------------------
-
-
-def test_connections_share_what_answers_may_hold_together() -> None:
-    shares = FetchShares(answer_bytes_max=55 * MIB, bytes_max=100 * MIB)
-
-    alone = shares.share_of(1, now_ms=0)
-    with_another = shares.share_of(2, now_ms=0)
-    with_many = [shares.share_of(number, now_ms=0) for number in range(3, 1_000)][-1]
-
-    assert (alone, with_another, with_many) == (55 * MIB, 50 * MIB, MIB)
-
-
-def test_a_connection_that_fetches_no_more_gives_its_share_back() -> None:
-    shares = FetchShares(answer_bytes_max=55 * MIB, bytes_max=10 * MIB)
-    shares.share_of(1, now_ms=0)
-    shares.share_of(2, now_ms=1)
-
-    assert shares.share_of(3, now_ms=KAFKA_FETCH_SHARE_MS + 1) == 5 * MIB
-
-
-def test_of_connections_that_come_and_go_no_more_are_remembered_than_matter() -> None:
-    shares = FetchShares(answer_bytes_max=55 * MIB, bytes_max=10 * MIB)
-    for number in range(10_000):
-        assert shares.share_of(number, now_ms=0) >= MIB
-
-    assert len(shares._fetched_ms) == 10

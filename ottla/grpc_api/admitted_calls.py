@@ -1,0 +1,133 @@
+"""Routes every request of a client through :mod:`ottla.grpc_api.admission`.
+
+gRPC receives the request of a unary method before the method runs. So each such method is served
+as a client stream, which is the same on the wire, and reads its one request when it is admitted.
+Calls between brokers are left alone: they are few, and must not wait behind clients.
+
+A method may also return a response that is serialized already, as ``bytes``.
+"""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+import grpc
+
+from ottla.grpc_api.admission import Admission, Reception
+from ottla.grpc_common.errors import Context, abort
+from ottla.grpc_common.streams import next_request
+from ottla.model.errors import InvalidRequestError, OttlaError
+
+if TYPE_CHECKING:
+    Handler = grpc.RpcMethodHandler[Any, Any]
+    ServerInterceptor = grpc.aio.ServerInterceptor[Any, Any]
+else:
+    ServerInterceptor = grpc.aio.ServerInterceptor
+
+_BRING_RECORDS: Final = ("/ottla.v1.Log/Produce", "/ottla.v1.Log/ProduceStream")
+
+
+class AdmittedContext:
+    """The context of a call with a stream of requests, each of which is admitted."""
+
+    def __init__(
+        self, context: Context, reception: Reception, deserialize: Callable[[bytes], object]
+    ) -> None:
+        self.reception: Final = reception
+        self.write: Final = context.write
+        self._context = context
+        self._deserialize = deserialize
+
+    def __getattr__(self, name: str) -> object:
+        return getattr(self._context, name)
+
+    async def read(self) -> object:
+        """Return the next request, or gRPC's mark for the end of the stream."""
+        message = await self.reception.receive(self._context.read)
+        return self._deserialize(message) if isinstance(message, bytes) else message
+
+
+class AdmittedCalls(ServerInterceptor):
+    """The outermost interceptor of a server."""
+
+    def __init__(self, admission: Admission, services: Collection[str]) -> None:
+        """Intercept the methods of ``services``, which are full names."""
+        self._admission = admission
+        self._prefixes = tuple(f"/{service}/" for service in services)
+
+    async def intercept_service(
+        self,
+        continuation: Callable[[grpc.HandlerCallDetails], Awaitable[Handler]],
+        handler_call_details: grpc.HandlerCallDetails,
+    ) -> Handler:
+        """See :class:`grpc.aio.ServerInterceptor`."""
+        handler, method = await continuation(handler_call_details), handler_call_details.method
+        if handler is None or not method.startswith(self._prefixes):
+            return handler
+        reception = self._admission.reception(brings_records=method in _BRING_RECORDS)
+        serve = _serve_stream if handler.request_streaming else _serve_one
+        make = (
+            grpc.stream_stream_rpc_method_handler
+            if handler.response_streaming
+            else grpc.stream_unary_rpc_method_handler
+        )
+
+        async def admitted(requests: object, context: Context) -> object:
+            try:
+                return await _with_status(serve(handler, context, reception), context)
+            except grpc.aio.AbortError as ended:
+                # gRPC keeps this exception with the call. Its traceback would close a cycle, and
+                # keep the call's messages in memory until the next full garbage collection.
+                ended.__context__ = ended.__traceback__ = None
+                raise
+            finally:
+                reception.release()
+                del requests, context
+
+        return make(admitted, response_serializer=partial(_serialized, handler))
+
+
+async def _with_status(serving: Awaitable[object], context: Context) -> object:
+    try:
+        return await serving
+    except OttlaError as error:
+        await abort(context, error)
+
+
+async def _serve_one(handler: Any, context: Context, reception: Reception) -> object:  # noqa: ANN401
+    message = await reception.receive(context.read)
+    if not isinstance(message, bytes):
+        raise InvalidRequestError("the call ended without a request; send exactly one")
+    request = handler.request_deserializer(message)
+    del message  # It may be large.
+    if not handler.response_streaming:
+        return await handler.unary_unary(request, context)
+    reception.release()
+    return await _respond(handler.unary_stream(request, context), context)
+
+
+async def _serve_stream(handler: Any, context: Context, reception: Reception) -> object:  # noqa: ANN401
+    admitted: Any = AdmittedContext(context, reception, handler.request_deserializer)
+    method = handler.stream_stream or handler.stream_unary
+    return await _respond(method(_requests(admitted), admitted), context)
+
+
+async def _requests(context: Context) -> AsyncIterator[object]:
+    while (request := await next_request(context)) is not None:
+        yield request
+
+
+async def _respond(outcome: Any, context: Context) -> object:  # noqa: ANN401
+    """Run a method that yields its responses, or one that writes them itself."""
+    if not inspect.isasyncgen(outcome):
+        return await outcome
+    async for response in outcome:
+        await context.write(response)
+    return None
+
+
+def _serialized(handler: Any, response: object) -> bytes:  # noqa: ANN401
+    return response if isinstance(response, bytes) else bytes(handler.response_serializer(response))

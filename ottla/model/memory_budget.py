@@ -1,0 +1,86 @@
+"""How a broker divides the memory that it may use; every such bound is derived here.
+
+The shares leave about half of the limit for the interpreter, metadata, indexes, groups and
+replication, and for the one request and the one batch that may exceed their share.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import Struct
+
+from ottla.model.limits import (
+    DECOMPRESSED_BYTES_MAX,
+    GRPC_STREAM_WINDOW_BYTES_MIN,
+    GRPC_STREAM_WINDOW_BYTES_PROBED,
+    KAFKA_UNSENT_BYTES_MAX,
+    MIB,
+    ORDINARY_REQUEST_BYTES,
+    REQUEST_BYTES_MAX,
+)
+
+_KEPT_BYTES_MAX: Final = 64 * MIB
+"""Enough for the messages of a few busy streams."""
+
+
+class MemoryBudget(Struct, frozen=True):
+    """The bounds of a broker that may use ``limit_bytes``."""
+
+    limit_bytes: int
+
+    @property
+    def request_bytes(self) -> int:
+        """For requests of both protocols that are being received or served."""
+        return self.limit_bytes // 8
+
+    @property
+    def response_bytes(self) -> int:
+        """For records in fetch responses of both protocols, until their readers have taken them."""
+        return self.limit_bytes // 8
+
+    @property
+    def unsent_bytes(self) -> int:
+        """Unsent Kafka responses of any kind, beyond which stalled clients are dropped sooner."""
+        return min(KAFKA_UNSENT_BYTES_MAX, self.response_bytes)
+
+    @property
+    def grpc_message_bytes(self) -> int:
+        """The largest gRPC request. It is in memory up to four times; 512 MiB admit any batch."""
+        return min(REQUEST_BYTES_MAX, self.limit_bytes // 5)
+
+    @property
+    def grpc_reads(self) -> int:
+        """How many gRPC requests of unknown size can safely be received at the same time."""
+        return max(1, self.limit_bytes // 4 // self.grpc_message_bytes)
+
+    @property
+    def grpc_window_bytes(self) -> int | None:
+        """What a gRPC call may send before the broker reads it; ``None``: gRPC decides."""
+        window_bytes = max(GRPC_STREAM_WINDOW_BYTES_MIN, self.limit_bytes // 2048)
+        return window_bytes if window_bytes < GRPC_STREAM_WINDOW_BYTES_PROBED else None
+
+    @property
+    def decompressions(self) -> int:
+        """How many threads may decompress at the same time; each holds its output twice."""
+        return max(1, self.limit_bytes // 4 // (2 * DECOMPRESSED_BYTES_MAX))
+
+    @property
+    def compaction_key_bytes(self) -> int:
+        """For the keys of a compaction, whose process counts towards a container's limit."""
+        return self.limit_bytes // 8
+
+    @property
+    def kept_bytes(self) -> int:
+        """Freed memory that the allocator keeps for reuse."""
+        return min(_KEPT_BYTES_MAX, self.limit_bytes // 32)
+
+    @property
+    def mapped_bytes(self) -> int:
+        """From this size on, a buffer is mapped alone, and unmapped when it is freed."""
+        return min(2 * ORDINARY_REQUEST_BYTES, self.limit_bytes // 128)
+
+    @property
+    def arenas(self) -> int:
+        """Heaps of the allocator. Each keeps freed memory, and reserves 64 MiB of addresses."""
+        return max(1, self.limit_bytes // (512 * MIB))

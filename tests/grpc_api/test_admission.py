@@ -1,0 +1,179 @@
+"""gRPC requests are received in turns, wait for memory, and are shed when that runs out."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from ottla.grpc_api.admission import Admission
+from ottla.model.errors import MessageTooLargeError, ThrottlingQuotaExceededError
+from ottla.model.limits import BATCH_BYTES_MAX, GIB, MIB, REQUEST_BYTES_MAX
+from ottla.model.memory_budget import MemoryBudget
+from ottla.runtime.broker_memory import BrokerMemory
+
+LARGE = bytes(30 * MIB)
+NEVER_MS = 3_600_000
+
+
+class Process:
+    """A broker with 512 MiB, whose use of memory the test sets."""
+
+    def __init__(self, **times_ms: int) -> None:
+        self.used_bytes = 64 * MIB
+        self.memory = BrokerMemory(MemoryBudget(512 * MIB), used_bytes=lambda: self.used_bytes)
+        self.admission = Admission(self.memory, **{"idle_turn_ms": NEVER_MS, **times_ms})
+
+    def calls(self, count: int, *, brings_records: bool = True) -> list[Call]:
+        return [Call(self.admission, brings_records=brings_records) for _ in range(count)]
+
+
+class Call:
+    """A call whose next request is awaited."""
+
+    def __init__(self, admission: Admission, *, brings_records: bool) -> None:
+        self.reception = admission.reception(brings_records=brings_records)
+        self.receive()
+
+    def receive(self) -> None:
+        self.is_read, self.is_copied = asyncio.Event(), asyncio.Event()
+        self.message = asyncio.get_running_loop().create_future()
+        self.received = asyncio.create_task(self.reception.receive(self._read))
+
+    async def _read(self) -> bytes:
+        self.is_read.set()
+        message = await self.message
+        self.is_copied.set()
+        return message
+
+    async def send(self, message: bytes) -> None:
+        self.message.set_result(message)
+        assert await self.received is message
+
+    async def is_rejected(self) -> bool:
+        with pytest.raises(ThrottlingQuotaExceededError, match="no memory to receive"):
+            await self.received
+        return True
+
+
+async def being_read(calls: list[Call]) -> list[bool]:
+    for _ in range(3):
+        await asyncio.sleep(0)
+    return [call.is_read.is_set() for call in calls]
+
+
+def test_the_largest_batch_fits_into_a_request_from_512_mib_on() -> None:
+    assert MemoryBudget(512 * MIB).grpc_message_bytes > BATCH_BYTES_MAX + MIB
+    assert MemoryBudget(GIB).grpc_message_bytes == REQUEST_BYTES_MAX
+
+
+async def test_a_large_request_keeps_its_turn_until_it_is_served() -> None:
+    calls = Process().calls(3)
+    await calls[0].send(LARGE)
+    assert await being_read(calls) == [True, False, False]
+
+    calls[0].reception.release()
+
+    assert await being_read(calls) == [True, True, False]
+
+
+async def test_ordinary_requests_soon_do_not_queue() -> None:
+    process = Process()
+    for call in process.calls(10):
+        await call.send(b"small")
+
+    assert all(await being_read(process.calls(10)))
+
+
+async def test_a_large_request_makes_the_next_ones_take_turns_again() -> None:
+    process = Process()
+    for call, message in zip(process.calls(4), [b"a", b"b", b"c", LARGE], strict=True):
+        await call.send(message)
+        call.reception.release()
+
+    assert await being_read(process.calls(2)) == [True, False]
+
+
+async def test_calls_without_records_need_no_turn() -> None:
+    process = Process()
+    process.calls(2)
+
+    assert all(await being_read(process.calls(5, brings_records=False)))
+
+
+async def test_calls_that_send_nothing_do_not_block_the_others() -> None:
+    *_, last = Process(idle_turn_ms=1).calls(50)
+
+    await last.send(b"small")
+
+
+async def test_a_wait_for_a_turn_has_a_bound() -> None:
+    _, second = Process(wait_max_ms=1).calls(2)
+
+    assert await second.is_rejected()
+
+
+async def test_growing_memory_sheds_new_calls_but_the_oldest_and_spares_streams() -> None:
+    process = Process()
+    stream, oldest, *others = process.calls(4, brings_records=False)
+    await stream.send(b"small")
+    stream.receive()
+    await being_read([])
+
+    process.used_bytes = 256 * MIB
+
+    assert all([await call.is_rejected() for call in others])
+    await oldest.send(b"small")
+    await stream.send(b"small")
+
+
+async def test_streams_are_shed_if_no_new_call_explains_the_growth() -> None:
+    process = Process()
+    (stream,) = process.calls(1)
+    await stream.send(b"small")
+    stream.receive()
+    await being_read([])
+
+    process.used_bytes = 256 * MIB
+
+    assert await stream.is_rejected()
+
+
+async def test_a_broker_that_is_nearly_full_of_other_things_serves_small_requests() -> None:
+    process = Process(wait_max_ms=50)
+    process.used_bytes = 500 * MIB
+    calls = process.calls(3, brings_records=False)
+    _, queued = process.calls(2)
+    assert await queued.is_rejected()  # Memory has been measured many times by now.
+
+    for call in calls:
+        await call.send(b"small")
+
+
+async def test_a_request_that_cannot_be_copied_is_rejected_and_holds_nothing() -> None:
+    process = Process()
+    process.used_bytes = 450 * MIB
+    (call,) = process.calls(1)
+    call.message.set_result(LARGE)
+
+    assert await call.is_rejected()
+    assert process.memory.requests.used_bytes == 0
+    assert await being_read(process.calls(1)) == [True]
+
+
+async def test_a_message_for_a_call_that_has_ended_is_still_taken_from_grpc() -> None:
+    (call,) = Process().calls(1)
+    await call.is_read.wait()
+    call.received.cancel()
+    await asyncio.wait([call.received])
+
+    call.message.set_result(b"late")
+
+    await call.is_copied.wait()
+
+
+async def test_an_announcement_beyond_the_memory_names_the_limit() -> None:
+    reception = Admission(BrokerMemory(MemoryBudget(100 * MIB))).reception(brings_records=True)
+
+    with pytest.raises(MessageTooLargeError, match=f"at most {20 * MIB}"):
+        await reception.announce(21 * MIB)
