@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 from concurrent.futures import Executor, Future
 from types import SimpleNamespace
 
@@ -78,3 +79,13 @@ def test_what_is_still_written_to_is_left_alone() -> None:
     world.disk.flip_bit(world.file(0, ".log"), 65)
 
     assert found_within(world, START_DELAY_MS + 60_000) == []
+
+
+def test_round_over_a_sound_log_ends_and_is_logged_once_per_interval(caplog) -> None:
+    caplog.set_level(logging.INFO, logger="ottla")
+    world = World(segment_bytes=800)
+    world.append_each(60)
+
+    found_within(world, START_DELAY_MS + 120_000)
+
+    assert caplog.messages == ["broker.logs_verified"]

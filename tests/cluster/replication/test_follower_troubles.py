@@ -7,7 +7,7 @@ import pytest
 from ottla.model.errors import InvalidRequestError, NotLeaderOrFollowerError
 from ottla.record.batch import RecordBatch, restamped, with_header
 from tests.cluster.replication.copying import Pair
-from tests.cluster.world import ME, OTHER, batch, until
+from tests.cluster.world import ME, OTHER, START_MS, batch, until
 from tests.storage.world import marker
 
 
@@ -106,3 +106,15 @@ async def test_sync_that_fails_ends_copying_at_once(pair):
 
     await until(lambda: pair.two.directory.failure)
     assert pair.two.partition("orders").following.has_ended
+
+
+async def test_truncation_removes_the_files_of_whole_segments(pair):
+    await depose_with_one_more_record(pair)
+    log = pair.one.partition("orders").log
+    log.roll(now_ms=START_MS)
+    await pair.one.appended(name="orders", acks=1)
+
+    await pair.change(leader=OTHER)
+    await pair.copied()
+
+    assert [name for name in pair.one.disk.list(log.directory) if f"{2:020d}.log" in name] == []

@@ -13,7 +13,12 @@ from ottla.config.addresses import Address
 from ottla.model.errors import BrokerNotAvailableError, StorageError
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
-from ottla.model.limits import FOLLOW_CREDIT_BYTES, FOLLOW_REDIAL_MAX_MS, FOLLOW_REDIAL_MIN_MS
+from ottla.model.limits import (
+    FOLLOW_CREDIT_BYTES,
+    FOLLOW_REDIAL_MAX_MS,
+    FOLLOW_REDIAL_MIN_MS,
+    PARTITIONS_PER_REQUEST_MAX,
+)
 from ottla.model.replacing import replace
 from ottla.replication.follower import Acknowledge, Begin, LinkClosed, LinkOpened
 from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
@@ -86,7 +91,6 @@ class Follower:
         self.directory = DataDirectory(DIRECTORY)
         self.calls = []
         self.rate = None
-        self.dial_ms = 0
         self.fetcher = ReplicaFetcher(
             broker_id=ME,
             incarnation_id=bytes(16),
@@ -103,7 +107,6 @@ class Follower:
         )
 
     async def _dial(self, address):
-        await let_pass(self.dial_ms)
         self.calls.append(Call(address))
         return self.calls[-1]
 
@@ -312,3 +315,50 @@ async def test_catch_up_rate_is_shared_by_lagging_links_and_sent_when_it_changes
         if request.HasField("catch_up_bytes_per_second")
     ]
     assert rates == [1_000, 500, 0]
+
+
+@with_follower
+async def test_partition_added_between_calls_begins_only_with_the_next_call(follower):
+    await follower.follow()
+    follower.calls[0].fail()
+    await let_pass(1)
+
+    replica = await follower.follow()
+
+    assert replica.events == []
+
+
+@with_follower
+async def test_new_call_returns_no_credit_for_batches_of_the_broken_one(follower):
+    await follower.follow()
+    for _ in range(2):
+        follower.calls[-1].send(FOLLOW_CREDIT_BYTES // 4 - 1)
+        await let_pass(1)
+        follower.calls[-1].fail()
+        await let_pass(FOLLOW_REDIAL_MIN_MS + 1)
+
+    assert sum(each.credit_bytes for each in follower.calls[1].requests) == FOLLOW_CREDIT_BYTES
+
+
+def test_broken_call_is_logged(caplog):
+    @with_follower
+    async def break_call(follower):
+        await follower.follow()
+        follower.calls[0].fail()
+        await let_pass(1)
+
+    break_call()
+
+    assert caplog.messages == ["replica.link_ended"]
+
+
+@with_follower
+async def test_acknowledgement_never_precedes_a_begin_that_needs_a_second_message(follower):
+    await follower.follow()
+    for _ in range(PARTITIONS_PER_REQUEST_MAX + 1):
+        follower.fetcher.assign(last := Replica(OTHER, is_in_sync=True))
+    last.call.acknowledge(last, ACKNOWLEDGE)
+    await let_pass(1)
+
+    sizes = [(len(each.begin), len(each.acknowledgements)) for each in follower.calls[0].requests]
+    assert sizes[1:] == [(PARTITIONS_PER_REQUEST_MAX, 0), (1, 1)]

@@ -1,0 +1,138 @@
+"""Replicas in sync and replicas that catch up share messages, and neither starves the other."""
+
+import asyncio
+from types import SimpleNamespace
+
+from ottla.cluster.replication.send_queue import ColdReads, SendQueue
+from ottla.cluster.replication.throttle import ByteRate
+from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, FOLLOW_PARTITIONS_PER_MESSAGE_MAX, MIB
+from ottla.simulation.loop import let_pass, run_in_virtual_time
+
+
+class Replica:
+    """A partition with batches of one size to send."""
+
+    partition = SimpleNamespace(is_leader=True)
+    is_queued = is_removed = holds_read = has_updates = False
+
+    def __init__(self, name, *, batch_bytes, batches=1_000):
+        self.name = name
+        self.is_behind = name == "behind"
+        self._batch_bytes = batch_bytes
+        self._left_bytes = batches * batch_bytes
+
+    @property
+    def has_more(self):
+        return self._left_bytes > 0
+
+    def read(self, *, max_bytes, minimum_one):
+        batches = max(max_bytes // self._batch_bytes, minimum_one)
+        return SimpleNamespace(records=range(min(batches * self._batch_bytes, self._left_bytes)))
+
+    def put(self, response, read):
+        self._left_bytes -= len(read.records)
+        response.append((self.name, len(read.records)))
+
+
+def messages(*replicas, credit_bytes=3 * FOLLOW_MESSAGE_BYTES_MAX, rate=None):
+    """What is sent within a second, as lists of names and sizes."""
+    sent = []
+
+    async def send(queue):
+        while True:
+            sent.append(await queue.next_response())
+
+    async def scenario():
+        queue = SendQueue(readers=None, failed=None, behind_rate=ByteRate())
+        queue.limit_behind(rate)
+        queue.grant(credit_bytes)
+        for replica in replicas:
+            queue.changed(replica)
+        sending = asyncio.create_task(send(queue))
+        await let_pass(1_000)
+        sending.cancel()
+
+    run_in_virtual_time(scenario())
+    return sent
+
+
+def test_quarter_of_each_message_is_left_to_replicas_that_catch_up():
+    sent = messages(Replica("behind", batch_bytes=MIB), Replica("in sync", batch_bytes=MIB))
+
+    assert sent == [[("in sync", 3 * MIB), ("behind", MIB)]] * 3
+
+
+def test_batch_that_exceeds_the_quarter_comes_first_in_the_next_message():
+    sent = messages(
+        Replica("behind", batch_bytes=3 * MIB),
+        Replica("in sync", batch_bytes=MIB),
+        credit_bytes=10 * MIB,
+    )
+
+    first = [("in sync", 3 * MIB)]
+    assert sent == [first, [("behind", 3 * MIB), ("in sync", MIB)], first]
+
+
+def test_busy_partitions_get_equal_turns():
+    sent = messages(Replica("a", batch_bytes=MIB), Replica("b", batch_bytes=MIB))
+
+    assert sent == [[("a", 2 * MIB), ("b", 2 * MIB)]] * 3
+
+
+def test_message_has_a_bounded_number_of_partitions():
+    count = FOLLOW_PARTITIONS_PER_MESSAGE_MAX + 1
+
+    sent = messages(*(Replica("a", batch_bytes=1, batches=1) for _ in range(count)))
+
+    assert [len(message) for message in sent] == [count - 1, 1]
+
+
+def test_rate_limits_only_replicas_that_catch_up():
+    sent = messages(
+        Replica("behind", batch_bytes=100),
+        Replica("in sync", batch_bytes=MIB, batches=8),
+        rate=9_999,
+    )
+
+    def total(wanted):
+        return sum(size for message in sent for name, size in message if name == wanted)
+
+    assert total("in sync") == 8 * MIB
+    assert 9_000 <= total("behind") <= 11_000
+
+
+def test_any_positive_credit_begins_a_message():
+    assert messages(Replica("a", batch_bytes=5, batches=1), credit_bytes=1) == [[("a", 5)]]
+
+
+def test_empty_queue_keeps_its_writer_waiting():
+    async def scenario():
+        queue = SendQueue(readers=None, failed=None, behind_rate=ByteRate())
+        waiting = asyncio.create_task(queue.wait())
+        await let_pass(1_000)
+        return not waiting.done()
+
+    assert run_in_virtual_time(scenario())
+
+
+async def test_removed_partition_is_not_read_from_the_disk():
+    replica = Replica("a", batch_bytes=1)
+    replica.is_removed, replica.cold_read = True, None
+
+    ColdReads(readers=None, was_read=None).add(replica)
+
+    assert replica.cold_read is None
+
+
+def test_setting_a_rate_again_does_not_cancel_a_debt():
+    rate = ByteRate()
+    rate.limit(1_000, now_s=0)
+    rate.spend(5_000)
+
+    rate.limit(1_000, now_s=1)
+
+    assert rate.available(now_s=1) == 0
+
+
+def test_no_rate_means_no_wait():
+    assert ByteRate().wait_s() == 0
