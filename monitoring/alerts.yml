@@ -74,6 +74,14 @@ groups:
         annotations:
           summary: "A write or a sync failed; the broker writes nothing more."
           description: "Replace the disk (docs/operations.md#replacing-a-disk), or restart the broker."
+      - alert: OttlaDiskStalled
+        expr: 'ottla_directory_is_stalled{job=~"ottla.*"} > 0'
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A disk operation does not return; the broker takes no records."
+          description: "Check the disk and its connection (docs/operations.md#a-stalled-disk)."
       - alert: OttlaDiskFull
         expr: 'ottla_directory_is_full{job=~"ottla.*"} > 0'
         for: 1m

@@ -171,6 +171,19 @@ ROWS: Final = {
             ),
         ),
         Signal(
+            "Stalled disks",
+            "ottla_directory_is_stalled{$job}",
+            is_tile=True,
+            alert=Alert(
+                "OttlaDiskStalled",
+                "> 0",
+                "1m",
+                CRITICAL,
+                "a disk operation does not return; the broker takes no records",
+                "[check the disk and its connection](operations.md#a-stalled-disk)",
+            ),
+        ),
+        Signal(
             "Full disks",
             "ottla_directory_is_full{$job}",
             is_tile=True,

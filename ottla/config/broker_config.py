@@ -142,6 +142,7 @@ class StorageConfig(Struct, frozen=True, kw_only=True):
 
     reserve_bytes: int
     """Of the disk, for what makes room."""
+    disk_timeout_ms: int
     retention_check_interval_ms: int
     verification_interval_ms: int
     """0: never."""
@@ -339,6 +340,7 @@ def _assemble(reader: _Reader, default_log_dir: Path) -> BrokerConfig:
             log_dir=reader.path("log.dir") or default_log_dir / f"broker-{node_id}",
             ephemeral=reader.flag("log.ephemeral"),
             reserve_bytes=reader.number("log.disk.reserve.bytes"),
+            disk_timeout_ms=reader.number("log.disk.timeout.ms"),
             retention_check_interval_ms=reader.number("log.retention.check.interval.ms"),
             verification_interval_ms=reader.number("log.verification.interval.ms"),
             verification_bytes_per_second=reader.number("log.verification.max.bytes.per.second"),

@@ -443,6 +443,15 @@ _OWN_ROWS: Final = (
         "emptied and written to again without a restart.",
     ),
     BrokerSetting(
+        key="log.disk.timeout.ms",
+        section=Section.STORAGE,
+        kind=Number(minimum=500, maximum=INT32_MAX, unit="ms"),
+        default="20000",
+        documentation="How long one disk operation, such as a sync, may take before the disk "
+        "counts as stalled. The broker then rejects writes and other brokers lead its partitions, "
+        "until the disk responds again.",
+    ),
+    BrokerSetting(
         key="log.retention.check.interval.ms",
         section=Section.STORAGE,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="ms"),

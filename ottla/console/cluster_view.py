@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.sizes import with_sizes
+from ottla.client.admin.stalled_brokers import describe_if_stalled
 from ottla.client.admin.values import (
     BrokerAddress,
     ClusterDescription,
@@ -49,7 +50,8 @@ class BrokerRow(NamedTuple):
     def state(self) -> str:
         """Return it in a word or two."""
         if self.address.is_fenced:
-            return "not serving"
+            is_stalled = self.description is not None and self.description.has_stalled_disk
+            return "disk trouble" if is_stalled else "not serving"
         if self.address.is_shutting_down:
             return "stopping"
         if self.is_hidden:
@@ -110,7 +112,7 @@ async def brokers_of(admin: Admin, cluster: ClusterDescription) -> list[BrokerRo
 
 async def _described(admin: Admin, broker: BrokerAddress) -> tuple[BrokerDescription | None, bool]:
     if broker.is_fenced:
-        return None, False
+        return await describe_if_stalled(admin, broker.broker_id), False
     try:
         return await admin.describe_broker(broker.broker_id, with_partitions=False), False
     except RefusedError:

@@ -53,7 +53,7 @@ def troubles_of(
             f"Broker {number} is not serving: it has stopped, or is cut off.",
             f"Start it. If it is gone for good: ottla cluster remove {number}.",
         )
-        for number in sorted(away)
+        for number in sorted(away - {each.broker_id for each in described if each.has_stalled_disk})
     ]
     return found + _out_of_sync(topics, away)
 

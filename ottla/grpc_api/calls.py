@@ -36,6 +36,9 @@ AUTHENTICATION_FAILED: Final = Event("grpc.authentication_failed", Severity.WARN
 CANCELLED: Final = "CANCELLED"
 """The ``error`` label of a call that its client gave up."""
 
+SERVED_WHILE_SUSPENDED: Final = "DescribeBroker"
+"""Its response tells operators why the broker is suspended."""
+
 
 class Calls:
     """Shared by the servicers of one server."""
@@ -67,9 +70,12 @@ class Calls:
             return False
         return True
 
-    def refusal(self) -> BrokerNotAvailableError | None:
+    def refusal(self, method: str) -> BrokerNotAvailableError | None:
         """Return why the request that was :meth:`opened` last is not served; ``None``: it is."""
-        if self.gate.state is not GateState.SERVING:
+        state = self.gate.state
+        if state is not GateState.SERVING and not (
+            state is GateState.SUSPENDED and method == SERVED_WHILE_SUSPENDED
+        ):
             return self.gate.refusal()
         if self._under_way > self.calls_max:
             return BrokerNotAvailableError(
@@ -132,7 +138,7 @@ class Call:
         self._started = time.perf_counter()
         self._opened()
         self._calls.opened()
-        refusal = self._calls.refusal() or await self._unidentified()
+        refusal = self._calls.refusal(self._method) or await self._unidentified()
         refusal = refusal or self._one_connection_too_many()
         if refusal is not None:
             try:

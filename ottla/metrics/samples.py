@@ -32,6 +32,7 @@ class DirectorySample(Struct, frozen=True, kw_only=True):
     usable_bytes: int
     has_failed: bool
     is_full: bool = False
+    is_stalled: bool = False
 
 
 class GroupLagSample(NamedTuple):

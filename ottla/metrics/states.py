@@ -110,6 +110,7 @@ _DIRECTORY_GAUGES: Final = (
     ("total_bytes", "Size of the disk that holds the directory."),
     ("usable_bytes", "Bytes of that disk which this broker may still use."),
     ("is_full", "1 if the directory takes no records until there is room again."),
+    ("is_stalled", "1 while a disk operation has taken longer than log.disk.timeout.ms."),
     ("has_failed", "1 if the directory failed and takes no writes until the broker restarts."),
 )
 

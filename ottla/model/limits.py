@@ -277,7 +277,7 @@ DISK_GROWTH_INTERVAL_MS: Final = 60_000
 
 DISK_ROOM_STEADY_MS: Final = 5_000
 DISK_ROOM_STEADY_MAX_MS: Final = 5 * 60_000
-"""For so long a disk that was full must have room before its broker leads again, doubling."""
+"""For so long a disk that was full or stalled must work before its broker leads again, doubling."""
 
 LEAVE_TIMEOUT_MS: Final = 5_000
 """For others to take over what a broker leads: several elections of the quorum."""

@@ -14,6 +14,8 @@ lately, some give theirs back when others need one. The user of the file does no
   read as long as it has its descriptor, and is missing afterwards.
 * If the process has no descriptor left for anything else that is done with files, such as
   writing a checkpoint, some are taken back, and it is done again.
+* Calls that wait for the disk are listed in :attr:`OpenFiles.calls` while they run. Appends are
+  not: they go to the page cache, and are on the hot path.
 
 Threads: what is used again and again takes no lock. A writer says that it writes before it looks
 for the descriptor, and the thread that takes one away looks for writers after it has done so; one
@@ -27,10 +29,12 @@ import errno
 import threading
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
 from ottla.model.limits import DESCRIPTORS_TAKEN_BACK, FILES_LOOKED_AT_FOR_DESCRIPTOR
+from ottla.runtime.disk_waits import DiskCalls
 from ottla.runtime.file_errors import NO_DESCRIPTOR
 from ottla.runtime.files import Buffer, DirectoryLock, File, FileSystem
 
@@ -103,13 +107,17 @@ class OpenFile:
     def truncate(self, size: int) -> None:
         self.is_writing = True
         try:
-            (self.inner or self._all.reopened(self)).truncate(size)
+            inner = self.inner or self._all.reopened(self)
+            self._all.calls.run("a truncation", self.path_now, partial(inner.truncate, size))
         finally:
             self.used = True
             self.changes += 1
             self.is_writing = False
 
     def read_at(self, position: int, size: int) -> bytes:
+        return self._all.calls.run("a read", self.path_now, partial(self._read_at, position, size))
+
+    def _read_at(self, position: int, size: int) -> bytes:
         inner = self.inner
         if inner is not None:
             self.used = True
@@ -141,7 +149,7 @@ class OpenFile:
         if self.failure is not None:
             raise self.failure
         changes = self.changes
-        held.sync()
+        self._all.calls.run("a sync", self.path_now, held.sync)
         self.changes_synced = changes
 
     def close(self) -> None:
@@ -156,6 +164,7 @@ class OpenFiles:
         assert descriptors_max > 0, descriptors_max
         self._file_system = file_system
         self._descriptors_max = descriptors_max
+        self.calls = DiskCalls()
         self._lock = threading.RLock()
         self._with_descriptor: OrderedDict[OpenFile, None] = OrderedDict()
         self._by_directory: dict[Path, set[OpenFile]] = {}
@@ -173,34 +182,38 @@ class OpenFiles:
     def open(self, path: Path, *, create: bool = False) -> OpenFile:
         with self._lock:
             self._make_room()
-            inner = self._sparing(lambda: self._file_system.open(path, create=create))
+            inner = self._sparing(
+                "opening a file", path, partial(self._file_system.open, create=create)
+            )
             file = OpenFile(path, inner, self)
             self._with_descriptor[file] = None
             self._by_directory.setdefault(path.parent, set()).add(file)
             return file
 
     def read(self, path: Path) -> bytes:
-        return self._sparing(lambda: self._file_system.read(path))
+        return self._sparing("a read", path, self._file_system.read)
 
     def replace(self, path: Path, content: bytes) -> None:
         with self._lock:
             replaced = self._at(path)
-        self._sparing(lambda: self._file_system.replace(path, content))
+        self._sparing("replacing a file", path, lambda at: self._file_system.replace(at, content))
         self._lost_their_names(replaced)
 
     def exists(self, path: Path) -> bool:
         return self._file_system.exists(path)
 
     def list(self, path: Path) -> Sequence[str]:
-        return self._sparing(lambda: self._file_system.list(path))
+        return self._sparing("listing a directory", path, self._file_system.list)
 
     def make_directory(self, path: Path) -> None:
-        self._file_system.make_directory(path)
+        self.calls.run(
+            "creating a directory", path, partial(self._file_system.make_directory, path)
+        )
 
     def rename(self, source: Path, target: Path) -> None:
         with self._lock:
             replaced = self._at(target)
-            self._file_system.rename(source, target)
+            self.calls.run("a rename", source, partial(self._file_system.rename, source, target))
             self._lost_their_names(replaced)
             for file in self._at(source):
                 self._move(file, target)
@@ -210,14 +223,14 @@ class OpenFiles:
     def remove(self, path: Path) -> None:
         with self._lock:
             removed = [*self._at(path), *self._by_directory.get(path, ())]
-        self._sparing(lambda: self._file_system.remove(path))
+        self._sparing("removing a file", path, self._file_system.remove)
         self._lost_their_names(removed)
 
     def sync_directory(self, path: Path) -> None:
-        self._sparing(lambda: self._file_system.sync_directory(path))
+        self._sparing("a sync", path, self._file_system.sync_directory)
 
     def lock(self, directory: Path) -> DirectoryLock:
-        return self._sparing(lambda: self._file_system.lock(directory))
+        return self._sparing("locking the directory", directory, self._file_system.lock)
 
     def modified_ms(self, path: Path) -> int | None:
         return self._file_system.modified_ms(path)
@@ -241,7 +254,7 @@ class OpenFiles:
                         errno.ENOENT, "the file was removed", str(file.path_now)
                     )
                 self._make_room()
-                file.inner = self._sparing(lambda: self._file_system.open(file.path_now))
+                file.inner = self._sparing("opening a file", file.path_now, self._file_system.open)
                 self._with_descriptor[file] = None
             file.used = True
             return file.inner
@@ -272,8 +285,9 @@ class OpenFiles:
 
     # --- Descriptors; with the lock -----------------------------------------------------------
 
-    def _sparing(self, work: Callable[[], Result]) -> Result:
+    def _sparing(self, operation: str, path: Path, call: Callable[[Path], Result]) -> Result:
         """Do what needs a descriptor for a moment; if there is none, take some back first."""
+        work = partial(self.calls.run, operation, path, partial(call, path))
         try:
             return work()
         except OSError as error:
@@ -319,7 +333,7 @@ class OpenFiles:
         if file.is_writing:
             return False
         try:
-            inner.sync()
+            self.calls.run("a sync", file.path_now, inner.sync)
         except OSError as error:
             file.failure = error
         file.changes_synced = changes

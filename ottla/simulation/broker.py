@@ -205,6 +205,12 @@ class _NoKafka:
     ) -> None:
         """Serve no client."""
 
+    def suspend(self) -> None:
+        """Have no connections to drop."""
+
+    def resume(self) -> None:
+        """Have no connections to accept."""
+
     async def stop(self, *, grace_ms: int) -> None:
         """Have nothing to stop."""
 

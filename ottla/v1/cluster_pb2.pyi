@@ -148,7 +148,7 @@ class KafkaListener(_message.Message):
     def __init__(self, name: _Optional[str] = ..., host: _Optional[str] = ..., port: _Optional[int] = ..., security_protocol: _Optional[str] = ..., any_address: _Optional[bool] = ...) -> None: ...
 
 class LogDirectory(_message.Message):
-    __slots__ = ("path", "error", "total_bytes", "usable_bytes", "partitions", "full", "kept_truncations")
+    __slots__ = ("path", "error", "total_bytes", "usable_bytes", "partitions", "full", "kept_truncations", "stalled")
     PATH_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     TOTAL_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -156,6 +156,7 @@ class LogDirectory(_message.Message):
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     FULL_FIELD_NUMBER: _ClassVar[int]
     KEPT_TRUNCATIONS_FIELD_NUMBER: _ClassVar[int]
+    STALLED_FIELD_NUMBER: _ClassVar[int]
     path: str
     error: _types_pb2.Error
     total_bytes: int
@@ -163,7 +164,8 @@ class LogDirectory(_message.Message):
     partitions: _containers.RepeatedCompositeFieldContainer[HostedPartition]
     full: bool
     kept_truncations: _containers.RepeatedCompositeFieldContainer[KeptTruncation]
-    def __init__(self, path: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., total_bytes: _Optional[int] = ..., usable_bytes: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[HostedPartition, _Mapping]]] = ..., full: _Optional[bool] = ..., kept_truncations: _Optional[_Iterable[_Union[KeptTruncation, _Mapping]]] = ...) -> None: ...
+    stalled: bool
+    def __init__(self, path: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., total_bytes: _Optional[int] = ..., usable_bytes: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[HostedPartition, _Mapping]]] = ..., full: _Optional[bool] = ..., kept_truncations: _Optional[_Iterable[_Union[KeptTruncation, _Mapping]]] = ..., stalled: _Optional[bool] = ...) -> None: ...
 
 class KeptTruncation(_message.Message):
     __slots__ = ("path", "partition", "first_offset", "size_bytes")

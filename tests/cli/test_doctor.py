@@ -25,6 +25,7 @@ from ottla.model.administration import (
     QuorumDescription,
     QuorumNode,
 )
+from ottla.model.errors import DiskStalledError
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
 
@@ -342,3 +343,15 @@ def test_name_of_a_group_does_not_steer_the_terminal() -> None:
     facts = behind("a\n\x1b[2J")
 
     assert all(line.isprintable() for line in report(facts, examine(facts)))
+
+
+def test_broker_that_is_fenced_for_a_stalled_disk_is_reported_with_that_reason() -> None:
+    stall = DiskStalledError("the disk that holds /data is stalled")
+    directory = LogDirectory("/data", stall, 1000 * GB, 500 * GB, (), is_stalled=True)
+    answer = replace(answered(0), broker=replace(answered(0).broker, log_directories=(directory,)))
+    cluster = replace(SOUND.cluster, brokers=(replace(BROKERS[0], is_fenced=True), *BROKERS[1:]))
+
+    found = only(replace(SOUND, cluster=cluster, answers={**SOUND.answers, 0: answer}))
+
+    assert found.severity is Severity.ERROR
+    assert found.problem == "Broker 0 takes no records: the disk that holds /data is stalled."

@@ -51,6 +51,7 @@ LOOKED_UP = {
     "http.listen": "test_broker",
     "listen.host": "test_listen_host",
     "listener.security.protocol.map": "test_kafka_listeners",
+    "log.disk.timeout.ms": "test_stalled_disk",
     "max.connections": "test_listeners",
     "max.connections.per.ip": "test_listeners",
     "ssl.ca.location": "test_tls",

@@ -60,6 +60,25 @@ def test_directory_that_vanishes_has_failed_and_takes_no_replica(jobs, tmp_path)
             admin.delete_topics(["web"])
 
 
+def make_pipe(path):
+    with suppress(FileExistsError):
+        os.mkfifo(path)
+    return path.is_fifo()
+
+
+def test_open_that_never_returns_stalls_the_disk(jobs, tmp_path):
+    job = jobs["broken"]
+    settings = ("log.flush.offset.checkpoint.interval.ms=100", "log.disk.timeout.ms=2000")
+    with broker_of(job, tmp_path, *settings) as broker, Admin(broker.grpc_address) as admin:
+        job.wait_for('ottla_directory_is_stalled{job="$job"} == 0')
+        with job.causing("OttlaDiskStalled"):
+            # Opening a pipe for writing blocks until it has a reader.
+            while not make_pipe(tmp_path / "replication-offset-checkpoint.tmp"):
+                pass  # the broker is writing that checkpoint right now
+            admin.create_topics([NewTopic("web")])
+        broker.kill()
+
+
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can mount a disk of a chosen size")
 def test_disk_that_is_filled_raises_all_three_alerts(jobs, tmp_path):
     job, disk = jobs["small"], SmallDisk(tmp_path / "disk")

@@ -24,7 +24,7 @@ from ottla.client.admin.values import (
     ReportedLog,
     TopicDescription,
 )
-from ottla.model.administration import BrokerDescription, QuorumDescription
+from ottla.model.administration import BrokerDescription, LogDirectory, QuorumDescription
 from ottla.model.ids import NO_BROKER
 
 CERTIFICATE_WARNING_MS: Final = 30 * 86_400_000
@@ -96,6 +96,16 @@ class KeptStatus:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class DiskStatus:
+    """A data directory that takes no records."""
+
+    broker_id: int
+    state: str
+    """``stalled``, ``full`` or ``failed``."""
+    reason: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class QuorumStatus:
     """Who keeps the metadata, as the broker that was asked sees it."""
 
@@ -142,12 +152,16 @@ class ClusterStatus:
     metadata_level: int
     latest_metadata_level: int
     """Above ``metadata_level`` while an upgrade is not finished."""
+    disks: tuple[DiskStatus, ...] = ()
+    """Those that take no records, on the brokers that responded."""
 
     @property
     def is_available(self) -> bool:
         """Whether everything can be written, read and administrated."""
         has_controller = self.controller_id != NO_BROKER and self.quorum.has_majority
-        return has_controller and not self.offline_partitions
+        stalled = {disk.broker_id for disk in self.disks if disk.state == "stalled"}
+        leads_stalled = any(each.leaders for each in self.brokers if each.broker_id in stalled)
+        return has_controller and not self.offline_partitions and not leads_stalled
 
 
 def cluster_status(
@@ -199,6 +213,12 @@ def cluster_status(
             for directory in broker.log_directories
             for kept in directory.kept_truncations
         ),
+        disks=tuple(
+            DiskStatus(broker_id=broker.broker_id, state=_disk_state(each), reason=str(each.error))
+            for broker in described
+            for each in broker.log_directories
+            if each.error is not None
+        ),
         quorum=QuorumStatus(
             leader_id=quorum.leader_id,
             term=quorum.term,
@@ -207,6 +227,12 @@ def cluster_status(
             wiped=tuple(node.broker_id for node in quorum.nodes if node.offered_directory_id),
         ),
     )
+
+
+def _disk_state(directory: LogDirectory) -> str:
+    if directory.is_stalled:
+        return "stalled"
+    return "full" if directory.is_full else "failed"
 
 
 def _is_under_replicated(partition: PartitionDescription) -> bool:

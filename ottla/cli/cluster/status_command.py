@@ -14,7 +14,8 @@ from ottla.cli.cluster.status_output import print_status, print_status_json
 from ottla.cli.connection import Connection
 from ottla.cli.output import say
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.values import ClusterDescription, ReportedLog
+from ottla.client.admin.stalled_brokers import describe_if_stalled
+from ottla.client.admin.values import BrokerAddress, ClusterDescription, ReportedLog
 from ottla.model.administration import BrokerDescription
 from ottla.model.errors import OttlaError
 
@@ -81,15 +82,16 @@ async def _describe_brokers(
 ) -> Sequence[BrokerDescription]:
     """Return what the brokers that answer at once say of themselves."""
 
-    async def describe(broker_id: int) -> BrokerDescription | None:
+    async def describe(broker: BrokerAddress) -> BrokerDescription | None:
+        if broker.is_fenced:
+            return await describe_if_stalled(admin, broker.broker_id)
         try:
             async with asyncio.timeout(_DESCRIBE_TIMEOUT_S):
-                return await admin.describe_broker(broker_id, with_partitions=False)
+                return await admin.describe_broker(broker.broker_id, with_partitions=False)
         except (OttlaError, TimeoutError):
             return None
 
-    serving = [broker.broker_id for broker in cluster.brokers if not broker.is_fenced]
-    answers = await asyncio.gather(*map(describe, serving))
+    answers = await asyncio.gather(*map(describe, cluster.brokers))
     return [answer for answer in answers if answer is not None]
 
 

@@ -6,6 +6,7 @@ pipe, one line for each of these, its kind first, tabs between the cells::
     cluster             ID  controller  topics  partitions  under-replicated  offline  moving
     quorum              leader  term  voters  linked voters
     broker              id  address  rack  state  leaders  replicas  part in the quorum
+    disk                id of a broker  stalled, full or failed  reason
     offline             partition  leader  replicas  in sync
     under-replicated    (likewise)
     upgrade             metadata level  latest level  versions of the brokers   (if not finished)
@@ -52,6 +53,8 @@ def print_status(status: ClusterStatus) -> None:
     print_table(
         _BROKER_COLUMNS, [_broker_row(status, index) for index in range(len(status.brokers))]
     )
+    for disk in status.disks:
+        print(f"Broker {disk.broker_id} takes no records: {disk.reason}.")
     for broker_id, day in _certificates(status):
         print(f"The certificate of broker {broker_id} ends on {day}: renew it (ottla certs renew).")
     for kind, partitions in _troubles(status):
@@ -184,6 +187,8 @@ def _lines(status: ClusterStatus) -> Iterable[Sequence[object]]:
     )
     for index in range(len(status.brokers)):
         yield ("broker", *_broker_row(status, index))
+    for disk in status.disks:
+        yield "disk", disk.broker_id, disk.state, disk.reason
     for certificate in _certificates(status):
         yield ("certificate", *certificate)
     for kind, partitions in _troubles(status):

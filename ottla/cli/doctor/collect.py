@@ -15,8 +15,9 @@ from ottla.cli.doctor.machine_checks import GRPC
 from ottla.client.addresses import Address, parse_addresses
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.groups import GroupDescription
+from ottla.client.admin.stalled_brokers import describe_if_stalled
 from ottla.client.admin.transactions import TransactionDescription
-from ottla.client.admin.values import ClusterDescription, TopicDescription
+from ottla.client.admin.values import BrokerAddress, ClusterDescription, TopicDescription
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import OttlaError
 from ottla.model.ids import NO_BROKER, TopicPartition
@@ -75,12 +76,13 @@ class Collector:
             self._transactions(),
             self._seen("recent changes", admin.list_recent_changes()),
         )
+        serving = [number for number, each in answers.items() if not each.broker.has_stalled_disk]
         settings, endpoints, rebalancing_ms, backlogs, broker_settings = await asyncio.gather(
             self._settings(topics or ()),
             _try_all(_endpoints(cluster, answers)),
             self._rebalancing(groups),
             self._backlogs(groups, topics or ()),
-            _each(list(answers), self._broker_settings),
+            _each(serving, self._broker_settings),
         )
         return Facts(
             now_ms=_now_ms(),
@@ -95,7 +97,7 @@ class Collector:
             rebalancing_ms=rebalancing_ms,
             transactions=tuple(transactions),
             backlogs=backlogs,
-            broker_settings=dict(zip(answers, broker_settings, strict=True)),
+            broker_settings=dict(zip(serving, broker_settings, strict=True)),
             recent_changes=tuple(changes or ()),
             unseen=tuple(self._unseen),
         )
@@ -112,15 +114,17 @@ class Collector:
         return None
 
     async def _brokers(self, cluster: ClusterDescription) -> dict[int, Answered]:
-        async def ask(broker_id: int) -> Answered | None:
-            asked_at_ms = _now_ms()
-            broker = await self._seen(f"broker {broker_id}", self._admin.describe_broker(broker_id))
+        async def ask(address: BrokerAddress) -> Answered | None:
+            admin, broker_id, asked_at_ms = self._admin, address.broker_id, _now_ms()
+            if address.is_fenced:
+                broker = await describe_if_stalled(admin, broker_id)
+            else:
+                broker = await self._seen(f"broker {broker_id}", admin.describe_broker(broker_id))
             if broker is None:
                 return None
             return Answered(broker=broker, asked_at_ms=asked_at_ms, answered_at_ms=_now_ms())
 
-        serving = [each.broker_id for each in cluster.brokers if not each.is_fenced]
-        answers = await _each(serving, ask)
+        answers = await _each(cluster.brokers, ask)
         return {each.broker.broker_id: each for each in answers if each is not None}
 
     async def _settings(self, topics: Sequence[TopicDescription]) -> dict[str, dict[str, str]]:
@@ -255,8 +259,9 @@ def _endpoints(
     found = []
     for broker in cluster.brokers:
         answer = answers.get(broker.broker_id)
-        if not broker.is_fenced:
-            found.append((broker.broker_id, GRPC, broker.address))
+        if broker.is_fenced:
+            continue
+        found.append((broker.broker_id, GRPC, broker.address))
         for listener in () if answer is None else answer.broker.kafka_listeners:
             # A client that came by another address of the machine goes on with that.
             host = broker.address.host if listener.any_address else listener.host

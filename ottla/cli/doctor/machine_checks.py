@@ -114,6 +114,14 @@ def check_disks(facts: Facts) -> Iterator[Finding]:
         growth = None if machine is None else machine.disk_growth_bytes_per_hour
         for directory in answer.broker.log_directories:
             where = f"The disk of broker {broker_id} with {directory.path}"
+            if directory.is_stalled:
+                yield Finding(
+                    severity=Severity.ERROR,
+                    check="disks",
+                    problem=f"Broker {broker_id} takes no records: {directory.error}.",
+                    remedy="The broker resumes when the disk responds; otherwise replace the disk.",
+                )
+                continue
             if directory.error is not None and not directory.is_full:
                 yield Finding(
                     severity=Severity.ERROR,

@@ -2,7 +2,8 @@
 
 Nothing is printed before everything listens. The first SIGINT or SIGTERM stops the broker in good
 order, in the middle of its start as well; the second does not wait any longer. Being stopped is how
-a broker ends, so that is status 0; a broker that ends by itself is status 1.
+a broker ends, so that is status 0; a broker that ends by itself, or cannot close its logs
+because its disk is stalled, is status 1.
 
 A broker that ``ottla up`` supervises also stops when its standard input ends, which is what the
 supervisor holds: then all brokers of the cluster stop together, or their supervisor has died and no
@@ -30,7 +31,7 @@ from ottla.cli.server.console import console_of
 from ottla.cli.server.ports import Endpoint, check_port
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig, TlsConfig
-from ottla.model.errors import OttlaError
+from ottla.model.errors import DiskStalledError, OttlaError
 from ottla.runtime.garbage import collect_all_only_after_growth
 from ottla.runtime.logging import Event, Format, Severity, configure, emit
 from ottla.runtime.memory import keep_freed_memory
@@ -80,7 +81,7 @@ def serve(
         serving = _Serving(
             config, as_json=as_json, supervised=supervised, administrator=administrator
         )
-        uvloop.run(serving.run())
+        uvloop.run(_exit_if_stalled(serving))
     except OttlaError as error:
         raise CommandError(f"{error}{_as_whom(error.__cause__)}") from error
     except BlockingIOError as error:
@@ -91,6 +92,17 @@ def serve(
     except OSError as error:
         raise CommandError(_reason(config, error)) from error
     return 0
+
+
+async def _exit_if_stalled(serving: _Serving) -> None:
+    try:
+        await serving.run()
+    except DiskStalledError as error:
+        # An ordinary exit would wait for the threads that the disk blocks.
+        say(f"ottla: {error}")
+        sys.stdout.flush()
+        sys.stderr.flush()
+        os._exit(1)
 
 
 def _reason(config: BrokerConfig, error: OSError) -> str:

@@ -108,10 +108,19 @@ class Admin(BlockingClient):
         return self._call(self._admin.describe_cluster)
 
     def describe_broker(
-        self, broker_id: int | None = None, *, with_partitions: bool = True
+        self,
+        broker_id: int | None = None,
+        *,
+        with_partitions: bool = True,
+        include_fenced: bool = False,
     ) -> BrokerDescription:
         """Describe a broker, asking it; ``None``: whichever answers first."""
-        return self._call(self._admin.describe_broker, broker_id, with_partitions=with_partitions)
+        return self._call(
+            self._admin.describe_broker,
+            broker_id,
+            with_partitions=with_partitions,
+            include_fenced=include_fenced,
+        )
 
     def describe_quorum(self, broker_id: int | None = None) -> QuorumDescription:
         """Describe the metadata quorum as a broker sees it; ``None``: whichever answers first."""

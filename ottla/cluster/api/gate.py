@@ -3,10 +3,14 @@
 ::
 
     STARTING ──open()──► SERVING ──close()──► STOPPING
+                          │   ▲
+                suspend() ▼   │ resume()
+                        SUSPENDED
 
 While the gate is not open, requests are refused with ``BROKER_NOT_AVAILABLE``, which clients retry.
 Closing wakes the requests that stay open for long -- streams and long polls -- so that they end by
-themselves and in order, rather than be cut off.
+themselves and in order, rather than be cut off. So does suspending, which a broker of a cluster
+does while its disk is stalled.
 """
 
 from __future__ import annotations
@@ -24,6 +28,7 @@ class GateState(Enum):
 
     STARTING = "starting"
     SERVING = "serving"
+    SUSPENDED = "suspended"
     STOPPING = "stopping"
 
 
@@ -43,6 +48,7 @@ class Gate:
     def __init__(self) -> None:
         self._state = GateState.STARTING
         self._closing = asyncio.Event()
+        self._suspension: str | None = None
 
     @property
     def state(self) -> GateState:
@@ -57,7 +63,22 @@ class Gate:
     def open(self) -> None:
         """Let requests in."""
         assert self._state is GateState.STARTING, self._state
-        self._state = GateState.SERVING
+        self._state = GateState.SERVING if self._suspension is None else GateState.SUSPENDED
+
+    def suspend(self, reason: str) -> None:
+        """Let nothing in until :meth:`resume`, and wake those who wait."""
+        self._suspension = reason
+        self._closing.set()
+        if self._state is GateState.SERVING:
+            self._state = GateState.SUSPENDED
+
+    def resume(self) -> None:
+        """End the suspension; a gate that was closed meanwhile stays closed."""
+        self._suspension = None
+        if self._state is not GateState.STOPPING:
+            self._closing.clear()
+        if self._state is GateState.SUSPENDED:
+            self._state = GateState.SERVING
 
     def close(self) -> None:
         """Let nothing in any more, and wake those who wait. Harmless if closed already."""
@@ -71,12 +92,13 @@ class Gate:
 
     def refusal(self) -> BrokerNotAvailableError:
         """Return what a request gets that comes at this time, or is ended by it."""
+        why = "" if self._suspension is None else f" ({self._suspension})"
         return BrokerNotAvailableError(
-            f"the broker is {self._state.value}; try again, here or at another broker"
+            f"the broker is {self._state.value}{why}; try again, here or at another broker"
         )
 
     async def wait_closing(self) -> None:
-        """Wait until the broker stops."""
+        """Wait until the broker stops or is suspended."""
         await self._closing.wait()
 
 

@@ -3,7 +3,7 @@
 Here they would only be refused; and no write need wait any longer for this broker to have it. What
 no other broker can lead stays, to be read. When there is room again, the broker is back in sync and
 leads as before, after some time: a disk on which there is room now and then should not have
-partitions change their leader each time.
+partitions change their leader each time. A stalled disk is handled by :mod:`.stall_handoff`.
 """
 
 from __future__ import annotations
@@ -50,14 +50,18 @@ class LeadingByRoom:
         while True:
             await self._until(in_trouble=True)
             while not await self._has_steady_room():
-                if self._directory.trouble is not None and not self._has_left:
+                if self._is_unwritable and not self._has_left:
                     await self._membership.leave(timeout_ms=LEAVE_TIMEOUT_MS, stops=False)
                     # It may not be known here, or not be so for long: a broker that was fenced
                     # comes back as if nothing were wrong.
                     await self._until(in_trouble=False, timeout_ms=LEAVE_INTERVAL_MS)
-            while self._has_left and self._directory.trouble is None:
+            while self._has_left and not self._is_unwritable:
                 await self._come_back()
             self._steady_ms = min(2 * self._steady_ms, DISK_ROOM_STEADY_MAX_MS)
+
+    @property
+    def _is_unwritable(self) -> bool:
+        return self._directory.is_full or self._directory.failure is not None
 
     @property
     def _has_left(self) -> bool:
@@ -66,7 +70,7 @@ class LeadingByRoom:
 
     async def _has_steady_room(self) -> bool:
         """Wait for a while; return whether records could be written all the time."""
-        if self._directory.trouble is not None:
+        if self._is_unwritable:
             if self._has_left:
                 await self._until(in_trouble=False, timeout_ms=LEAVE_INTERVAL_MS)
             return False
@@ -82,7 +86,7 @@ class LeadingByRoom:
         """Wait until the directory is in trouble, or out of it; return whether it was in time."""
         try:
             async with asyncio.timeout(None if timeout_ms is None else timeout_ms / 1000):
-                while (self._directory.trouble is not None) is not in_trouble:
+                while self._is_unwritable is not in_trouble:
                     self._changed.clear()
                     await self._changed.wait()
         except TimeoutError:

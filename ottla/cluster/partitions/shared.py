@@ -43,8 +43,13 @@ class Waiters(Struct, frozen=True):
         for each in (self.commits, self.reads, self.stable_reads, self.deletions):
             each.fail(topic_partition, reason)
 
+    def fail_writers(self, reason: OttlaError) -> None:
+        """Fail all requests that wait for a sync, because the disk is stalled."""
+        self.commits.fail_all(reason)
+        self.deletions.fail_all(reason)
+
     def refuse_readers(self, reason: OttlaError) -> None:
-        """Fail all reads that wait, because the broker stops."""
+        """Fail all reads that wait, because the broker stops or is suspended."""
         self.reads.fail_all(reason)
         self.stable_reads.fail_all(reason)
 

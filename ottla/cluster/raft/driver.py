@@ -46,6 +46,7 @@ from ottla.model.limits import (
     RAFT_WAITING_BYTES_MAX,
     RAFT_WAITING_MESSAGES_MAX,
 )
+from ottla.runtime.disk_waits import DiskWait
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.worker import NOTHING, Nothing, Rounds, Worker, WorkerThread
 
@@ -151,6 +152,9 @@ class RaftDriver:
         self._notes_to_deliver: deque[_Notes] = deque()
         self._arrived = asyncio.Event()
         self._ended = False
+        # Written by the Raft thread, read by the event loop:
+        self._progress = 0
+        self._is_in_round = False
         # On the Raft thread only:
         self._notes = _Notes()
         self._waits_for_room = False
@@ -192,6 +196,13 @@ class RaftDriver:
         """Close the engine, which answers what is outstanding; :meth:`run` then returns."""
         self._may_not_wait.set()
         self._worker.put(None)
+
+    def waits(self) -> list[DiskWait]:
+        """Return what the running node is waiting for; each round counts as progress."""
+        has_work = self._is_in_round or self._worker.waiting()
+        if self._ended or not self._progress or not has_work:
+            return []
+        return [DiskWait("a write to the metadata log", self._progress)]
 
     async def propose(self, entry: bytes, *, timeout_ms: int) -> Proposed:
         """Propose ``entry`` and wait for the outcome.
@@ -284,6 +295,7 @@ class RaftDriver:
         if not self._waits_for_room:
             emit(WAITS_FOR_ROOM, reason=str(error))
         self._waits_for_room = True
+        self._progress += 1  # the disk is full, but it responds
         self._may_not_wait.wait(ROOM_INTERVAL_MS / 1000)
 
     def _drive(self, engine: QuorumNode) -> Rounds[Request]:
@@ -297,7 +309,11 @@ class RaftDriver:
                 engine.tick()
                 self._observe(engine)
                 wait_ms = max(TICK_INTERVAL_MS, engine.idle_ms() + 1)
-                running = self._serve(engine, (yield wait_ms / 1000))
+                self._progress += 1
+                self._is_in_round = False
+                request = yield wait_ms / 1000
+                self._is_in_round = True
+                running = self._serve(engine, request)
         finally:
             engine.close()
             self._observe(engine)

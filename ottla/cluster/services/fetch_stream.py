@@ -172,7 +172,7 @@ class BrokerFetchStream:
         try:
             while not self._closed:
                 collected = await self._collect()
-                if self._gate.is_closing:
+                if self._gate.is_closing or stopping.done():  # a suspension may be over by now
                     raise self._gate.refusal()
                 if collected:
                     yield collected

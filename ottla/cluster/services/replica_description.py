@@ -82,6 +82,7 @@ class ReplicaDescription:
                 path=str(self._directory.path),
                 error=self._directory.trouble,
                 is_full=self._directory.is_full,
+                is_stalled=self._directory.stall is not None,
                 kept_truncations=self._kept_truncations(),
                 total_bytes=total_bytes,
                 usable_bytes=usable_bytes,
@@ -108,6 +109,7 @@ class ReplicaDescription:
                     total_bytes=total_bytes,
                     usable_bytes=usable_bytes,
                     has_failed=self._directory.failure is not None,
+                    is_stalled=self._directory.stall is not None,
                     is_full=self._directory.is_full,
                 )
             ],

@@ -83,6 +83,7 @@ class KafkaServer:
         self._by_listener: Counter[str] = Counter()
         self._connections: dict[int, KafkaConnection] = {}
         self._next_number = 0
+        self._is_suspended = False
         self._shared: Shared | None = None
         self._listeners = [
             Listener(
@@ -179,6 +180,16 @@ class KafkaServer:
             if index % KAFKA_SWEEP_BATCH_MAX == 0:
                 await asyncio.sleep(0)
 
+    def suspend(self) -> None:
+        """Drop all connections, and new ones until :meth:`resume`; clients use other brokers."""
+        self._is_suspended = True
+        for connection in list(self._connections.values()):
+            connection.abort()
+
+    def resume(self) -> None:
+        """Accept connections again."""
+        self._is_suspended = False
+
     def close(self) -> None:
         """Accept no more connections. Harmless if closed already."""
         for listener in self._listeners:
@@ -203,6 +214,8 @@ class KafkaServer:
     # --- Connections ---
 
     def _admit(self, listener: str, host: str) -> int | None:
+        if self._is_suspended:
+            return None
         if (
             len(self._admitted) >= self._connections_max
             or self._by_host[host] >= self._limits.connections_per_ip_max
@@ -245,9 +258,12 @@ class KafkaServer:
         assert self._shared is not None
         if connection.listener in self._with_sasl:
             connection = replace(connection, sasl=SaslSession(self._sasl))
-        return KafkaConnection(
-            self._shared, connection, made=self._connections.__setitem__, gone=self._release
-        )
+        return KafkaConnection(self._shared, connection, made=self._made, gone=self._release)
+
+    def _made(self, number: int, connection: KafkaConnection) -> None:
+        self._connections[number] = connection
+        if self._is_suspended:  # since it was admitted, during its TLS handshake
+            asyncio.get_running_loop().call_soon(connection.abort)
 
     def _registered(self, listener: Listener) -> BrokerListener:
         config, address = listener.config, listener.address

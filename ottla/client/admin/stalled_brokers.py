@@ -1,0 +1,26 @@
+"""Finds out whether a broker is fenced because its disk is stalled. Only that broker knows."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+from ottla.client.admin.admin import Admin
+from ottla.model.administration import BrokerDescription
+from ottla.model.errors import OttlaError
+
+FENCED_BROKER_TIMEOUT_S: Final = 2.0
+"""Most fenced brokers are down, and those on an unreachable machine never respond."""
+
+
+async def describe_if_stalled(admin: Admin, broker_id: int) -> BrokerDescription | None:
+    """Describe a fenced broker; ``None`` unless it responds and reports a stalled disk."""
+    try:
+        async with asyncio.timeout(FENCED_BROKER_TIMEOUT_S):
+            broker = await admin.describe_broker(
+                broker_id, with_partitions=False, include_fenced=True
+            )
+    except (OttlaError, TimeoutError):
+        return None
+    # Another broker may have taken over the address.
+    return broker if broker.broker_id == broker_id and broker.has_stalled_disk else None

@@ -1,0 +1,77 @@
+"""Takes the broker out of its cluster while its disk is stalled.
+
+A broker with a full disk asks the controller to move its leaderships. A broker with a stalled disk
+cannot rely on that: its metadata log is on the same disk, so it may never learn who the controller
+is, or that others lead by now. It therefore behaves like a broker that has died:
+
+* It ends its session. The controller fences it, which moves its leaderships, and with them its
+  groups and transactions, and removes it from the in-sync sets. If it is the controller itself and
+  cannot write that decision, the other voters elect a controller that can.
+* It turns clients away, because its metadata would send them back to itself.
+
+When the disk has responded for some time, the broker opens a session again and is unfenced like any
+other. That time doubles with each stall that soon follows another, so that an unreliable disk does
+not move leaderships back and forth.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine
+
+from ottla.cluster.partitions.data_directory import DataDirectory
+from ottla.model.errors import DiskStalledError
+from ottla.model.limits import DISK_ROOM_STEADY_MAX_MS, DISK_ROOM_STEADY_MS
+from ottla.runtime.futures import may_go_unretrieved
+
+
+class StallHandoff:
+    """Runs the broker's session whenever its disk responds. Used on one event loop."""
+
+    def __init__(
+        self,
+        directory: DataDirectory,
+        *,
+        session: Callable[[], Coroutine[object, object, None]],
+        suspend: Callable[[DiskStalledError], None],
+        resume: Callable[[], None],
+    ) -> None:
+        """``session`` sends heartbeats until cancelled; ``suspend`` turns clients away."""
+        self._directory = directory
+        self._session = session
+        self._suspend = suspend
+        self._resume = resume
+
+    async def run(self) -> None:
+        """Leave and rejoin the cluster, until cancelled; raises what the session raises."""
+        now_s = asyncio.get_running_loop().time
+        steady_ms = DISK_ROOM_STEADY_MS
+        while True:
+            joined_s = now_s()
+            self._suspend(await self._keep_session_until_stalled())
+            if (now_s() - joined_s) * 1000 > DISK_ROOM_STEADY_MAX_MS:
+                steady_ms = DISK_ROOM_STEADY_MS
+            await self._wait_responsive_for(steady_ms)
+            steady_ms = min(2 * steady_ms, DISK_ROOM_STEADY_MAX_MS)
+            self._resume()
+
+    async def _keep_session_until_stalled(self) -> DiskStalledError:
+        session = may_go_unretrieved(asyncio.ensure_future(self._session()))
+        stalled = asyncio.ensure_future(self._directory.wait_stalled())
+        try:
+            await asyncio.wait((session, stalled), return_when=asyncio.FIRST_COMPLETED)
+            if session.done():
+                session.result()
+            return stalled.result()
+        finally:
+            session.cancel()
+            stalled.cancel()
+
+    async def _wait_responsive_for(self, steady_ms: int) -> None:
+        while True:
+            await self._directory.wait_responsive()
+            try:
+                async with asyncio.timeout(steady_ms / 1000):
+                    await self._directory.wait_stalled()
+            except TimeoutError:
+                return
