@@ -351,6 +351,15 @@ class PartitionLeader:
         """Whether too few replicas are in sync to commit anything."""
         return len(self._isr) < self._min_insync_needed
 
+    @property
+    def commits_alone(self) -> bool:
+        """Whether the high watermark waits for nothing but the leader's own log."""
+        return (
+            len(self._isr) == 1
+            and not self.is_under_min_insync
+            and not any(self._counts(*follower) for follower in self._followers.items())
+        )
+
     def check_can_append(self, acks: int) -> None:
         """Raise :exc:`NotEnoughReplicasError` if a write with ``acks`` must not begin."""
         if acks == ACKS_ALL and self.is_under_min_insync:

@@ -95,8 +95,26 @@ async def test_sync_commits_what_was_there_when_it_began_and_nothing_later(world
     assert world.partition().high_watermark == 1
 
 
-@pytest.mark.parametrize("acks", [NONE, LEADER])
-async def test_fewer_acks_do_not_wait_for_the_disk(world: World, acks: int) -> None:
+@pytest.mark.parametrize("replicas", [(ME,), (ME, OTHER)])
+async def test_acks_1_of_a_leader_that_commits_alone_is_readable_at_once(
+    world: World, replicas: tuple[int, ...]
+) -> None:
+    await world.change_partition("web", 0, replicas=replicas, in_sync_replicas=(ME,))
+    world.disk.hold()
+
+    pending = world.begin(("web", 0, batch()), acks=LEADER)
+
+    assert pending.results() is None
+    world.disk.let_go()
+    assert isinstance((await pending.wait())[0], PartitionAppended)
+    assert world.partition().high_watermark == 1
+
+
+@pytest.mark.parametrize(("acks", "replicas"), [(NONE, (ME,)), (LEADER, (ME, OTHER))])
+async def test_fewer_acks_do_not_wait_for_the_disk(
+    world: World, acks: int, replicas: tuple[int, ...]
+) -> None:
+    await world.change_partition("web", 0, replicas=replicas, in_sync_replicas=replicas)
     world.disk.hold()
 
     results = world.begin(("web", 0, batch()), acks=acks).results()

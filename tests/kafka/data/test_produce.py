@@ -100,12 +100,19 @@ async def test_requests_are_appended_when_they_are_handled_and_answered_when_com
     assert offsets == [0, 1]
 
 
-async def test_acks_of_the_leader_alone_does_not_wait_for_the_disk(
+async def test_acks_1_of_a_single_replica_is_committed_when_it_is_answered(
     kafka_server: DataServer,
 ) -> None:
-    kafka_server.world.disk.hold()
+    world = kafka_server.world
+    world.disk.hold()
+    producing = asyncio.ensure_future(kafka_server.produced(acks=1))
+    await until(lambda: world.disk.waiting)
+    assert len(world.waiters.commits) == 1
 
-    assert (await kafka_server.produced(acks=1)).error_code == NONE
+    world.disk.let_go()
+
+    assert (await producing).error_code == NONE
+    assert world.partition().high_watermark == 1
 
 
 @pytest.mark.parametrize("acks", [-2, 2, 32_767])
