@@ -10,6 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ottla.model.ids import BrokerEpoch, BrokerId, Offset, TopicId, TopicPartition
+from ottla.record.checksum import crc32c
 from ottla.simulation.disk import SimulatedDisk
 from ottla.storage.directory.checkpoints import (
     CleanShutdownMarker,
@@ -45,7 +46,24 @@ def disk() -> SimulatedDisk:
 def test_offset_checkpoint_is_kafkas_with_an_entry_for_its_checksum(disk: SimulatedDisk) -> None:
     OffsetCheckpoint(disk, FILE).write(OFFSETS)
 
-    assert disk.read(FILE) == b"0\n3\n:crc32c 0 4009805449\norders 0 17\nweb 1 23\n"
+    assert disk.read(FILE) == b"0\n3\n:crc32c-ef00c689 0 0\norders 0 17\nweb 1 23\n"
+
+
+def test_checksum_of_the_second_release_is_still_verified(disk: SimulatedDisk) -> None:
+    content = b"0\n3\n:crc32c 0 4009805449\norders 0 17\nweb 1 23\n"
+    disk.replace(FILE, content)
+    assert OffsetCheckpoint(disk, FILE).read() == OFFSETS
+
+    disk.replace(FILE, content.replace(b"17", b"18"))
+    with pytest.raises(DamagedCheckpointError, match="checksum"):
+        OffsetCheckpoint(disk, FILE).read()
+
+
+def test_checksum_that_the_second_release_carried_along_is_ignored(disk: SimulatedDisk) -> None:
+    carried = b":crc32c-00000001 0 0\norders 0 17\nweb 1 23\n"
+    disk.replace(FILE, b"0\n4\n:crc32c 0 %d\n%b" % (crc32c(b"0\n3\n" + carried), carried))
+
+    assert OffsetCheckpoint(disk, FILE).read() == OFFSETS
 
 
 def test_offset_checkpoint_without_a_checksum_is_read(disk: SimulatedDisk) -> None:

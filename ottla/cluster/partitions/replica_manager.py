@@ -523,6 +523,8 @@ class ReplicaManager:
             partition.follow(part, broker_id=self._broker_id)
         if partition.topic_partition in self._copied_anew and partition.was_in_sync:
             self._forget_damaged(partition.topic_partition)
+        if partition.topic_partition in self._logs.suspect and partition.was_in_sync:
+            self._log_thread.submit(self._logs.forget_loss_mark, partition.topic_partition)
 
     def _resign(self, partition: Partition, part: PartitionImage) -> None:
         if partition.is_leader:

@@ -9,8 +9,9 @@
 ====================================  =====================================================
 
 All have Kafka's formats, and all are replaced atomically. ``meta.properties`` has a few lines more.
-A file of offsets has the CRC-32C of its other entries as the offset of a topic that cannot exist,
-because one wrong digit would delete records. 0.1.0 and Kafka pass over that entry, and write none.
+A file of offsets has the CRC-32C of its other entries in the name of a topic that cannot exist,
+because one wrong digit would delete records. Its offset is 0, so earlier versions and Kafka ignore
+that entry. 0.2.0 wrote the checksum as an offset, which 0.1.0 took for a lost partition.
 """
 
 from __future__ import annotations
@@ -37,7 +38,8 @@ HIGH_WATERMARK_FILE: Final = "replication-offset-checkpoint"
 CLEAN_SHUTDOWN_FILE: Final = ".kafka_cleanshutdown"
 META_PROPERTIES_FILE: Final = "meta.properties"
 
-_CHECKSUM: Final = TopicPartition(":crc32c", 0)
+_CHECKSUM_PREFIX: Final = ":crc32c-"
+_CHECKSUM_AS_OFFSET: Final = TopicPartition(":crc32c", 0)
 _CLEAN_SHUTDOWN_VERSION: Final = 0
 _META_PROPERTIES_VERSION: Final = "1"
 
@@ -102,7 +104,7 @@ class OffsetCheckpoint:
 
         Waits for the disk. Raises :exc:`OSError`; the old file is there then.
         """
-        content = _encode_offsets({**offsets, _CHECKSUM: Offset(crc32c(_encode_offsets(offsets)))})
+        content = _encode_offsets({**offsets, **_checksum_entry(offsets)})
         if content != self._written:
             self._file_system.replace(self._path, content)
             self._written = content
@@ -121,11 +123,22 @@ class OffsetCheckpoint:
 
 def decode_offsets(content: bytes) -> dict[TopicPartition, Offset]:
     """Read a file of offsets; :exc:`ValueError` with the reason, if it is damaged."""
-    offsets = dict(decode_lines(content, _as_offset))
-    checksum = offsets.pop(_CHECKSUM, None)
-    if checksum is not None and checksum != crc32c(_encode_offsets(offsets)):
+    entries = dict(decode_lines(content, _as_offset))
+    older = entries.pop(_CHECKSUM_AS_OFFSET, None)
+    named = {key: at for key, at in entries.items() if key.topic.startswith(_CHECKSUM_PREFIX)}
+    offsets = {key: at for key, at in entries.items() if key not in named}
+    if older is None:
+        is_sound = not named or named == _checksum_entry(offsets)
+    else:  # written by 0.2.0, which may have carried along an entry that is outdated by now
+        is_sound = older == crc32c(_encode_offsets(entries))
+    if not is_sound:
         raise ValueError("its entries do not have the checksum that it names")
     return offsets
+
+
+def _checksum_entry(offsets: Mapping[TopicPartition, Offset]) -> dict[TopicPartition, Offset]:
+    name = f"{_CHECKSUM_PREFIX}{crc32c(_encode_offsets(offsets)):08x}"
+    return {TopicPartition(name, 0): Offset(0)}
 
 
 def _encode_offsets(offsets: Mapping[TopicPartition, Offset]) -> bytes:

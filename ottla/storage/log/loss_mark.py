@@ -10,7 +10,7 @@ Where it is not known how far the log went, the range is that of one record, the
 
 The file lies in the partition's directory, in the format of Kafka's checkpoints; Kafka ignores it.
 Who goes on writing to the log, or copying into it, does so from a leader that was chosen since. So
-the note is void when the log reaches up to the second number.
+the note is void when the log reaches up to the second number, or when the replica is in sync.
 """
 
 from __future__ import annotations

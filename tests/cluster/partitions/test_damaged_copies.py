@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import logging
 from collections.abc import AsyncIterator
@@ -9,6 +10,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from ottla.model.errors import StorageError
+from ottla.storage.log.loss_mark import doubt_end, read_loss_mark
 from ottla.storage.segment.damage import Damage, DamagedLogError
 from tests.cluster.replication.copying import CopyingWorld, Pair
 from tests.cluster.world import DIRECTORY, ME, OTHER, BusyReaders, World, batch, until
@@ -212,3 +214,21 @@ async def test_damaged_log_that_cannot_be_set_aside_stays_offline(pair: Pair) ->
 
     assert pair.two.directory.failure is not None
     assert [str(partition) for partition in pair.two.replicas.offline] == ["orders-0"]
+
+
+async def test_suspect_log_is_trusted_again_once_it_is_in_sync_without_a_write(pair: Pair) -> None:
+    await pair.change(in_sync_replicas=(ME,))
+    await pair.two.stop()
+    disk, directory = pair.two.disk, DIRECTORY / "orders-0"
+    doubt_end(directory, 1, file_system=disk)
+    pair.two = CopyingWorld(OTHER, disk=disk)
+    pair.two.remote, pair.two.image = pair.one, pair.image
+    await pair.two.start()
+
+    async def is_marked() -> bool:
+        reading = pair.two.log_thread.submit(read_loss_mark, directory, file_system=disk)
+        return await asyncio.wrap_future(reading) is not None
+
+    assert await is_marked()
+    await pair.change(in_sync_replicas=(ME, OTHER))
+    assert not await is_marked()
