@@ -143,8 +143,8 @@ class BrokerOffsetsService:
                 )
             look_up = partial(log.offset_for_timestamp, position, end_offset=end_offset)
         try:
-            found: FoundRecord | None = await asyncio.get_running_loop().run_in_executor(
-                self._readers, look_up
+            found: FoundRecord | None = await partition.directory.unless_stalled(
+                asyncio.get_running_loop().run_in_executor(self._readers, look_up)
             )
         except DamagedLogError as error:
             partition.damage_found(error)

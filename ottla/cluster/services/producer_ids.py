@@ -16,7 +16,7 @@ from collections.abc import Callable
 from typing import Final, Protocol
 
 from ottla.controller.requests import AllocateProducerIds, ProducerIdBlock
-from ottla.model.errors import InvalidRequestError
+from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.ids import BrokerEpoch, BrokerId, ProducerEpoch, ProducerId
 from ottla.model.limits import PRODUCER_ID_WAIT_MAX_MS
 
@@ -48,6 +48,8 @@ class BrokerProducerIdsService:
         self._next = 0
         self._end = 0
         self._allocating = asyncio.Lock()
+        self._failure: OttlaError | None = None
+        """Of the latest attempt that failed."""
 
     async def init_producer_id(
         self,
@@ -65,15 +67,22 @@ class BrokerProducerIdsService:
         return await self._take(), _FIRST_EPOCH
 
     async def _take(self) -> ProducerId:
+        failure_before = self._failure
         async with self._allocating:  # those who wait for a block wait for the same one
             if self._next == self._end:
-                block = await self._controller.submit(
-                    AllocateProducerIds(
-                        broker_id=self._broker_id, broker_epoch=self._broker_epoch()
-                    ),
-                    timeout_ms=PRODUCER_ID_WAIT_MAX_MS,
-                )
-                self._next, self._end = block.first, block.first + block.count
+                if self._failure is not None and self._failure is not failure_before:
+                    # Otherwise each would wait for the timeouts of all those ahead of it.
+                    raise type(self._failure)(str(self._failure))
+                await self._allocate()
             taken = self._next
             self._next += 1
         return ProducerId(taken)
+
+    async def _allocate(self) -> None:
+        request = AllocateProducerIds(broker_id=self._broker_id, broker_epoch=self._broker_epoch())
+        try:
+            block = await self._controller.submit(request, timeout_ms=PRODUCER_ID_WAIT_MAX_MS)
+        except OttlaError as error:
+            self._failure = error
+            raise
+        self._next, self._end = block.first, block.first + block.count

@@ -19,10 +19,10 @@ beyond the end of the log  OFFSET_NOT_AVAILABLE: the follower is behind the repl
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import Executor
 from functools import partial
-from typing import Final, Self
+from typing import Final, Self, TypeVar
 
 from msgspec import Struct
 
@@ -55,6 +55,8 @@ from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.segment.damage import DamagedLogError
 from ottla.storage.segment.reader import LogRead
 from ottla.storage.segment.transaction_index import AbortedTransaction
+
+T = TypeVar("T")
 
 
 class ReadLimits(Struct, frozen=True):
@@ -232,8 +234,8 @@ class ConsumerReader:
             end = Offset(read.next_offset)
             aborted = log.cached_aborted_transactions(start_offset=offset, end_offset=end)
             if aborted is None:
-                aborted = await asyncio.get_running_loop().run_in_executor(
-                    self._readers,
+                aborted = await self._on_reader_thread(
+                    partition,
                     partial(log.aborted_transactions, start_offset=offset, end_offset=end),
                 )
             if not requested.without_aborted:
@@ -258,17 +260,23 @@ class ConsumerReader:
         if (reading := self._ahead.on_thread(partition, offset)) is not None:
             threads = self._readers
             if not reading.done():
-                await asyncio.wait((reading,))
+                await partition.directory.unless_stalled(
+                    asyncio.create_task(asyncio.wait((reading,)))
+                )
         read = self._ahead.take(partition, offset, max_bytes=limits.max_bytes, end=end_offset)
         read = read or read_log(cached_only=True)
         if read is None:
             threads = self._readers
-            read = await asyncio.get_running_loop().run_in_executor(threads, read_log)
+            read = await self._on_reader_thread(partition, read_log)
             assert read is not None, "a read that may wait does not give up"
         self._ahead.go_on(
             partition, read, max_bytes=limits.max_bytes, end=end_offset, threads=threads
         )
         return read
+
+    async def _on_reader_thread(self, partition: Partition, read: Callable[[], T]) -> T:
+        reading = asyncio.get_running_loop().run_in_executor(self._readers, read)
+        return await partition.directory.unless_stalled(reading)
 
     def _find(self, requested: PartitionToFetch) -> Partition:
         partition = self._find_by_name(requested)

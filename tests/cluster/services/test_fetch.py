@@ -9,6 +9,7 @@ import pytest
 
 from ottla.cluster.api.services import FetchFailed, PartitionFetched, PartitionToFetch
 from ottla.model.errors import (
+    DiskStalledError,
     FencedLeaderEpochError,
     InvalidRequestError,
     NotLeaderOrFollowerError,
@@ -21,6 +22,7 @@ from ottla.model.ids import LeaderEpoch, Offset, TopicId, TopicPartition
 from ottla.model.limits import FETCH_RESPONSE_BYTES_MAX, FETCH_WAIT_MAX_MS
 from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
+from ottla.runtime.disk_waits import DiskWait
 from ottla.storage.format import segment_file
 from tests.cluster.world import DIRECTORY, ME, OTHER, BusyReaders, World, batch, until
 
@@ -350,6 +352,20 @@ async def test_what_is_not_in_memory_is_read_on_a_thread(world: World) -> None:
 
     assert bases(result) == [0]
     assert world.counted.topics["web"].fetched_bytes == len(result.records)
+
+
+async def test_read_that_waits_for_a_stalled_disk_fails(world: World) -> None:
+    await world.appended(batch(b"old"))
+    world.disk.make_cold(segment_file(DIRECTORY / "web-0", 0, ".log"))
+    busy = BusyReaders(world.readers)
+    poll = asyncio.create_task(fetch(world, at(0)))
+    await asyncio.sleep(0)
+
+    world.directory.stalled(DiskWait("a read", 0), timeout_ms=20_000)
+
+    (result,) = await poll
+    assert isinstance(result.error, DiskStalledError)
+    busy.end()
 
 
 async def test_what_is_committed_during_a_read_from_the_disk_is_not_missed(world: World) -> None:

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 import errno
 
 import pytest
 
 from ottla.cluster.api.services import FirstFrom, OffsetFound, OffsetToFind, SpecialPosition
 from ottla.cluster.services.offsets import HIGH_WATERMARK
-from ottla.model.errors import InvalidRequestError, OttlaError, StorageError
+from ottla.model.errors import DiskStalledError, InvalidRequestError, OttlaError, StorageError
 from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
 from ottla.model.limits import MIB, PARTITIONS_PER_REQUEST_MAX
+from ottla.runtime.disk_waits import DiskWait
 from tests.cluster.controller.control_plane import code, codes
-from tests.cluster.world import DIRECTORY, ME, OTHER, START_MS, World, batch
+from tests.cluster.world import DIRECTORY, ME, OTHER, START_MS, BusyReaders, World, batch
 
 EARLIEST, LATEST = SpecialPosition.EARLIEST, SpecialPosition.LATEST
 MAX_TIMESTAMP = SpecialPosition.MAX_TIMESTAMP
@@ -431,3 +433,14 @@ async def test_deletion_within_a_segment_leaves_no_files_to_remove(filled: World
     await delete(filled, 3)
 
     assert not filled.logs.take_due_removals(now_ms=10**9)
+
+
+async def test_lookup_that_waits_for_a_stalled_disk_fails(filled: World) -> None:
+    busy = BusyReaders(filled.readers)
+    finding = asyncio.create_task(find(filled, START_MS))
+    await asyncio.sleep(0)
+
+    filled.directory.stalled(DiskWait("a read", 0), timeout_ms=20_000)
+
+    assert isinstance(await finding, DiskStalledError)
+    busy.end()

@@ -20,10 +20,12 @@ class Blocks:
     def __init__(self) -> None:
         self.given = 0
         self.present = True
+        self.asked = 0
 
     async def submit(self, request: AllocateProducerIds, *, timeout_ms: int) -> ProducerIdBlock:
         assert request.broker_epoch == 7
         assert timeout_ms > 0
+        self.asked += 1
         await asyncio.sleep(0)
         if not self.present:
             raise NotControllerError("nobody is the controller")
@@ -80,3 +82,15 @@ async def test_missing_controller_is_reported_and_the_next_caller_tries_again() 
     blocks.present = True
 
     assert await ids.init_producer_id(None) == (0, 0)
+
+
+async def test_callers_that_wait_together_share_one_timeout() -> None:
+    blocks = Blocks()
+    blocks.present = False
+    ids = service(blocks)
+
+    waiting = (ids.init_producer_id(None) for _ in range(5))
+    results = await asyncio.gather(*waiting, return_exceptions=True)
+
+    assert [type(result) for result in results] == [NotControllerError] * 5
+    assert blocks.asked == 1
