@@ -21,6 +21,9 @@ When enough have reported
 -------------------------
 * A holder is *complete*: closed in good order, or in sync since its broker registered. No other
   needs to be waited for.
+* A holder is damaged, but knows the epoch and offset at which its log ended when it stopped
+  cleanly, and another replica's log ends in that epoch and no earlier. That log has all that the
+  holder had, and counts as a sound holder's.
 * All holders, and all brokers that serve, have reported, and one of the holders can open its log.
 * Two holders have reported, one of them sound, and the others have not for
   ``LEADERLESS_WAIT_MAX_MS``: their machines may be gone for good.
@@ -189,7 +192,7 @@ def most_complete(partition: PartitionImage, reports: Reports) -> BrokerId | Non
     """
     ends = _ends(reports)
     holders = {*partition.in_sync_replicas, *partition.eligible_leader_replicas}
-    sound = _sound_holders(partition, reports)
+    sound = _sound_replicas(partition, reports)
 
     def completeness(replica: BrokerId) -> tuple[bool, _End, bool, bool, int]:
         is_whole = reports[replica].condition is not LogCondition.DAMAGED
@@ -234,6 +237,36 @@ def _sound_holders(partition: PartitionImage, reports: Reports) -> set[BrokerId]
             and reports[holder].end_offset >= committed
         )
     }
+
+
+def _vouching_holders(partition: PartitionImage, reports: Reports) -> dict[BrokerId, LogReport]:
+    """Return the damaged holders that know what their logs held at a clean stop.
+
+    They are still holders, so nothing was committed since.
+    """
+    holders = {*partition.in_sync_replicas, *partition.eligible_leader_replicas}
+    return {
+        holder: log
+        for holder, log in reports.items()
+        if holder in holders and log.condition is LogCondition.DAMAGED and log.stopped_end_offset
+    }
+
+
+def _vouched_for(partition: PartitionImage, reports: Reports) -> set[BrokerId]:
+    """Return the replicas that have all that a damaged holder had at its clean stop."""
+    return {
+        replica
+        for held in _vouching_holders(partition, reports).values()
+        for replica, log in reports.items()
+        if log.condition is not LogCondition.DAMAGED
+        and log.last_epoch == held.stopped_last_epoch
+        and log.end_offset >= held.stopped_end_offset
+    }
+
+
+def _sound_replicas(partition: PartitionImage, reports: Reports) -> set[BrokerId]:
+    """Return the replicas that have everything that was committed, holders or not."""
+    return _sound_holders(partition, reports) | _vouched_for(partition, reports)
 
 
 def _of_serving(reports: Reports, available: Available) -> Reports:
@@ -285,6 +318,7 @@ def _after_reports(
         wait_ms = SINGLE_HOLDER_WAIT_MAX_MS
     if (
         LogCondition.COMPLETE in conditions
+        or _vouched_for(partition, reports)
         or (not awaited and not conditions <= {LogCondition.DAMAGED})
         or (is_sound and waited_ms >= wait_ms)
     ):
@@ -308,7 +342,7 @@ def led_by_decision(
         # One that a reassignment is only bringing has the least of all.
         electable.sort(key=partition.adding_replicas.__contains__)
         return led_uncleanly(partition, electable[0]) if electable else partition
-    if _sound_holders(partition, reports):
+    if _sound_replicas(partition, reports):
         return _led_by_most_complete(partition, best, reports, available, rules)
     return led_uncleanly(partition, best)
 
@@ -343,7 +377,8 @@ def _led_by_most_complete(
         partition = without_logs_of(partition, holders - reports.keys())
     deleted_before = partition.deleted_before
     if not in_sync <= holders:
-        starts = [reports[holder].start_offset for holder in _sound_holders(partition, reports)]
+        informed = {*_sound_holders(partition, reports), *_vouching_holders(partition, reports)}
+        starts = [reports[holder].start_offset for holder in informed]
         deleted_before = max([deleted_before, *starts])
     wanted = replace(
         partition,

@@ -312,6 +312,10 @@ class LogReport(Struct, frozen=True, kw_only=True):
     waited_ms: int = 0
     """How long the broker has known that there is no leader."""
     start_offset: int = 0
+    stopped_end_offset: int = 0
+    """Where a damaged log ended when the broker's previous run stopped cleanly; 0: unknown."""
+    stopped_last_epoch: int = 0
+    """The leader epoch of its last record at that time."""
 
 
 class ReportLogs(TypedRequest[None], frozen=True, kw_only=True):

@@ -7,6 +7,18 @@ number rather has everything that was acknowledged.
 from __future__ import annotations
 
 from enum import IntEnum
+from typing import NamedTuple
+
+from ottla.model.ids import LeaderEpoch, Offset
+
+
+class StoppedLog(NamedTuple):
+    """What a log held when its broker stopped cleanly."""
+
+    start_offset: Offset
+    end_offset: Offset
+    last_epoch: LeaderEpoch
+    """The leader epoch of its last record."""
 
 
 class LogCondition(IntEnum):

@@ -248,7 +248,7 @@ class ControllerRequest(_message.Message):
     class ReportLogs(_message.Message):
         __slots__ = ("broker_id", "broker_epoch", "logs")
         class Log(_message.Message):
-            __slots__ = ("topic_id", "partition", "leader_epoch", "last_epoch", "end_offset", "high_watermark", "condition", "waited_ms", "start_offset")
+            __slots__ = ("topic_id", "partition", "leader_epoch", "last_epoch", "end_offset", "high_watermark", "condition", "waited_ms", "start_offset", "stopped_end_offset", "stopped_last_epoch")
             TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
             PARTITION_FIELD_NUMBER: _ClassVar[int]
             LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -258,6 +258,8 @@ class ControllerRequest(_message.Message):
             CONDITION_FIELD_NUMBER: _ClassVar[int]
             WAITED_MS_FIELD_NUMBER: _ClassVar[int]
             START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+            STOPPED_END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+            STOPPED_LAST_EPOCH_FIELD_NUMBER: _ClassVar[int]
             topic_id: bytes
             partition: int
             leader_epoch: int
@@ -267,7 +269,9 @@ class ControllerRequest(_message.Message):
             condition: int
             waited_ms: int
             start_offset: int
-            def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., last_epoch: _Optional[int] = ..., end_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., condition: _Optional[int] = ..., waited_ms: _Optional[int] = ..., start_offset: _Optional[int] = ...) -> None: ...
+            stopped_end_offset: int
+            stopped_last_epoch: int
+            def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., last_epoch: _Optional[int] = ..., end_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., condition: _Optional[int] = ..., waited_ms: _Optional[int] = ..., start_offset: _Optional[int] = ..., stopped_end_offset: _Optional[int] = ..., stopped_last_epoch: _Optional[int] = ...) -> None: ...
         BROKER_ID_FIELD_NUMBER: _ClassVar[int]
         BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
         LOGS_FIELD_NUMBER: _ClassVar[int]

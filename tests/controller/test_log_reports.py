@@ -6,6 +6,7 @@ import pytest
 
 from ottla.controller.requests import (
     ElectLeaders,
+    FenceBroker,
     ListReportedLogs,
     LogReport,
     ReportedLog,
@@ -495,3 +496,68 @@ def test_of_equal_holders_a_sound_one_leads() -> None:
     cluster.report(2, cluster.held(40))
 
     assert cluster.report(3, cluster.held(40)) == 2
+
+
+# --- Damaged holders that know where they ended ---
+
+
+def without_the_first() -> Cluster:
+    """Broker 1 stopped first, and is neither in sync nor eligible."""
+    cluster = Cluster()
+    cluster.submit(FenceBroker(broker_id=BrokerId(1), broker_epoch=cluster.epoch_of(1)))
+    cluster.begin_all()
+    assert cluster.holders == [2, 3]
+    return cluster
+
+
+def damaged_since(cluster: Cluster, *, end: int, epoch: int, start: int = 0) -> LogReport:
+    report = cluster.held(0, DAMAGED, epoch=-1)
+    return replace(report, start_offset=start, stopped_end_offset=end, stopped_last_epoch=epoch)
+
+
+@pytest.mark.parametrize("end", [100, 101])
+def test_replica_that_has_all_that_a_damaged_holder_had_leads(end: int) -> None:
+    cluster = without_the_first()
+    before = cluster.partition("web")
+    cluster.report(2, damaged_since(cluster, end=100, epoch=4, start=30))
+
+    assert cluster.report(1, cluster.held(end, COMPLETE, epoch=4)) == 1
+    assert cluster.partition("web").unclean_epoch == before.unclean_epoch
+    assert cluster.partition("web").deleted_before == 30
+
+
+@pytest.mark.parametrize(
+    ("end", "epoch", "condition"),
+    [(99, 4, COMPLETE), (200, 3, COMPLETE), (200, 5, COMPLETE), (100, 4, DAMAGED)],
+)
+def test_replica_that_may_lack_what_damaged_holders_had_does_not_lead(
+    end: int, epoch: int, condition: LogCondition
+) -> None:
+    cluster = without_the_first()
+    for holder in (2, 3):
+        cluster.report(holder, damaged_since(cluster, end=100, epoch=4))
+
+    assert cluster.report(1, cluster.held(end, condition, epoch=epoch)) == NO_BROKER
+
+
+def test_damaged_holder_that_does_not_know_its_end_vouches_for_nobody() -> None:
+    cluster = without_the_first()
+    for holder in (2, 3):
+        cluster.report(holder, cluster.held(0, DAMAGED, epoch=-1))
+
+    assert cluster.report(1, cluster.held(100, COMPLETE)) == NO_BROKER
+
+
+def test_damaged_replica_that_is_not_a_holder_vouches_for_nobody() -> None:
+    cluster = without_the_first()
+    cluster.report(1, damaged_since(cluster, end=50, epoch=4))
+
+    assert cluster.report(2, cluster.held(50, SUSPECT, epoch=4)) == NO_BROKER
+
+
+def test_log_of_a_later_epoch_does_not_overrule_the_one_that_is_vouched_for() -> None:
+    cluster = without_the_first()
+    cluster.report(3, cluster.held(60, SUSPECT, epoch=5))
+    cluster.report(2, damaged_since(cluster, end=100, epoch=4))
+
+    assert cluster.report(1, cluster.held(100, COMPLETE, epoch=4)) == 1

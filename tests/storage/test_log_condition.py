@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.model.ids import BrokerEpoch, Offset
-from ottla.model.log_condition import LogCondition
+from ottla.model.ids import BrokerEpoch, LeaderEpoch, Offset
+from ottla.model.log_condition import LogCondition, StoppedLog
 from ottla.simulation.disk import SimulatedDisk
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log.log import PartitionLog
@@ -17,6 +17,7 @@ from tests.storage.data_directories import (
     WALL_MS,
     WEB,
     append,
+    batches,
     new_disk,
     start,
     started,
@@ -231,3 +232,39 @@ def test_log_that_cannot_be_opened_counts_as_damaged() -> None:
 
     assert WEB in manager.offline
     assert condition(manager) is LogCondition.DAMAGED
+
+
+# --- What a damaged log held at the clean stop ---------------------------------------------
+
+
+def damaged_after_a_stop(*, epoch: int | None = 3) -> SimulatedDisk:
+    disk = new_disk()
+    manager = started(disk)
+    log = manager.create(WEB, TOPIC, CONFIG, wall_ms=WALL_MS)
+    log.append(batches(3), leader_epoch=LeaderEpoch(4), now_ms=WALL_MS)
+    stop(manager, epoch=epoch)
+    cut(disk, log, disk.open(LOG).size - 10)
+    disk.remove(DATA / "web-0" / "leader-epoch-checkpoint")
+    return disk
+
+
+def test_end_and_epoch_of_a_damaged_log_are_known_until_it_is_replaced() -> None:
+    manager = started(damaged_after_a_stop())
+    assert manager.at_clean_stop(WEB) == StoppedLog(0, 3, 4)
+
+    manager.replace_damaged(WEB)
+    manager.create(WEB, TOPIC, CONFIG, wall_ms=WALL_MS)
+
+    assert manager.at_clean_stop(WEB) is None
+
+
+def test_nothing_is_known_of_a_damaged_log_after_an_unclean_stop() -> None:
+    assert started(damaged_after_a_stop(epoch=None)).at_clean_stop(WEB) is None
+
+
+def test_epoch_that_was_altered_since_the_stop_is_not_believed() -> None:
+    disk, marker = damaged_after_a_stop(), DATA / ".kafka_cleanshutdown"
+    assert b"web 0 4" in disk.read(marker)
+    disk.replace(marker, disk.read(marker).replace(b"web 0 4", b"web 0 5"))
+
+    assert started(disk).at_clean_stop(WEB) is None

@@ -60,6 +60,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import NO_BROKER, BrokerId, Offset, TopicId, TopicPartition
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage
+from ottla.model.log_condition import StoppedLog
 from ottla.replication.leader import IsrMember
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.storage.directory.log_creation import NewLog
@@ -156,6 +157,10 @@ class ReplicaManager:
     def known_high_watermark(self, topic_partition: TopicPartition) -> Offset:
         """Return up to where a log was known to be committed when the broker started."""
         return self._logs.known_high_watermark(topic_partition)
+
+    def at_clean_stop(self, topic_partition: TopicPartition) -> StoppedLog | None:
+        """See :meth:`LogManager.at_clean_stop`."""
+        return self._logs.at_clean_stop(topic_partition)
 
     def led(self, topic_partition: TopicPartition) -> Partition:
         """Return a partition that this broker leads.

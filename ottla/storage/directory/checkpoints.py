@@ -26,7 +26,14 @@ from uuid import UUID
 from msgspec import Struct
 
 from ottla.model.errors import StorageError
-from ottla.model.ids import NO_BROKER_EPOCH, BrokerEpoch, BrokerId, Offset, TopicPartition
+from ottla.model.ids import (
+    NO_BROKER_EPOCH,
+    BrokerEpoch,
+    BrokerId,
+    LeaderEpoch,
+    Offset,
+    TopicPartition,
+)
 from ottla.record.checksum import crc32c
 from ottla.runtime.files import FileSystem
 from ottla.storage.text_checkpoint import decode_lines, encode_lines
@@ -194,13 +201,29 @@ class CleanShutdownMarker:
         checksums = json.loads(self._file_system.read(self._path)).get("checksums")
         return checksums if isinstance(checksums, dict) else {}
 
+    def read_last_epochs(self) -> dict[TopicPartition, LeaderEpoch]:
+        """Return each log's last leader epoch at the stop; none if they are missing or damaged."""
+        if self.read() is None:
+            return {}
+        text = json.loads(self._file_system.read(self._path)).get("lastEpochs")
+        try:
+            entries = decode_offsets(text.encode()) if isinstance(text, str) else {}
+        except ValueError:
+            return {}
+        return {partition: LeaderEpoch(epoch) for partition, epoch in entries.items()}
+
     def write(
-        self, broker_epoch: BrokerEpoch, *, checksums: Mapping[str, int] | None = None
+        self,
+        broker_epoch: BrokerEpoch,
+        *,
+        checksums: Mapping[str, int] | None = None,
+        last_epochs: Mapping[TopicPartition, LeaderEpoch] | None = None,
     ) -> None:
         """Say, durably, that everything is on disk and closed. Raises :exc:`OSError`.
 
         ``checksums`` are of the checkpoints. They show that a sound one is of this stop, and not
-        an older one.
+        an older one. ``last_epochs`` are the leader epochs of the logs' last records. They are
+        kept here, in the format of a checkpoint, because damage may reach a whole log directory.
         """
         document: dict[str, object] = {
             "version": _CLEAN_SHUTDOWN_VERSION,
@@ -208,6 +231,9 @@ class CleanShutdownMarker:
         }
         if checksums:
             document["checksums"] = dict(checksums)
+        if last_epochs:
+            entries = {partition: Offset(epoch) for partition, epoch in last_epochs.items()}
+            document["lastEpochs"] = _encode_offsets(entries | _checksum_entry(entries)).decode()
         content = json.dumps(document, separators=(",", ":")).encode()
         self._file_system.replace(self._path, content)
 

@@ -20,7 +20,7 @@ from ottla.model.ids import (
     TopicPartition,
 )
 from ottla.model.image import ClusterImage, TopicImage
-from ottla.model.log_condition import LogCondition
+from ottla.model.log_condition import LogCondition, StoppedLog
 from ottla.model.replacing import replace
 from ottla.storage.log.leader_epochs import EpochStart
 from tests.cluster.world import ME, OTHER, ManualClock, broker, partition
@@ -55,6 +55,10 @@ class Hosted:
     partitions: dict = field(default_factory=dict)
     offline: set = field(default_factory=set)
     leaderless: set = field(default_factory=set)
+    stopped: dict = field(default_factory=dict)
+
+    def at_clean_stop(self, topic_partition):
+        return self.stopped.get(topic_partition)
 
     def known_high_watermark(self, topic_partition):
         return 25
@@ -105,6 +109,16 @@ def test_what_has_no_leader_is_reported_with_its_end() -> None:
     (report,) = due(Hosted({WEB: HeldLog()}, leaderless={WEB}), image_of(leader=NO_BROKER))
 
     assert (report.last_epoch, report.end_offset, report.high_watermark) == (3, 40, 30)
+
+
+def test_damaged_log_reports_what_it_held_only_if_that_stop_ended_the_previous_run() -> None:
+    hosted = Hosted(offline={WEB}, stopped={WEB: StoppedLog(3, 40, 2)})
+    image = image_of(leader=NO_BROKER, previous_epoch=7)
+
+    (last,), (older,) = (due(hosted, image, stopped_epoch=epoch) for epoch in (7, 5))
+
+    assert (last.start_offset, last.stopped_end_offset, last.stopped_last_epoch) == (3, 40, 2)
+    assert (older.start_offset, older.stopped_end_offset) == (0, 0)
 
 
 def test_fenced_broker_reports_nothing() -> None:

@@ -214,6 +214,8 @@ REQUESTS: dict[type, st.SearchStrategy[object]] = {
                 high_watermark=INT64,
                 condition=st.sampled_from(LogCondition),
                 waited_ms=INT64,
+                stopped_end_offset=INT64,
+                stopped_last_epoch=INT32,
             )
         ),
     ),
