@@ -24,6 +24,7 @@ IN_THE_BACKGROUND = {
     "broker sessions": "brokers that are not heard from are fenced",
     "compaction": "a compacted topic does not grow for ever",
     "controller": "it decides when this broker is elected",
+    "disk watch": "a stalled disk is noticed",
     "flusher": "what is acknowledged is on the disk",
     "groups": "members of groups that are silent are missed",
     "in-sync sets": "who does not keep up is not waited for",
