@@ -128,6 +128,17 @@ async def test_those_in_step_are_not_held_back(leading: Leading) -> None:
     assert follower.end_offset(0) <= 1
 
 
+async def test_follower_that_began_with_nothing_to_catch_up_on_is_not_throttled(leading):
+    follower = leading.follower()
+    follower.say(catch_up_bytes_per_second=1)
+    follower.begin(0, catching_up=True)
+    await follower.heard(lambda: follower.of(0))
+
+    append(leading, 5)
+
+    await follower.has(5)
+
+
 async def test_limit_is_lifted_at_once(leading: Leading) -> None:
     append(leading, 5)
     follower = leading.follower()
