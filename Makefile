@@ -115,7 +115,7 @@ streams: $(STREAMS)  ## ottla.streams, in an environment of its own
 	@.venv-streams/bin/python -m pytest -q --no-skips tests/streams
 
 upgrade: $(STREAMS)  ## every release beside this version: its data, its programs, rolling upgrades; QUICK=1
-	@$(PY) -m pytest -q -rs -m upgrade $(if $(QUICK),--quick -k "not three and not command_line and not its_own") tests/upgrade
+	@$(PYTEST) -m upgrade $(if $(QUICK),--quick -k "not three and not command_line and not its_own") tests/upgrade
 
 browser: $(READY)    ## work with the console in Chromium, which it installs on Debian; CHROMIUM=PATH
 	@scripts/setup-browser

@@ -67,7 +67,10 @@ class Version:
 def finish(program: subprocess.Popen[str]) -> Any:
     """End a program's standard input, and return the JSON that it prints at last."""
     with program:
-        output, _ = program.communicate(timeout=PROGRAM_TIMEOUT_S)
+        try:
+            output, _ = program.communicate(timeout=PROGRAM_TIMEOUT_S)
+        finally:
+            program.kill()
     assert program.returncode == 0, f"{program.args} failed"
     return json.loads(output.splitlines()[-1])
 

@@ -19,10 +19,10 @@ from collections import Counter
 from dataclasses import dataclass, field
 from typing import Any
 
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Consumer, Producer
 from levels import additions
 
-from ottla.client import Admin, NewTopic
+from ottla.client import LATEST, Admin, NewTopic, TopicPartition
 from ottla.testing.workload import Workload
 
 PER_SECOND = 50
@@ -83,13 +83,12 @@ def consume(kafka: str, topic: str, group: str, reading: Reading) -> None:
     consumer.close()
 
 
-def ends_of(kafka: str, topic: str) -> dict[int, int]:
+async def ends_of(servers: str, topic: str) -> dict[int, int]:
     """Return where each partition ends, those without a record left out."""
-    consumer = Consumer({"bootstrap.servers": kafka, "group.id": "asks"})
-    places = [TopicPartition(topic, partition) for partition in range(PARTITIONS)]
-    found = {place.partition: consumer.get_watermark_offsets(place, 60)[1] for place in places}
-    consumer.close()
-    return {partition: end for partition, end in found.items() if end}
+    async with Admin(servers) as admin:
+        places = {TopicPartition(topic, partition): LATEST for partition in range(PARTITIONS)}
+        found = await admin.list_offsets(places)
+    return {place.partition: end.offset for place, end in found.items() if end.offset}
 
 
 async def load(servers: str, kafka: str, name: str, level: int) -> dict[str, Any]:
@@ -111,7 +110,7 @@ async def load(servers: str, kafka: str, name: str, level: int) -> dict[str, Any
         stop.set()
         await producing
         found["other loads wrong"] = [wrong for wrong in await asyncio.gather(*others) if wrong]
-        ends = await asyncio.to_thread(ends_of, kafka, topic)
+        ends = await ends_of(servers, topic)
         by_group.ends = ends
         await asyncio.gather(*members)
         alone = Reading(ends=ends)

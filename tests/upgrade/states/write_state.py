@@ -170,12 +170,15 @@ async def produce_as_before(admin: Admin, sequence: int) -> None:
     print(json.dumps({"idempotent": sent, "next": end}))
 
 
+async def finish_move(servers: str) -> None:
+    async with Admin(servers) as admin:
+        unset = ConfigChange(THROTTLE, operation=ConfigOperation.DELETE)
+        await admin.alter_configs({ConfigResource.all_brokers(): [unset]})
+        await moved(admin)
+
+
 async def write_more(servers: str, kafka: str, brokers: int, sequence: int) -> None:
     async with Admin(servers) as admin:
-        if brokers > 1:
-            unset = ConfigChange(THROTTLE, operation=ConfigOperation.DELETE)
-            await admin.alter_configs({ConfigResource.all_brokers(): [unset]})
-            await moved(admin)
         await asyncio.to_thread(produce, kafka)
         await produce_as_before(admin, sequence)
         await begin_move(admin, brokers)
@@ -215,6 +218,9 @@ async def write(servers: str, kafka: str, brokers: int) -> None:
 
 
 async def main(servers: str, kafka: str, level: int, brokers: int, sequence: int = 0) -> None:
+    if sequence and brokers > 1:
+        # After a restart, 0.2.0 also throttles followers that are in sync.
+        await finish_move(servers)
     # These come first: a draining broker would leave too few for their topics.
     for addition in additions(level):
         await addition.write(servers, kafka, brokers, sequence)
