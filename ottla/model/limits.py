@@ -787,6 +787,10 @@ EXPIRED_OFFSETS_PER_TICK_MAX: Final = 10_000
 """Offsets looked at for their age in one go, unless one group has more: some milliseconds of the
 event loop."""
 
+FETCH_EMPTY_READS_MAX: Final = 100
+"""Reads of one partition in a row that find only empty batches, before a consumer gets the last of
+them. Compaction merges emptied segments, so there are rarely more than a few."""
+
 DELETE_RETENTION_FINITE_MAX_MS: Final = 100 * 365 * 24 * 3_600_000
 """A longer ``delete.retention.ms`` means for ever, and no delete horizon is written: records hold
 their timestamps as distances from it, which overflow in clients that count nanoseconds."""

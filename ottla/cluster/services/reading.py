@@ -43,12 +43,14 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import BrokerId, LeaderEpoch, Offset
 from ottla.model.limits import (
+    FETCH_EMPTY_READS_MAX,
     FETCH_PARTITION_BYTES_DEFAULT,
     FETCH_RESPONSE_BYTES_DEFAULT,
     FETCH_RESPONSE_BYTES_MAX,
     FETCH_WAIT_MAX_MS,
 )
 from ottla.model.replacing import replace
+from ottla.record.batch import HEADER_BYTES, without_inner_empty_batches
 from ottla.runtime.files import Buffer
 from ottla.runtime.response_memory import Reservation
 from ottla.storage.log.leader_epochs import EpochEnd
@@ -247,6 +249,26 @@ class ConsumerReader:
             await asyncio.sleep(0)
 
     async def _read_log(
+        self, partition: Partition, offset: Offset, limits: ReadLimits, end_offset: Offset
+    ) -> LogRead:
+        """Read past what compaction has emptied: kafka-go does not advance by empty batches."""
+        read = await self._read_segment(partition, offset, limits, end_offset)
+        reads = 1
+        while (
+            read.has_empty_batches
+            and read.next_offset < end_offset
+            and reads < FETCH_EMPTY_READS_MAX
+            and len(without_inner_empty_batches(read.records)) == HEADER_BYTES
+        ):
+            later = await self._read_segment(
+                partition, Offset(read.next_offset), limits, end_offset
+            )
+            if not later.records:
+                break
+            read, reads = later, reads + 1
+        return read
+
+    async def _read_segment(
         self, partition: Partition, offset: Offset, limits: ReadLimits, end_offset: Offset
     ) -> LogRead:
         read_log = partial(

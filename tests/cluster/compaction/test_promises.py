@@ -218,18 +218,29 @@ async def test_fetch_leaves_out_empty_batches_before_records(world, policy):
     assert offsets_and_counts(fetched) == [(7, 1)]
 
 
-async def test_fetch_of_only_empty_batches_has_the_last_so_that_the_reader_advances(world):
+async def test_fetch_with_room_for_only_empty_batches_reads_on_to_records(world):
     await compact_one_key(world)
 
-    (fetched,) = await fetch(world, at(1, name="table", max_bytes=3 * 61))
+    (fetched,) = await fetch(world, at(1, name="table", max_bytes=61))
 
-    assert offsets_and_counts(fetched) == [(4, 0)]
+    assert offsets_and_counts(fetched) == [(7, 1)]
 
 
-async def test_fetch_across_segments_leaves_out_the_empty_batches_between_them(world):
+async def test_fetch_has_an_empty_batch_at_the_log_end_so_that_the_reader_gets_there(world):
+    await fill(world, segment_ms="1000", delete_retention_ms="0")
+    await write(world, b"17", b"private", producer=7)
+    await write(world, b"17", None, producer=7, sequence=1)
+    await idle(world, 2_000)
+
+    (fetched,) = await fetch(world, at(0, name="table"))
+
+    assert offsets_and_counts(fetched) == [(1, 0)]
+
+
+async def test_fetch_reads_past_emptied_segments(world):
     await fill(world, b"a", b"a", b"a", b"a")
     await compactor_of(world).run_due()
 
-    (fetched,) = await fetch(world, at(0, name="table"), min_bytes=1_000, max_wait_ms=1_000)
+    (fetched,) = await fetch(world, at(0, name="table"))
 
     assert offsets_and_counts(fetched) == [(2, 1)]
