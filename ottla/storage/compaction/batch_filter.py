@@ -15,6 +15,7 @@ that cannot be read             all of it: its checksum is right, so a producer 
 
 A tombstone or a marker also stays until every replica has it, and for the pass that removes the
 records it applies to. Its removal leaves a mark; see :mod:`ottla.replication.removals`.
+In the last batch of the log it stays without a horizon, as it would in the active segment.
 
 A batch that its producer may send again stays even when it has no records left: its header says
 what is needed to recognise it. Where a batch stays as it was, the same object is returned.
@@ -54,6 +55,7 @@ class BatchFilter:
         if rules.delete_retention_ms <= DELETE_RETENTION_FINITE_MAX_MS:
             self._horizon_ms = max(rules.now_ms + rules.delete_retention_ms, REMOVAL_MARK_MS + 1)
         self._removable_before = min(rules.removable_before, latest.start_offset)
+        self._log_end_offset = rules.log_end_offset
         self._latest = latest
         self._hashes = hashes
         self._last_of_producer = {
@@ -132,7 +134,7 @@ class BatchFilter:
         """Whether nothing of a batch can have to go, by the hashes of its keys."""
         if not self._latest.has_none_of(known.hashes):
             return False
-        if not known.has_tombstones:
+        if not known.has_tombstones or header.next_offset == self._log_end_offset:
             return True
         if not header.has_delete_horizon:
             return self._horizon_ms is None
@@ -170,7 +172,7 @@ class BatchFilter:
         if not scan.tombstones:
             return kept, None
         tombstones = set(scan.tombstones)
-        if tombstones.isdisjoint(kept):
+        if tombstones.isdisjoint(kept) or header.next_offset == self._log_end_offset:
             return kept, None
         if self._has_expired(header):
             return [number for number in kept if number not in tombstones], REMOVAL_MARK_MS
@@ -186,7 +188,11 @@ class BatchFilter:
         if producer in self._in_transaction:
             self._in_transaction.discard(producer)
             return batch
-        if (producer, header.producer_epoch) in self._known_by_marker or not header.record_count:
+        if (
+            (producer, header.producer_epoch) in self._known_by_marker
+            or not header.record_count
+            or header.next_offset == self._log_end_offset
+        ):
             return batch
         if self._has_expired(header):
             return _marked_gap(header)

@@ -43,6 +43,8 @@ class CompactionRules(Struct, frozen=True, kw_only=True):
     """How long a tombstone, or a marker without a transaction, stays once it has been compacted."""
     removable_before: int = 0
     """Tombstones and markers from this offset on stay, whatever their delete horizon."""
+    log_end_offset: int = NO_OFFSET
+    """So do those of the batch that ends here: some clients cannot read to an empty last batch."""
     producers: tuple[KnownProducer, ...] = ()
     aborted: tuple[Aborted, ...] = ()
 

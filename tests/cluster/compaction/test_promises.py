@@ -226,15 +226,18 @@ async def test_fetch_with_room_for_only_empty_batches_reads_on_to_records(world)
     assert offsets_and_counts(fetched) == [(7, 1)]
 
 
-async def test_fetch_has_an_empty_batch_at_the_log_end_so_that_the_reader_gets_there(world):
-    await fill(world, segment_ms="1000", delete_retention_ms="0")
+async def test_last_batch_of_a_log_keeps_its_tombstone_until_a_record_follows(world):
+    await fill(world, segment_ms="1000", delete_retention_ms="0", min_cleanable_dirty_ratio="0")
     await write(world, b"17", b"private", producer=7)
     await write(world, b"17", None, producer=7, sequence=1)
     await idle(world, 2_000)
 
     (fetched,) = await fetch(world, at(0, name="table"))
 
-    assert offsets_and_counts(fetched) == [(1, 0)]
+    assert offsets_and_counts(fetched) == [(1, 1)]
+    await write(world, b"18", b"next")
+    await idle(world, 2_000)
+    assert values_in(world) == [b"next"]
 
 
 async def test_fetch_reads_past_emptied_segments(world):

@@ -82,13 +82,13 @@ def has_marker(world):
 async def test_tombstone_waits_for_the_replica_and_its_value_does_not(pair):
     await write(pair, record(b"a", b"private"))
     await leave(pair)
-    await write(pair, record(b"a", None))
+    await write(pair, record(b"a", None), record(b"b", b"1"))
 
     await compact(pair.one)
-    assert records_in(log_of(pair.one)) == [(1, b"a", None)]
+    assert records_in(log_of(pair.one))[0] == (1, b"a", None)
 
     await come_back(pair)
-    assert table_of(log_of(pair.two)) == {}
+    assert table_of(log_of(pair.two)) == {b"b": b"1"}
     assert log_of(pair.two).cuts == 0
 
 
@@ -105,35 +105,35 @@ async def test_marker_waits_for_the_replica(pair):
 
 async def test_follower_removes_a_tombstone_only_when_the_third_replica_is_gone(pair):
     await pair.change(replicas=(ME, OTHER, 3))
-    await write(pair, record(b"a", None))
+    await write(pair, record(b"a", None), record(b"b", b"1"))
     await pair.copied()
 
     await compact(pair.two)
-    assert records_in(log_of(pair.two)) == [(0, b"a", None)]
+    assert records_in(log_of(pair.two))[0] == (0, b"a", None)
 
     await pair.change(replicas=(ME, OTHER))
-    await until(lambda: pair.two.partition("orders").removable_before == 1)
+    await until(lambda: pair.two.partition("orders").removable_before == 2)
     await compact(pair.two)
-    assert records_in(log_of(pair.two)) == []
+    assert records_in(log_of(pair.two)) == [(1, b"b", b"1")]
 
 
 async def test_replica_without_a_leader_removes_no_tombstone(pair):
-    await write(pair, record(b"a", None))
-    await until(lambda: pair.two.partition("orders").removable_before == 1)
+    await write(pair, record(b"a", None), record(b"b", b"1"))
+    await until(lambda: pair.two.partition("orders").removable_before == 2)
 
     await pair.change(leader=NO_BROKER)
     await compact(pair.two)
 
-    assert records_in(log_of(pair.two)) == [(0, b"a", None)]
+    assert records_in(log_of(pair.two))[0] == (0, b"a", None)
 
 
 async def test_replica_that_missed_a_tombstone_is_rebuilt(pair):
     await write(pair, record(b"a", b"private"), record(b"b", b"1"))
     await leave(pair)
     await pair.change(replicas=(ME,), to=(pair.one,))
-    await write(pair, record(b"a", None))
+    await write(pair, record(b"a", None), record(b"b", b"1"))
     await compact(pair.one)
-    assert records_in(log_of(pair.one)) == [(1, b"b", b"1")]
+    assert records_in(log_of(pair.one)) == [(3, b"b", b"1")]
 
     await pair.change(replicas=(ME, OTHER))
     await come_back(pair)
@@ -162,7 +162,7 @@ async def test_new_replica_is_not_sent_a_removed_value_that_the_leader_has_in_me
     watchers["a follower that takes nothing"] = lambda: None
     await write(pair, record(b"a", b"private"))
     del watchers["a follower that takes nothing"]
-    await write(pair, record(b"a", None))
+    await write(pair, record(b"a", None), record(b"b", b"1"))
     await pair.copied()
     await compact(pair.one)
 
@@ -170,7 +170,7 @@ async def test_new_replica_is_not_sent_a_removed_value_that_the_leader_has_in_me
     await pair.change(replicas=(ME, OTHER))
     await pair.copied()
 
-    assert records_in(log_of(pair.two)) == []
+    assert records_in(log_of(pair.two)) == [(2, b"b", b"1")]
 
 
 async def test_transaction_whose_marker_was_deleted_does_not_stay_open_on_the_replica(pair):
