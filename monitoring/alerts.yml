@@ -162,3 +162,11 @@ groups:
         annotations:
           summary: "A certificate ends within thirty days; then no client can connect."
           description: "Renew it (docs/networking.md#when-certificates-end)."
+      - alert: OttlaBrokersNotAuthenticated
+        expr: 'ottla_accepts_unauthenticated_brokers{job=~"ottla.*"} > 0'
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Anyone who reaches a broker can act as a broker and bypass access control."
+          description: "Give the brokers a secret and require it (docs/access-control.md#clusters-from-before-030)."

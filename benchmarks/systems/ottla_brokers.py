@@ -8,6 +8,7 @@ from importlib import metadata
 
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
 from benchmarks.systems.system import HOST
+from ottla.security.broker_secret import create_secret_file
 
 
 class Ottla(KafkaProtocolSystem):
@@ -27,6 +28,8 @@ class Ottla(KafkaProtocolSystem):
         }
         if self.security:
             settings["authorizer.enable"] = "true"
+            settings["inter.broker.secret.location"] = self.home / "broker-secret"
+            create_secret_file(self.home / "broker-secret")
         if self.security == "SASL_SSL":
             settings["ssl.ca.location"] = self.home / "ca.pem"
             settings["ssl.certificate.location"] = self._key_and_certificate(broker)

@@ -5,7 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ottla.cluster.access.authorizer import Authorizer
+from ottla.cluster.access.markers import AbortOnlyMarkersService
 from ottla.cluster.api.services import QuotasService, Services
+from ottla.cluster.api.transactions import TransactionMarkersService
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.services.shaped import ShapedFetchService, ShapedProduceService
 from ottla.config.broker_config import BrokerConfig
@@ -29,6 +31,13 @@ def authorizer_of(config: BrokerConfig, metadata: MetadataCache) -> Authorizer |
         super_users=config.access.super_users,
         allow_without_rule=config.access.allows_without_rule,
     )
+
+
+def markers_for_clients(
+    config: BrokerConfig, markers: TransactionMarkersService
+) -> TransactionMarkersService:
+    """Return the service behind Kafka's ``WriteTxnMarkers``, whose callers are never brokers."""
+    return AbortOnlyMarkersService(markers) if config.authenticates_brokers else markers
 
 
 def know_callers(

@@ -17,6 +17,7 @@ from ottla.cluster.controller.log_reporter import DueReports
 from ottla.cluster.partitions.flusher import SYNC_THREADS
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.rpc.channels import BrokerChannels
+from ottla.cluster.rpc.signing import Sign
 from ottla.controller.raft.engine import RaftEngine
 from ottla.coordinator.shard import GroupShard
 from ottla.coordinator.transactions.shard import TransactionShard
@@ -47,7 +48,9 @@ class Surroundings(Struct, frozen=True, kw_only=True):
     file_system: FileSystem
     certificates: CertificateFiles
     random: random.Random = field(default_factory=random.SystemRandom)
-    channels: Callable[[Current[grpc.ChannelCredentials] | None], BrokerChannels] = BrokerChannels
+    channels: Callable[[Current[grpc.ChannelCredentials] | None, Sign | None], BrokerChannels] = (
+        BrokerChannels
+    )
     """Makes connections to other brokers."""
     worker: Callable[[str], Worker[Any]] = _worker
     """Starts a thread that works in rounds."""

@@ -21,11 +21,18 @@ from ottla.config.access_settings import AccessConfig, access_config
 from ottla.config.addresses import Address, parse_address, parse_voters
 from ottla.config.group_settings import GroupsConfig, group_contradictions, groups_config
 from ottla.config.grpc_listeners import Problem, grpc_contradictions, grpc_listeners
+from ottla.config.inter_broker_settings import (
+    SECRET,
+    SECRET_LOCATION,
+    InterBrokerConfig,
+    inter_broker_config,
+)
 from ottla.config.listeners import (
     AUTO,
     PLAINTEXT,
     SECURITY_PROTOCOLS,
     SSL,
+    GrpcListener,
     KafkaListener,
     ListenerConfig,
     parse_listeners,
@@ -34,6 +41,7 @@ from ottla.config.listeners import (
 from ottla.config.settings import SETTINGS, canonical_pair
 from ottla.config.topic_settings import INT64_MAX
 from ottla.config.transaction_settings import TransactionsConfig, transactions_config
+from ottla.config.values import HIDDEN
 from ottla.model.errors import InvalidConfigError
 from ottla.model.ids import BrokerId
 
@@ -171,6 +179,7 @@ class BrokerConfig(Struct, frozen=True, kw_only=True):
     quotas: QuotaConfig
     tls: TlsConfig
     access: AccessConfig
+    inter_broker: InterBrokerConfig
     topics: TopicDefaults
     groups: GroupsConfig
     transactions: TransactionsConfig
@@ -178,7 +187,54 @@ class BrokerConfig(Struct, frozen=True, kw_only=True):
     diagnostics: DiagnosticsConfig
     values: Mapping[str, str]
     """What was set, by key in canonical form; a key that is missing has its default. This is the
-    ``broker_configs`` of :func:`~ottla.config.topic_settings.resolve_topic_settings`."""
+    ``broker_configs`` of :func:`~ottla.config.topic_settings.resolve_topic_settings`. Secrets are
+    hidden here."""
+
+    @property
+    def restricts_clients(self) -> bool:
+        """Whether there are rules, or any listener asks for a login or a certificate."""
+        return (
+            self.access.is_enforced
+            or self.access.grpc_requires_user
+            or self.tls.client_certificate_required
+            or any(listener.has_sasl for listener in self.listeners.kafka)
+        )
+
+    @property
+    def authenticates_brokers(self) -> bool:
+        """Whether calls between brokers need a broker's certificate or the brokers' secret."""
+        return self.restricts_clients or self.inter_broker.is_required
+
+    @property
+    def lacks_broker_credentials(self) -> bool:
+        """Whether brokers with these settings would reject each other's calls."""
+        return (
+            self.authenticates_brokers
+            and not self.inter_broker.has_secret
+            and not self.checks_certificates(self.listeners.to_brokers)
+        )
+
+    @property
+    def broker_listeners(self) -> tuple[GrpcListener, ...]:
+        """The listeners that serve calls between brokers.
+
+        These are the configured ones and, for a voter, the one that has its address in
+        ``controller.quorum.voters``.
+        """
+        listeners = self.listeners
+        names = {listeners.to_brokers.name, *listeners.inter_broker_others}
+        if (voter := self.quorum.voters.get(self.node.node_id)) is not None:
+            every = listeners.grpc_listeners
+            found = [one for one in every if voter in (one.advertised, one.listen)] or [
+                one for one in every if one.listen.port == voter.port
+            ]
+            if not any(one.name in names for one in found):
+                names.update(one.name for one in found)
+        return tuple(one for one in listeners.grpc_listeners if one.name in names)
+
+    def checks_certificates(self, listener: GrpcListener) -> bool:
+        """Return whether every caller on ``listener`` has shown a certificate."""
+        return listener.is_encrypted and self.tls.client_certificate_required
 
 
 def broker_config(
@@ -288,6 +344,7 @@ def _assemble(reader: _Reader, default_log_dir: Path) -> BrokerConfig:
     http = reader.address("http.listen")
     assert http is not None
     node_id = reader.number("node.id")
+    between_brokers = _names(reader.text("grpc.inter.broker.listener").upper()) or ("",)
     return BrokerConfig(
         node=NodeConfig(node_id=BrokerId(node_id), rack=reader.text("broker.rack")),
         quorum=QuorumConfig(
@@ -303,7 +360,8 @@ def _assemble(reader: _Reader, default_log_dir: Path) -> BrokerConfig:
         ),
         listeners=ListenerConfig(
             grpc_listeners=grpc_listeners(reader.text),
-            inter_broker=reader.text("grpc.inter.broker.listener").upper(),
+            inter_broker=between_brokers[0],
+            inter_broker_others=between_brokers[1:],
             http=http,
             kafka=_kafka_listeners(reader),
             console_enabled=reader.flag("http.console.enable"),
@@ -329,6 +387,7 @@ def _assemble(reader: _Reader, default_log_dir: Path) -> BrokerConfig:
             client_certificate_required=_client_certificate_required(reader),
         ),
         access=access_config(reader.flag, reader.text, reader.number),
+        inter_broker=inter_broker_config(reader.flag, reader.text, reader.path),
         topics=TopicDefaults(
             auto_create=reader.flag("auto.create.topics.enable"),
             num_partitions=reader.number("num.partitions"),
@@ -350,8 +409,12 @@ def _assemble(reader: _Reader, default_log_dir: Path) -> BrokerConfig:
         diagnostics=DiagnosticsConfig(
             level=reader.text("diagnostics.level"), format=reader.text("diagnostics.format")
         ),
-        values=reader.canonical,
+        values=_without_secrets(reader.canonical),
     )
+
+
+def _without_secrets(values: Mapping[str, str]) -> dict[str, str]:
+    return {key: HIDDEN if SETTINGS[key].is_secret else text for key, text in values.items()}
 
 
 def _names(text: str) -> tuple[str, ...]:
@@ -402,6 +465,8 @@ def _contradictions(config: BrokerConfig, reader: _Reader) -> Iterator[Problem]:
     for key, sentence in group_contradictions(config.groups):
         yield Problem(key, sentence)
     yield from grpc_contradictions(listeners, reader.text)
+    if config.inter_broker.secrets and config.inter_broker.secret_file is not None:
+        yield Problem(SECRET, f"{SECRET} and {SECRET_LOCATION} are both set: remove one of them")
     if len(config.quorum.voters) not in _VOTERS:
         yield Problem(
             "controller.quorum.voters",

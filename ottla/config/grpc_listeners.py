@@ -69,12 +69,13 @@ def grpc_contradictions(listeners: ListenerConfig, text: Text) -> Iterator[Probl
                 f"grpc.advertised cannot be '{address}': it takes an address that clients can "
                 "connect to, not every address and not port 0",
             )
-    if listeners.inter_broker not in ("", *names):
-        yield Problem(
-            "grpc.inter.broker.listener",
-            f"grpc.inter.broker.listener is '{listeners.inter_broker}', which is none of "
-            f"grpc.listen ({', '.join(filter(None, names)) or 'whose address has no name'})",
-        )
+    for name in (listeners.inter_broker, *listeners.inter_broker_others):
+        if name not in ("", *names):
+            yield Problem(
+                "grpc.inter.broker.listener",
+                f"grpc.inter.broker.listener has '{name}', which is none of "
+                f"grpc.listen ({', '.join(filter(None, names)) or 'whose address has no name'})",
+            )
     yield from _grpc_protocol_contradictions(listeners, text)
     taken = [listener.listen for listener in listeners.grpc_listeners if listener.listen.port]
     if listeners.http in taken:

@@ -80,6 +80,8 @@ class ListenerConfig(Struct, frozen=True, kw_only=True):
     http: Address
     inter_broker: str = ""
     """By which gRPC listener this broker finds others; empty: by their first."""
+    inter_broker_others: tuple[str, ...] = ()
+    """Further listeners that serve calls between brokers, while brokers move to another one."""
     kafka: tuple[KafkaListener, ...] = ()
     """In the order of the setting; the first one is shown to users."""
     console_enabled: bool = True
@@ -94,10 +96,15 @@ class ListenerConfig(Struct, frozen=True, kw_only=True):
         return self.grpc_listeners[0].listen
 
     @property
+    def to_brokers(self) -> GrpcListener:
+        """The listener by whose name and protocol this broker connects to others."""
+        named = (one for one in self.grpc_listeners if one.name == self.inter_broker)
+        return next(named, self.grpc_listeners[0])
+
+    @property
     def is_encrypted_between_brokers(self) -> bool:
         """Whether this broker connects to others over TLS."""
-        named = (one for one in self.grpc_listeners if one.name == self.inter_broker)
-        return next(named, self.grpc_listeners[0]).is_encrypted
+        return self.to_brokers.is_encrypted
 
     @property
     def advertised(self) -> Address | None:

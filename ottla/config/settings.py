@@ -28,6 +28,7 @@ from ottla.config.compaction_settings import COMPACTION_ROWS, CompactionRow
 from ottla.config.console_settings import CONSOLE_ROWS
 from ottla.config.group_settings import GROUP_ROWS, GroupRow
 from ottla.config.inert_settings import INERT_ROWS, RENAMED, InertRow
+from ottla.config.inter_broker_settings import INTER_BROKER_ROWS
 from ottla.config.topic_settings import (
     INT32_MAX,
     INT64_MAX,
@@ -37,6 +38,7 @@ from ottla.config.topic_settings import (
 )
 from ottla.config.transaction_settings import TRANSACTION_ROWS
 from ottla.config.values import (
+    HIDDEN,
     Choice,
     FilePath,
     Flag,
@@ -49,6 +51,7 @@ from ottla.config.values import (
     Multiple,
     Number,
     ProtocolMap,
+    Secrets,
     Text,
     TopicDefault,
     Voters,
@@ -90,6 +93,11 @@ class BrokerSetting(Struct, frozen=True, kw_only=True):
     """Whether it can be changed while brokers run: of one, or the default of all."""
 
     @property
+    def is_secret(self) -> bool:
+        """Whether its value is never shown."""
+        return isinstance(self.kind, Secrets)
+
+    @property
     def type(self) -> SettingType:
         """What a describing tool prints beside the value."""
         match self.kind:
@@ -117,7 +125,8 @@ class BrokerSetting(Struct, frozen=True, kw_only=True):
 def _canonical(key: str, kind: Kind, text: str) -> str:
     text = text.strip()
     if (value := kind.canonical(text)) is None:
-        raise InvalidConfigError(f"{key} cannot be {text!r}: it takes {kind.takes}")
+        shown = HIDDEN if isinstance(kind, Secrets) else repr(text)
+        raise InvalidConfigError(f"{key} cannot be {shown}: it takes {kind.takes}")
     return value
 
 
@@ -234,17 +243,17 @@ _OWN_ROWS: Final = (
         kind=ProtocolMap(),
         default="",
         documentation="What listeners of `grpc.listen` speak that are not to go by the TLS "
-        "settings: `OPEN:PLAINTEXT`, while a cluster is [on its way](closing-a-cluster.md) to TLS. "
-        "Whoever reaches a listener of PLAINTEXT may pass for a broker.",
+        "settings: `OPEN:PLAINTEXT`, while a cluster is [on its way](closing-a-cluster.md) to TLS.",
     ),
     BrokerSetting(
         key="grpc.inter.broker.listener",
         section=Section.LISTENERS,
         kind=Text(),
         default="",
-        documentation="By which listener of `grpc.listen` this broker connects to others. Not set: "
-        "by the first one. Voters are found at the addresses in `controller.quorum.voters`, which "
-        "must be those of this listener.",
+        documentation="The listener of `grpc.listen` that serves calls between brokers, and by "
+        "which this broker connects to others. Not set: the first one. `controller.quorum.voters` "
+        "must have its addresses. While brokers move to another listener, list both: `NEW,OLD` "
+        "serves on both and connects by the first.",
     ),
     BrokerSetting(
         key="http.listen",
@@ -550,7 +559,7 @@ SETTINGS: Final[Mapping[str, BrokerSetting]] = {
         *map(_compaction_row, COMPACTION_ROWS),
         *map(_group_row, GROUP_ROWS),
         *(_group_row(row, Section.TRANSACTIONS) for row in TRANSACTION_ROWS),
-        *(_group_row(row, Section.ACCESS) for row in ACCESS_ROWS),
+        *(_group_row(row, Section.ACCESS) for row in (*ACCESS_ROWS, *INTER_BROKER_ROWS)),
         *map(_topic_default, TOPIC_SETTINGS.values()),
         *map(_inert, INERT_ROWS),
     )

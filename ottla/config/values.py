@@ -26,6 +26,12 @@ from ottla.config.topic_settings import INT64_MAX, TopicSetting, canonical_value
 TEXT_CHARACTERS_MAX: Final = 256
 """The name of a rack travels with every answer to a request for metadata."""
 
+SECRET_CHARACTERS_MIN: Final = 32
+"""Anyone who reads one signature can try secrets offline, so a password is not enough."""
+
+HIDDEN: Final = "(hidden)"
+"""Stands for a secret wherever settings are listed."""
+
 _FRACTION = re.compile(r"[0-9]{1,19}(\.[0-9]{0,19})?([eE][-+]?[0-9]{1,3})?\Z")
 _WHOLE_NUMBER = re.compile(r"-?[0-9]{1,19}\Z")
 
@@ -112,6 +118,24 @@ class Text(Struct, frozen=True):
 
     def canonical(self, text: str) -> str | None:
         return text if text.isprintable() and len(text) <= TEXT_CHARACTERS_MAX else None
+
+
+class Secrets(Struct, frozen=True):
+    """Secrets, or nothing. The value must not appear in any message or response."""
+
+    @property
+    def takes(self) -> str:
+        return (
+            f"secrets of {SECRET_CHARACTERS_MIN} or more printable ASCII characters (openssl rand "
+            "-hex 32), separated by commas or white space"
+        )
+
+    def canonical(self, text: str) -> str | None:
+        words = text.replace(",", " ").split()
+        is_valid = text.isascii() and all(
+            len(word) >= SECRET_CHARACTERS_MIN and word.isprintable() for word in words
+        )
+        return ",".join(words) if is_valid else None
 
 
 class FilePath(Struct, frozen=True):

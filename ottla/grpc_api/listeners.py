@@ -1,8 +1,8 @@
 """The broker's gRPC ports: one for most, one for each network that clients come from for some.
 
 A gRPC method does not know by which port it was called. So each listener is a server of its own,
-which knows by which name its clients get addresses; the services behind them are the same, those
-between brokers among them.
+which knows by which name its clients get addresses; the services for clients are the same on
+all. Only the listener between brokers has the services that brokers call.
 """
 
 from __future__ import annotations

@@ -457,6 +457,13 @@ USERS_MAX: Final = 20_000
 
 USER_NAME_CHARACTERS_MAX: Final = 1_000
 
+BROKER_PROOF_LIFETIME_MS: Final = 300_000
+"""How far the time in a broker's signature may be from the callee's clock, in either direction.
+Clocks that are synchronized at all differ by far less."""
+
+BROKER_SECRET_FILE_BYTES_MAX: Final = 4_096
+"""A rotation needs two secrets of 64 characters."""
+
 ACCESS_DECISIONS_REMEMBERED_MAX: Final = 100_000
 """Until the rules change: one for each principal, address, operation and resource in use."""
 

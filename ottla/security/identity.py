@@ -47,6 +47,11 @@ def common_name(authentication: Mapping[str, Iterable[bytes]]) -> str | None:
     return names[0].decode(errors="replace") if len(names) == 1 else None
 
 
+def has_certificate(authentication: Mapping[str, Iterable[bytes]]) -> bool:
+    """Return whether a gRPC peer has shown a certificate, which the handshake has verified."""
+    return _CERTIFICATE in authentication or _COMMON_NAME in authentication
+
+
 def broker_of(authentication: Mapping[str, Iterable[bytes]]) -> BrokerId | None:
     """Return the broker that a certificate was made for; ``None`` if it is not a broker's."""
     match = _BROKER_NAME.match(common_name(authentication) or "")
@@ -58,13 +63,12 @@ def broker_of(authentication: Mapping[str, Iterable[bytes]]) -> BrokerId | None:
 def check_broker(authentication: Mapping[str, Iterable[bytes]], claimed: BrokerId) -> None:
     """Check that the caller that claims to be broker ``claimed`` may do so.
 
-    If it has shown a certificate, that must be the broker's. If it has not, then brokers are not
-    asked for certificates here, for a server that asks accepts no client without; and then there is
-    nothing to check. So this needs no setting, and cannot be forgotten where one is changed.
+    If it has shown a certificate, that must be the broker's. This does not authenticate a caller
+    without one: :mod:`ottla.cluster.rpc.guard` has done that before.
 
     ``authentication`` is a call's ``auth_context()``. Raises :exc:`ClusterAuthorizationError`.
     """
-    if _CERTIFICATE not in authentication and _COMMON_NAME not in authentication:
+    if not has_certificate(authentication):
         return
     if broker_of(authentication) != claimed:
         raise ClusterAuthorizationError(

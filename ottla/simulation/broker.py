@@ -77,7 +77,7 @@ class SimulatedBroker(Broker):
             file_system=self._file_system,
             certificates=self._certificate_files,
             random=machine.world.random,
-            channels=lambda _: SimulatedChannels(machine.network, process),
+            channels=lambda *_: SimulatedChannels(machine.network, process),
             worker=self._worker,
             threads=lambda name, _: SimulatedExecutor(process, machine.delay_of(name)),
             sync_threads=1,

@@ -22,6 +22,10 @@ from pathlib import Path
 from types import TracebackType
 from typing import Final, Self
 
+from ottla.config.broker_config import BadConfigurationError
+from ottla.config.inter_broker_settings import SECRET_LOCATION
+from ottla.config.sources import Found, load_broker_config
+from ottla.security.broker_secret import create_secret_file
 from ottla.testing.broker_process import BrokerProcess, Launcher, free_port, spawn
 
 DEFAULTS: Final = {"default.replication.factor": "3", "min.insync.replicas": "2"}
@@ -48,6 +52,8 @@ class ClusterProcesses:
     """Whether the settings say where Kafka clients reach each broker, as those of a real one do."""
     certificates: Path | None = None
     """Directory made by ``ottla certs create``: mutual TLS everywhere."""
+    makes_secret: bool = True
+    """Whether the brokers get a shared secret if their settings need one and have none."""
     environment: dict[str, str] = field(default_factory=dict)
     start_timeout_s: float = 30.0
     launcher: Launcher = spawn
@@ -127,6 +133,11 @@ class ClusterProcesses:
         ports = list(_free_ports(3 * self.size))
         voters = range(_VOTERS_MAX if self.size >= _VOTERS_MAX else 1)
         common["controller.quorum.voters"] = ",".join(f"{i}@127.0.0.1:{ports[i]}" for i in voters)
+        first = {**common, **self._settings_of(0, ports[2 * self.size])}
+        if self.makes_secret and self.size > 1 and self._lacks_credentials(first):
+            secret = self.data_directory / "broker-secret"
+            create_secret_file(secret)
+            common[SECRET_LOCATION] = str(secret)
         self.brokers = [
             BrokerProcess(
                 data_directory=self.data_directory,
@@ -146,6 +157,14 @@ class ClusterProcesses:
         ]
         for broker in self.brokers:
             self._undo.callback(broker.leave)
+
+    def _lacks_credentials(self, settings: Mapping[str, str]) -> bool:
+        flags = [Found(key, str(value), "settings") for key, value in settings.items()]
+        try:
+            config = load_broker_config(file=None, environment=self.environment, flags=flags)
+        except BadConfigurationError:
+            return False  # the broker reports it
+        return config.lacks_broker_credentials
 
     @property
     def _kafka_name(self) -> str:

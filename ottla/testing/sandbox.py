@@ -26,6 +26,8 @@ from types import TracebackType
 from typing import Final, Self
 
 from ottla.config.addresses import Address
+from ottla.config.inter_broker_settings import SECRET, SECRET_LOCATION
+from ottla.security.broker_secret import create_secret_file
 from ottla.testing import forked_brokers
 from ottla.testing.broker_process import BrokerDidNotStartError, BrokerProcess
 from ottla.testing.cluster_processes import DEFAULTS
@@ -248,6 +250,11 @@ class OttlaCluster:
             settings["controller.quorum.voters"] = ",".join(
                 f"{voter}@{HOST}:{self._port_of(broker_id, voter, ports)}" for voter in voters
             )
+            if (
+                not {SECRET, SECRET_LOCATION} & settings.keys()
+            ):  # for settings that restrict clients
+                create_secret_file(directory / "broker-secret")
+                settings[SECRET_LOCATION] = str(directory / "broker-secret")
         process = BrokerProcess(
             data_directory=directory,
             grpc_port=ports[broker_id].port,

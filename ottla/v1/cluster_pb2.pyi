@@ -88,7 +88,7 @@ class DescribeBrokerRequest(_message.Message):
     def __init__(self, without_partitions: _Optional[bool] = ...) -> None: ...
 
 class DescribeBrokerResponse(_message.Message):
-    __slots__ = ("id", "version", "started_at_ms", "log_directories", "produced_bytes", "fetched_bytes", "machine", "kafka_listeners")
+    __slots__ = ("id", "version", "started_at_ms", "log_directories", "produced_bytes", "fetched_bytes", "machine", "kafka_listeners", "accepts_unauthenticated_brokers")
     ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     STARTED_AT_MS_FIELD_NUMBER: _ClassVar[int]
@@ -97,6 +97,7 @@ class DescribeBrokerResponse(_message.Message):
     FETCHED_BYTES_FIELD_NUMBER: _ClassVar[int]
     MACHINE_FIELD_NUMBER: _ClassVar[int]
     KAFKA_LISTENERS_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTS_UNAUTHENTICATED_BROKERS_FIELD_NUMBER: _ClassVar[int]
     id: int
     version: str
     started_at_ms: int
@@ -105,7 +106,8 @@ class DescribeBrokerResponse(_message.Message):
     fetched_bytes: int
     machine: Machine
     kafka_listeners: _containers.RepeatedCompositeFieldContainer[KafkaListener]
-    def __init__(self, id: _Optional[int] = ..., version: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., log_directories: _Optional[_Iterable[_Union[LogDirectory, _Mapping]]] = ..., produced_bytes: _Optional[int] = ..., fetched_bytes: _Optional[int] = ..., machine: _Optional[_Union[Machine, _Mapping]] = ..., kafka_listeners: _Optional[_Iterable[_Union[KafkaListener, _Mapping]]] = ...) -> None: ...
+    accepts_unauthenticated_brokers: bool
+    def __init__(self, id: _Optional[int] = ..., version: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., log_directories: _Optional[_Iterable[_Union[LogDirectory, _Mapping]]] = ..., produced_bytes: _Optional[int] = ..., fetched_bytes: _Optional[int] = ..., machine: _Optional[_Union[Machine, _Mapping]] = ..., kafka_listeners: _Optional[_Iterable[_Union[KafkaListener, _Mapping]]] = ..., accepts_unauthenticated_brokers: _Optional[bool] = ...) -> None: ...
 
 class Machine(_message.Message):
     __slots__ = ("now_ms", "machine_id", "open_files", "open_files_max", "memory_bytes", "available_memory_bytes", "swap_bytes", "used_swap_bytes", "disk", "file_system", "disk_growth_bytes_per_hour")

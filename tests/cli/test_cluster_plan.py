@@ -293,3 +293,20 @@ def test_summary_has_a_line_for_each_broker(cluster: Cluster) -> None:
         assert f"http://{broker.http}" in line
         assert line.endswith(f"data  {broker.log_dir}")
     assert f"ottla topic create web --bootstrap {plan.bootstrap}" in lines[6]
+
+
+def test_restricted_brokers_get_one_secret_and_require_it(cluster: Cluster) -> None:
+    plan = cluster.plan(3, ["authorizer.enable=true"])
+
+    (file,) = value_in(plan, "inter.broker.secret.location")
+    assert len(Path(file).read_text()) > 32
+    assert value_in(plan, "inter.broker.authentication.required") == {"true"}
+
+
+@pytest.mark.parametrize(
+    "settings", [[], ["authorizer.enable=true", f"inter.broker.secret.value={'x' * 32}"]]
+)
+def test_no_secret_is_made_where_none_is_missing(cluster: Cluster, settings: list[str]) -> None:
+    cluster.plan(3, settings)
+
+    assert not list(cluster.directory.iterdir())

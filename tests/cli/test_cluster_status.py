@@ -19,7 +19,7 @@ from ottla.client.admin.values import (
     PartitionDescription,
     TopicDescription,
 )
-from ottla.model.administration import QuorumDescription, QuorumNode
+from ottla.model.administration import BrokerDescription, QuorumDescription, QuorumNode
 from ottla.model.replacing import replace
 
 CaptureFixture = pytest.CaptureFixture[str]
@@ -70,6 +70,7 @@ def status(
     nodes: Sequence[QuorumNode] | None = None,
     controller: int = 1,
     offline: int = 0,
+    described: Sequence[BrokerDescription] = (),
 ) -> ClusterStatus:
     return cluster_status(
         ClusterDescription(
@@ -89,6 +90,7 @@ def status(
             applied_index=9,
             nodes=tuple([node(i) for i in range(3)] if nodes is None else nodes),
         ),
+        described=described,
     )
 
 
@@ -260,3 +262,14 @@ def test_person_is_spared_the_rest_of_a_long_list() -> None:
     assert f"web-{LISTED_MAX - 1} " in text
     assert f"web-{LISTED_MAX} " not in text
     assert "and 5 more" in text
+
+
+def test_broker_that_accepts_unauthenticated_brokers_is_reported(capsys: CaptureFixture) -> None:
+    described = [
+        BrokerDescription(each, "0.3.0", 0, (), accepts_unauthenticated_brokers=each == 2)
+        for each in range(3)
+    ]
+
+    print_status(status(described=described))
+
+    assert "reaches broker 2 can act as a broker" in capsys.readouterr().err

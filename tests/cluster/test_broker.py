@@ -21,6 +21,7 @@ from tests.cluster.world import until
 from tests.grpc_api.running_broker import DIRECTORY, RunningBroker, bases, batch, produce, refusal
 
 IN_THE_BACKGROUND = {
+    "broker authentication": "a broker that accepts unauthenticated brokers keeps warning",
     "broker sessions": "brokers that are not heard from are fenced",
     "compaction": "a compacted topic does not grow for ever",
     "controller": "it decides when this broker is elected",

@@ -49,6 +49,8 @@ LOOKED_UP = {
     "http.console.connect.worker": "test_console_cluster",
     "http.console.hosts": "test_console",
     "http.listen": "test_broker",
+    "inter.broker.secret.value": "test_calls_between_brokers",
+    "inter.broker.secret.location": "test_broker_secret",
     "listen.host": "test_listen_host",
     "listener.security.protocol.map": "test_kafka_listeners",
     "log.disk.timeout.ms": "test_stalled_disk",

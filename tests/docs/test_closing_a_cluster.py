@@ -22,6 +22,7 @@ import pytest
 from confluent_kafka import Consumer, Producer
 
 import ottla.client.blocking
+from ottla.security.broker_secret import create_secret_file
 from ottla.testing.broker_process import free_port
 from ottla.testing.cluster_processes import ClusterProcesses
 
@@ -225,8 +226,8 @@ class Billing:
 
 def test_cluster_is_closed_while_applications_go_on(tmp_path: Path) -> None:
     shop, billing = Shop(), Billing()
-    added, encrypted, closed = settings_on_the_page()
-    assert encrypted["grpc.inter.broker.listener"] == "CLOSED"
+    secret, added, encrypted, closed = settings_on_the_page()
+    assert encrypted["grpc.inter.broker.listener"] == "CLOSED,OPEN"
     with ClusterProcesses(data_directory=tmp_path / "data") as cluster:
         closing = Closing(cluster, tmp_path / "certs")
         with ottla.client.blocking.Admin(cluster.bootstrap) as admin:
@@ -234,6 +235,8 @@ def test_cluster_is_closed_while_applications_go_on(tmp_path: Path) -> None:
         with shop.writing(closing.kafka("9092")), billing.reading(closing.kafka("9092")):
             for command in commands_under("Make certificates"):
                 closing.run(command)
+            create_secret_file(closing.certificates / "secret")
+            closing.restart_one_after_another(secret, lambda: closing.is_in_sync("7092"))
             closing.restart_one_after_another(added, lambda: closing.is_in_sync("7092"))
             for command in commands_under("Move the clients"):
                 closing.run(command)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import re
@@ -210,10 +211,10 @@ async def test_client_cannot_speak_for_a_broker(ready: dict[str, Any], certifica
         fence_broker=controller_pb2.ControllerRequest.BrokerLife(broker_id=1, broker_epoch=0),
     )
     async with grpc.aio.secure_channel(ready["brokers"][0]["grpc"], client) as channel:
-        answer = await controller_pb2_grpc.ControllerStub(channel).Submit(request, timeout=10)
+        with pytest.raises(grpc.aio.AioRpcError, match="ottla certs create") as rejected:
+            await controller_pb2_grpc.ControllerStub(channel).Submit(request, timeout=10)
 
-    assert answer.error.code == ClusterAuthorizationError.code
-    assert "ottla certs create" in answer.error.message
+    assert rejected.value.code().name == ClusterAuthorizationError.status
 
 
 async def test_client_gets_nowhere_on_services_between_brokers(
@@ -255,9 +256,9 @@ async def test_client_is_not_told_lags_as_if_it_were_a_coordinator(
 async def refusal(call: Any, first: object) -> str:
     """Open a stream with one message; return what comes back until it ends, the status included."""
     stream = call(timeout=10)
-    await stream.write(first)
     said = []
-    with suppress(grpc.aio.AioRpcError):
+    with suppress(grpc.aio.AioRpcError, asyncio.InvalidStateError):  # it may end before the write
+        await stream.write(first)
         said = [str(answer) async for answer in stream]
     return f"{said} {await stream.details()}"
 

@@ -26,7 +26,16 @@ from compat.verdict import NotAvailableError
 from ottla.testing.broker_process import free_port
 
 FILES = Path(__file__).resolve().parents[2] / "monitoring"
-SIZES = {"sound": 4, "hurt": 4, "lossy": 4, "alone": 1, "small": 1, "broken": 1, "closed": 1}
+SIZES = {
+    "sound": 4,
+    "hurt": 4,
+    "lossy": 4,
+    "alone": 1,
+    "small": 1,
+    "broken": 1,
+    "closed": 1,
+    "upgraded": 2,
+}
 
 
 def program(name: str) -> str:

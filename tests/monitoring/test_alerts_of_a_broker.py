@@ -9,9 +9,10 @@ import pytest
 from ottla.client import NewTopic
 from ottla.client.blocking import Admin, Producer
 from ottla.model.errors import OttlaError
+from ottla.storage.directory.authentication_mark import AUTHENTICATION_FILE
 from tests.integration.closed_broker import closed_broker
 from tests.integration.small_disk import SmallDisk
-from tests.monitoring.brokers import broker_of, fall_behind
+from tests.monitoring.brokers import broker_of, cluster_of, fall_behind
 
 pytestmark = [pytest.mark.monitoring, pytest.mark.timeout(120)]
 
@@ -95,6 +96,19 @@ def test_disk_that_is_filled_raises_all_three_alerts(jobs, tmp_path):
             job.causing("OttlaDiskFull"),
         ):
             disk.fill()
+
+
+def test_upgraded_broker_accepts_unauthenticated_brokers(jobs, tmp_path):
+    job = jobs["upgraded"]
+    with (
+        cluster_of(job, data_directory=tmp_path) as cluster,
+        job.causing("OttlaBrokersNotAuthenticated"),
+    ):
+        broker = cluster.brokers[1]
+        broker.stop()
+        (cluster.directory_of(1) / AUTHENTICATION_FILE).unlink()  # as 0.2.0 leaves it
+        broker.arguments = [*broker.arguments, "--set", "authorizer.enable=true"]
+        broker.start()
 
 
 class TestAccessControl:

@@ -92,6 +92,7 @@ def cluster_of(version: Version, release: Release, size: int, directory: Path) -
         data_directory=directory,
         settings=settings,
         launcher=version.launch,
+        makes_secret=False,  # the releases have no such setting
         start_timeout_s=START_TIMEOUT_S,
     )
 

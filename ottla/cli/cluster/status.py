@@ -154,6 +154,8 @@ class ClusterStatus:
     """Above ``metadata_level`` while an upgrade is not finished."""
     disks: tuple[DiskStatus, ...] = ()
     """Those that take no records, on the brokers that responded."""
+    accepting_unauthenticated_brokers: tuple[int, ...] = ()
+    """The brokers on which any caller can act as a broker although clients are restricted."""
 
     @property
     def is_available(self) -> bool:
@@ -190,6 +192,9 @@ def cluster_status(
         under_replicated=under_replicated,
         metadata_level=cluster.metadata_level,
         latest_metadata_level=cluster.latest_metadata_level,
+        accepting_unauthenticated_brokers=tuple(
+            broker.broker_id for broker in described if broker.accepts_unauthenticated_brokers
+        ),
         moving=sum(bool(p.adding_replicas or p.removing_replicas) for _, p in partitions),
         copies=tuple(
             CopyStatus(

@@ -28,7 +28,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from ottla.cli.cluster.status import ClusterStatus, CopyStatus, KeptStatus, PartitionStatus
-from ottla.cli.output import print_facts, print_json, print_table
+from ottla.cli.output import print_facts, print_json, print_table, say
 from ottla.model.ids import NO_BROKER
 
 LISTED_MAX: Final = 20
@@ -45,6 +45,11 @@ _WHAT_TO_DO_WITH_KEPT: Final = (
 
 def print_status(status: ClusterStatus) -> None:
     """Print the status, for a person if one is there."""
+    if exposed := status.accepting_unauthenticated_brokers:
+        say(
+            f"Warning: anyone who reaches broker {', '.join(map(str, exposed))} can act as a "
+            "broker and bypass access control; 'ottla doctor' shows the remedy."
+        )
     if not sys.stdout.isatty():
         print_table((), list(_lines(status)))
         return

@@ -31,6 +31,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     settings_checks.check_default_replicas,
     settings_checks.check_differences,
     cluster_checks.check_certificates,
+    cluster_checks.check_broker_authentication,
     cluster_checks.check_versions,
     client_checks.check_groups,
     client_checks.check_backlogs,

@@ -229,6 +229,25 @@ def check_certificates(facts: Facts) -> Iterator[Finding]:
         )
 
 
+def check_broker_authentication(facts: Facts) -> Iterator[Finding]:
+    """Find brokers that restrict clients but serve calls between brokers to anyone."""
+    exposed = [
+        broker_id
+        for broker_id, answer in sorted(facts.answers.items())
+        if answer.broker.accepts_unauthenticated_brokers
+    ]
+    if exposed:
+        yield Finding(
+            severity=Severity.ERROR,
+            check="access control",
+            problem=f"Anyone who reaches broker {named(exposed)} can act as a broker and bypass "
+            "access control.",
+            remedy="Restart each broker with the same inter.broker.secret.location, then each "
+            "with inter.broker.authentication.required=true; see "
+            "docs/access-control.md#clusters-from-before-030.",
+        )
+
+
 def check_versions(facts: Facts) -> Iterator[Finding]:
     """Find upgrades that were not finished."""
     versions: dict[str, list[int]] = defaultdict(list)

@@ -22,10 +22,12 @@ from ottla.cli.server.options import Sources, load
 from ottla.cli.server.ports import Endpoint, check_port, free_ports
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
+from ottla.config.inter_broker_settings import REQUIRED, SECRET_LOCATION
 from ottla.config.listeners import GrpcListener, KafkaListener, write_listeners
 from ottla.config.sources import Found
 from ottla.model.ids import BrokerId
 from ottla.runtime.posix import PosixFileSystem
+from ottla.security.broker_secret import create_secret_file
 from ottla.storage.directory.quorum_voters import as_text, read_voters
 
 COPIES: Final = 3
@@ -33,6 +35,9 @@ COPIES: Final = 3
 
 COPIES_NEEDED: Final = 2
 """For a write with ``acks=all``: what was acknowledged survives the loss of a broker."""
+
+SECRET_FILE: Final = "broker-secret"  # noqa: S105 -- the name of a file
+"""Beside the data directories, if the brokers need a secret and the user has set none."""
 
 _DEFAULTS: Final = "the default of ottla up"
 
@@ -138,6 +143,7 @@ def plan_cluster(wanted: Wanted) -> ClusterPlan:
     shared = {
         **{found.key: found.text for found in wanted.flags},
         **_shared(common, grpc, voters),
+        **_authentication(common),
     }
     return ClusterPlan(
         common=common,
@@ -311,6 +317,23 @@ def _shared(
             f"{voter}@{_reached(grpc[voter])}" for voter in sorted(voters)
         ),
     }
+
+
+def _authentication(common: BrokerConfig) -> dict[str, str]:
+    """Return the settings by which the brokers authenticate to each other; may create a secret."""
+    # All brokers start together, so none of an earlier version has to be tolerated.
+    settings = {REQUIRED: common.values.get(REQUIRED, "true")} if common.restricts_clients else {}
+    if common.lacks_broker_credentials:
+        file = common.storage.log_dir.parent.absolute() / SECRET_FILE
+        try:
+            create_secret_file(file)
+        except OSError as error:
+            raise CommandError(
+                f"cannot write the brokers' secret to {file}: {error.strerror}; choose another "
+                "directory with --data"
+            ) from error
+        settings[SECRET_LOCATION] = str(file)
+    return settings
 
 
 def _reached(listen: Address) -> Address:

@@ -16,10 +16,12 @@ import asyncio
 import socket
 from collections import deque
 from collections.abc import Awaitable, Callable
-from typing import Final, TypeAlias
+from functools import partial
+from typing import Final, TypeAlias, cast
 
 import grpc
 
+from ottla.cluster.rpc.signing import Sign, SigningChannel
 from ottla.config.addresses import Address
 from ottla.model.limits import REQUEST_BYTES_MAX
 
@@ -75,14 +77,17 @@ class BrokerChannels:
     def __init__(
         self,
         credentials: Callable[[], grpc.ChannelCredentials] | None = None,
+        sign: Sign | None = None,
         *,
         look_up: LookUp | None = None,
     ) -> None:
         """Make no connection yet; ``credentials`` turn TLS on, and return the newest.
 
+        ``sign`` makes the proof that each call carries.
         ``look_up`` is asked what a name stands for, instead of the system.
         """
         self._credentials = credentials
+        self._sign = sign
         self._look_up = look_up or _of_system
         self._channels: dict[Address, grpc.aio.Channel] = {}
         self._made_with: dict[Address, grpc.ChannelCredentials] = {}
@@ -108,6 +113,9 @@ class BrokerChannels:
             else:
                 channel = grpc.aio.secure_channel(target, credentials, options=_OPTIONS)
                 self._made_with[address] = credentials
+            if self._sign is not None:
+                signing = SigningChannel(channel, partial(self._sign, address))
+                channel = cast("grpc.aio.Channel", signing)
             self._channels[address] = channel
         return channel
 

@@ -26,7 +26,7 @@ from ottla.model.errors import (
 from ottla.model.ids import BrokerId, ControllerEpoch, MetadataOffset
 from ottla.v1 import controller_pb2, controller_pb2_grpc
 
-_NEVER_SERVED: Final = frozenset({grpc.StatusCode.UNIMPLEMENTED})
+_NEVER_SERVED: Final = frozenset({grpc.StatusCode.UNIMPLEMENTED, grpc.StatusCode.PERMISSION_DENIED})
 """Statuses with which a server ends a call without having looked at it."""
 
 

@@ -4,8 +4,8 @@ Served before the gate opens, for a broker is no part of the cluster until it ha
 is part of the answer, not a status: so every other end of a call means the same, that it is not
 known whether the request was served.
 
-With mutual TLS only brokers are served, and each only as itself: what is asked for a broker, and
-its session, must come from its own certificate.
+Only brokers get here (:mod:`ottla.cluster.rpc.guard`). With mutual TLS each is served only as
+itself: its requests and its session must come with its own certificate.
 """
 
 from __future__ import annotations

@@ -223,13 +223,14 @@ class BrokerConfigsService:
 def _entry(
     setting: BrokerSetting | TopicSetting, synonyms: Sequence[ConfigSynonym], *, read_only: bool
 ) -> DescribedConfig:
+    is_secret = isinstance(setting, BrokerSetting) and setting.is_secret
     return DescribedConfig(
         key=setting.key,
-        value=synonyms[0].value,
+        value="" if is_secret else synonyms[0].value,
         default_value=setting.default,
         source=synonyms[0].source,
         is_read_only=read_only,
-        is_sensitive=False,
+        is_sensitive=is_secret,
         documentation=setting.documentation,
         type=setting.type,
         synonyms=synonyms,

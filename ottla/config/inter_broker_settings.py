@@ -1,0 +1,65 @@
+"""How brokers authenticate to each other: the rows of these settings, and their typed values."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final
+
+from ottla.config.group_settings import GroupRow
+from ottla.config.values import FilePath, Flag, Secrets
+
+SECRET: Final = "inter.broker.secret.value"  # noqa: S105 -- the name of a setting
+SECRET_LOCATION: Final = "inter.broker.secret.location"  # noqa: S105
+REQUIRED: Final = "inter.broker.authentication.required"
+
+INTER_BROKER_ROWS: Final = (
+    GroupRow(
+        SECRET_LOCATION,
+        FilePath(),
+        "",
+        "File with the secret by which brokers [authenticate to each other]"
+        "(access-control.md#between-brokers) without client certificates, read at the start. With "
+        "several, one per line, the first signs calls and all are accepted.",
+    ),
+    GroupRow(
+        SECRET,
+        Secrets(),
+        "",
+        "The same secrets as a value, for the environment. No request returns it.",
+    ),
+    GroupRow(
+        REQUIRED,
+        Flag(),
+        "false",
+        "true: calls between brokers always need a broker's certificate or the secret. false: they "
+        "need it if clients are restricted in any way, except in a cluster that [ran without "
+        "either before 0.3.0](access-control.md#clusters-from-before-030) and has never set this.",
+    ),
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class InterBrokerConfig:
+    """The same as values; the file has not been read yet."""
+
+    secrets: tuple[str, ...] = field(repr=False)
+    secret_file: Path | None
+    is_required: bool
+
+    @property
+    def has_secret(self) -> bool:
+        """Whether a secret is configured in either form."""
+        return bool(self.secrets) or self.secret_file is not None
+
+
+def inter_broker_config(
+    flag: Callable[[str], bool], text: Callable[[str], str], path: Callable[[str], Path | None]
+) -> InterBrokerConfig:
+    """Return the values; the arguments return that of a key."""
+    return InterBrokerConfig(
+        secrets=tuple(filter(None, text(SECRET).split(","))),
+        secret_file=path(SECRET_LOCATION),
+        is_required=flag(REQUIRED),
+    )
