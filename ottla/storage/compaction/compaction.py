@@ -25,7 +25,7 @@ from ottla.storage.compaction.batch_filter import BatchFilter
 from ottla.storage.compaction.key_hashes import KeyHashes
 from ottla.storage.compaction.latest_offsets import LatestOffsets
 from ottla.storage.compaction.rules import CompactedTo, CompactionRules, SegmentToCompact
-from ottla.storage.compaction.segment_writer import SegmentWriter, TooLargeError
+from ottla.storage.compaction.segment_writer import SegmentWriter
 from ottla.storage.format import LOG_SUFFIX, segment_file
 from ottla.storage.segment.batch_scan import BatchScan
 from ottla.storage.segment.damage import Damage, DamagedLogError
@@ -95,7 +95,8 @@ class Compaction:
     def compact(self, group: Group) -> CompactedGroup:
         """Write what stays of ``group``, after :meth:`read_keys` and all groups before it.
 
-        Raises as :meth:`read_keys`.
+        Raises as :meth:`read_keys`. A group that would not fit into a segment fails the pass, too:
+        skipping it would let later groups lose the tombstones of its values.
         """
         logs = [self._open(segment) for segment in group]
         first, last = group[0], group[-1]
@@ -111,8 +112,6 @@ class Compaction:
             for segment, log in zip(group, logs, strict=True):
                 self._compact_segment(segment, log, writer)
             is_new = writer.finish(last.next_offset)
-        except TooLargeError:
-            pass
         finally:
             if not is_new:
                 writer.discard()

@@ -30,7 +30,7 @@ _WRITE_BYTES: Final = 4 * MIB
 wait for one of these."""
 
 
-class TooLargeError(Exception):
+class TooLargeError(OSError):
     """What is left does not fit into one segment: delete horizons make timestamps longer."""
 
 
@@ -157,7 +157,9 @@ class SegmentWriter:
         header = batch.header
         assert header.base_offset == self._next_offset, (header, self._next_offset)
         if self.size_bytes + header.size_bytes > POSITION_MAX:
-            raise TooLargeError
+            raise TooLargeError(
+                f"a compacted segment would exceed {POSITION_MAX} bytes; lower segment.bytes"
+            )
         if changed and self._unchanged is not None:
             self._copy_unchanged(self._unchanged)
         self._indexes.note(_span(header), self.size_bytes)

@@ -7,7 +7,7 @@ import pytest
 from ottla.model.limits import MIB
 from ottla.record.batch import RecordBatch, restamped
 from ottla.simulation.disk import SimulatedDisk
-from ottla.storage.compaction.segment_writer import SegmentWriter, TooLargeError
+from ottla.storage.compaction.segment_writer import SegmentWriter
 from ottla.storage.format import POSITION_MAX
 from tests.storage.compacting import keyed
 
@@ -67,5 +67,5 @@ def test_segment_cannot_grow_beyond_what_an_index_can_address(disk):
     writer.size_bytes = POSITION_MAX - writer.size_bytes
     keep(writer, 1)
 
-    with pytest.raises(TooLargeError):
+    with pytest.raises(OSError, match="lower segment"):
         keep(writer, 2)
