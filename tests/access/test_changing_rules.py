@@ -255,6 +255,9 @@ async def test_metadata_watch_never_names_a_topic_that_the_user_may_not_describe
 
 
 async def test_recent_changes_of_settings_require_describe_configs(broker):
+    # Without this, a change within a second of the topic's creation counts as part of that.
+    await broker.grant(holding("describe cluster"))
+    await call(broker, "Cluster.ListRecentChanges")
     await broker.admin.alter_configs(
         {
             ConfigResource.topic(TOPIC): [ConfigChange("retention.ms", "-1")],
@@ -321,3 +324,14 @@ async def test_allowed_changes_are_logged_and_reads_are_not(broker, caplog):
         ("User:ann", "delete"),
         ("User:ann", "create"),
     ]
+
+
+async def test_changes_of_rules_and_passwords_are_logged(broker, caplog):
+    caplog.set_level(logging.INFO, logger="ottla")
+
+    await broker.admin.create_acls([rule("read topic", "audited")])
+    await broker.admin.set_password("audited", "a password of some length")
+
+    logged = " ".join(str(getattr(record, "ottla_fields", "")) for record in caplog.records)
+    assert "added the rule" in logged
+    assert "set a password" in logged

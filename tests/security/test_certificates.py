@@ -218,3 +218,12 @@ def test_only_the_exact_name_of_a_broker_is_one(name: str, broker: int | None) -
 def test_peer_that_shows_two_names_or_none_is_unknown() -> None:
     assert broker_of({"x509_common_name": [b"broker-0", b"broker-1"]}) is None
     assert broker_of({}) is None
+
+
+def test_key_of_a_broker_may_only_sign_handshakes() -> None:
+    issued = Authority.create("test", days=30).issue("broker-0", days=10, hosts=["a.example"])
+
+    certificate = x509.load_pem_x509_certificate(issued.certificate)
+
+    usage = certificate.extensions.get_extension_for_class(x509.KeyUsage).value
+    assert usage == x509.KeyUsage(True, *[False] * 8)  # noqa: FBT003

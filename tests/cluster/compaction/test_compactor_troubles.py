@@ -150,3 +150,16 @@ async def test_damage_found_while_planning_takes_the_replica_offline(world, comp
 
     assert [str(partition) for partition in world.replicas.offline] == ["table-0"]
     assert compactions.gave_way == []
+
+
+async def test_failure_is_forgotten_as_soon_as_the_retry_has_finished(world, compactions):
+    world.disk.fail("append", errno.ENOSPC)
+    compactor = compactor_of(world, compactions)
+    await compactor.run_due()
+    world.clock.passed_ms += COMPACTION_RETRY_MS
+
+    retry = asyncio.create_task(compactor.run_due())
+    await until(lambda: world.counted.compactions)
+
+    assert compactor.failed_count == 0
+    await retry

@@ -24,6 +24,8 @@ from ottla.cluster.compaction.worker import (
     serve,
 )
 from ottla.model.limits import MIB
+from ottla.runtime.posix import PosixFileSystem
+from ottla.storage.segment.transaction_index import TransactionIndex
 from tests.cluster.compactions import job_in
 
 WHOLE_JOB = [KeysRead, GroupCompacted, JobFinished]
@@ -58,6 +60,10 @@ def test_damage_ends_only_its_own_job(tmp_path):
 @pytest.mark.parametrize("next_offset", [3, 9], ids=["sound", "damaged"])
 def test_job_leaves_no_file_open(tmp_path, next_offset):
     job = encode_job(job_in(tmp_path, next_offset=next_offset))
+    index = TransactionIndex(tmp_path, 0, file_system=PosixFileSystem(), exists=False)
+    index.begin()
+    index.finish()
+    index.close()
     before = set(Path("/dev/fd").iterdir())
 
     served(job, GO_ON if next_offset == 3 else b"")

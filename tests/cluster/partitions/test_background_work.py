@@ -10,6 +10,8 @@ from ottla.cluster.partitions.replica_manager import ROLES_AT_ONCE_MAX
 from ottla.model.errors import DiskFullError, StorageError
 from ottla.model.ids import NO_BROKER, Offset, TopicPartition
 from ottla.model.limits import MIB
+from ottla.model.replacing import replace
+from tests.cluster.compactions import fill
 from tests.cluster.replication.following import turns
 from tests.cluster.world import DIRECTORY, ME, OTHER, batch, error_of, until
 
@@ -129,3 +131,33 @@ async def test_many_roles_are_given_within_a_few_turns_of_the_event_loop(world):
     await turns()
 
     assert altering.done()
+
+
+async def test_retention_leaves_a_failed_directory_alone(world):
+    await create_expired(world, "old")
+    world.directory.fail(StorageError("the disk failed"))
+
+    await maintain_after(world, 1_000)
+
+    assert world.partition("old").log.log_start_offset == 0
+
+
+async def test_roll_for_compaction_on_a_full_disk_is_reported(world, caplog):
+    await fill(world, b"a", max_compaction_lag_ms="60000")
+    world.disk.fail("create", errno.ENOSPC, name_suffix=".log")
+
+    await maintain_after(world, 120_000)
+
+    assert "storage.directory_full" in caplog.messages
+
+
+async def test_image_that_changes_no_partition_is_published_at_once(world):
+    image = replace(world.image, metadata_offset=world.image.metadata_offset + 1)
+
+    world.replicas.image_applied(image)
+
+    assert world.metadata.image is image
+
+
+async def test_directory_records_the_broker_epoch_that_uses_it(world):
+    assert world.logs.meta.broker_epoch == world.image.brokers[ME].broker_epoch

@@ -8,6 +8,7 @@ from ottla.cluster.replication.follower_stream import (
     FollowerStream,
 )
 from ottla.cluster.replication.throttle import ByteRate
+from ottla.grpc_common.streams import WRITE_ENDS_MS
 from ottla.model.errors import InvalidRequestError, UnknownTopicIdError
 from ottla.model.limits import LOGS_PER_DIRECTORY_MAX
 from ottla.replication.leader import IsrMember
@@ -21,7 +22,7 @@ def begin(*handles):
     return FollowRequest(begin=[FollowPartition(handle=n, topic_id=bytes(16)) for n in handles])
 
 
-def rejections(*steps):
+def rejections(*steps, write_ms=0):
     """Sends each request after its pause; returns when each handle was rejected."""
     rejected_ms = {}
 
@@ -35,6 +36,7 @@ def rejections(*steps):
         await let_pass(10 * DEFERRED_MS)
 
     async def write(response):
+        await let_pass(write_ms)
         for entry in FollowResponse.FromString(response).partitions:
             rejected_ms[entry.handle] = now_ms()
 
@@ -80,3 +82,10 @@ async def test_heartbeat_for_many_partitions_does_not_delay_the_next_message(lea
 
     assert follower.call.done()
     assert isinstance(follower.call.exception(), InvalidRequestError)
+
+
+@pytest.mark.parametrize(("extra_ms", "handles"), [(-1, [1]), (1, [])])
+def test_ending_stream_waits_a_bounded_time_for_its_last_write(extra_ms, handles):
+    write_ms = 9 * DEFERRED_MS + WRITE_ENDS_MS + extra_ms
+
+    assert list(rejections((0, begin(1)), write_ms=write_ms)) == handles

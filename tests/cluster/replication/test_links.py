@@ -308,6 +308,7 @@ async def test_catch_up_rate_is_shared_by_lagging_links_and_sent_when_it_changes
     await follower.follow(THIRD, is_in_sync=False)
     for follower.rate in (1_000, 1_000, None):
         await follower.register(ME)
+    await let_pass(400)  # a heartbeat
 
     rates = [
         request.catch_up_bytes_per_second

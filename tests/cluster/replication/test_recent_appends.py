@@ -77,3 +77,11 @@ def test_large_batch_is_copied_only_where_it_would_hold_much_more(batches_in_req
 
     kept = recent.take("first", 0, max_bytes=1 << 20).records.buffers[-1]
     assert (memoryview(kept).obj is not request) == is_copied
+
+
+async def test_first_batch_of_a_log_is_sent_from_memory(world):
+    world.partition().watchers["a follower"] = lambda: None
+
+    await world.appended()
+
+    assert world.partition().take_recent(0, max_bytes=1 << 20) is not None

@@ -3,10 +3,14 @@
 import asyncio
 from types import SimpleNamespace
 
+from ottla.cluster.replication.send_progress import SendProgress
 from ottla.cluster.replication.send_queue import ColdReads, SendQueue
 from ottla.cluster.replication.throttle import ByteRate
 from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, FOLLOW_PARTITIONS_PER_MESSAGE_MAX, MIB
+from ottla.replication.leader import IsrMember
 from ottla.simulation.loop import let_pass, run_in_virtual_time
+from ottla.v1.replication_pb2 import FollowPartition
+from tests.cluster.world import OTHER, batch
 
 
 class Replica:
@@ -30,6 +34,8 @@ class Replica:
         return SimpleNamespace(records=range(min(batches * self._batch_bytes, self._left_bytes)))
 
     def put(self, response, read):
+        self.has_updates = False
+        read = read or SimpleNamespace(records=b"")
         self._left_bytes -= len(read.records)
         response.append((self.name, len(read.records)))
 
@@ -136,3 +142,24 @@ def test_setting_a_rate_again_does_not_cancel_a_debt():
 
 def test_no_rate_means_no_wait():
     assert ByteRate().wait_s() == 0
+
+
+def test_message_has_a_bounded_number_of_high_watermarks():
+    replicas = [
+        Replica("a", batch_bytes=1, batches=0) for _ in range(FOLLOW_PARTITIONS_PER_MESSAGE_MAX + 1)
+    ]
+    for replica in replicas:
+        replica.has_updates = True
+
+    assert [len(message) for message in messages(*replicas)] == [len(replicas) - 1, 1]
+
+
+async def test_replica_that_catches_up_gets_less_than_twice_an_oversized_batch(world):
+    for _ in range(3):
+        await world.appended()
+    requested = FollowPartition(catching_up=True)
+    progress = SendProgress(world.partition(), requested, IsrMember(OTHER, 1))
+
+    read = progress.read(max_bytes=len(batch()) - 1, minimum_one=True)
+
+    assert len(read.records) == len(batch())

@@ -65,3 +65,12 @@ def test_record_of_an_unknown_kind_is_skipped_on_load():
     coordinator.fail_over()
 
     assert len(coordinator.prepared().transactions) == 1
+
+
+def test_id_does_not_expire_while_markers_are_written():
+    coordinator = Coordinator()
+    prepare(coordinator)
+
+    coordinator.wait(2 * coordinator.settings.id_expiration_ms)
+
+    assert len(coordinator.prepared().transactions) == 1

@@ -564,3 +564,8 @@ def test_ids_are_found_by_state_producer_and_age(coordinator: Coordinator) -> No
     assert found(producer_ids=(idle.producer_id,)) == ["idle"]
     assert found(since=coordinator.now_ms) == []
     assert found(since=coordinator.now_ms + 1) == ["busy"]
+
+
+def test_shortest_and_longest_timeout_are_accepted(coordinator: Coordinator) -> None:
+    for timeout_ms in (1, coordinator.settings.timeout_max_ms):
+        assert coordinator.init(timeout_ms=timeout_ms)

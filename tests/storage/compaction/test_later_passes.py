@@ -2,8 +2,11 @@
 
 import pytest
 
+from ottla.model.replacing import replace
+from ottla.storage.compaction.aborted import AbortedTransactions
+from ottla.storage.compaction.latest_offsets import LatestOffsets
 from ottla.storage.log.compaction_note import read_compacted_to
-from ottla.storage.log_config import CompactionConfig
+from ottla.storage.log_config import INT64_MAX, CompactionConfig
 from ottla.storage.segment.damage import DamagedLogError
 from tests.storage.compacting import compact, keyed, records_in
 from tests.storage.world import NOW_MS, World, batches_in, marker
@@ -115,3 +118,25 @@ def test_damaged_batch_stops_the_compaction_and_is_located(world):
     damage = raised.value.damage
     assert (damage.path, damage.position, damage.offset) == (path, first, 1)
     assert world.names(".cleaned") == []
+
+
+def test_tombstone_gets_a_horizon_when_its_retention_becomes_finite(world):
+    finite = world.log.config
+    forever = replace(finite.compaction, delete_retention_ms=INT64_MAX)
+    world.log.reconfigure(replace(finite, compaction=forever))
+    close_segment(world, keyed((b"a", None)))
+    for _ in range(3):
+        compact_after(world, 0)
+
+    world.log.reconfigure(finite)
+    compact_after(world, 0)
+
+    assert horizon_ms(world) == NOW_MS + RETENTION_MS
+
+
+def test_batch_at_which_the_last_pass_ended_does_not_replace_itself():
+    latest = LatestOffsets(start_offset=1, bytes_max=1)
+
+    latest.add_all([keyed((b"a", b"1"))], AbortedTransactions(()))
+
+    assert list(latest.without_later([b"a"])) == [0]

@@ -1,0 +1,115 @@
+"""Services reveal nothing about topics and groups for which the caller lacks the right."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from ottla.cluster.access.administration import AuthorizedClusterService
+from ottla.cluster.access.authorizer import Authorizer
+from ottla.cluster.access.coordination import AuthorizedGroupsService
+from ottla.cluster.access.records import AuthorizedFetchStream
+from ottla.cluster.api.access import CALLER, Caller
+from ottla.coordinator.requests import DescribeConsumerGroup
+from ottla.model.administration import ChangeKind, RecentChange
+from ottla.model.errors import GroupAuthorizationError, TopicAuthorizationError
+from ottla.model.ids import TopicPartition
+from ottla.model.image import ClusterImage
+from tests.access.secured_broker import USER, rule
+
+OPEN_ID, SECRET_ID = 1, 2
+
+
+@pytest.fixture(autouse=True)
+def _caller():
+    token = CALLER.set(Caller(f"User:{USER}", "127.0.0.1"))
+    yield
+    CALLER.reset(token)
+
+
+class Cluster:
+    """Has two topics, of which the caller may describe one, and a group with one member."""
+
+    def __init__(self, *rules, assignment=(), target_assignment=()):
+        self.image = ClusterImage(
+            cluster_id="c",
+            topic_names={OPEN_ID: "open", SECRET_ID: "secret"},
+            acls=frozenset({rule("describe topic", "open"), *rules}),
+        )
+        self.authorizer = Authorizer(self, super_users=(), allow_without_rule=False)
+        member = SimpleNamespace(assignment=assignment, target_assignment=target_assignment)
+        self.group = SimpleNamespace(members=[member])
+
+    async def submit(self, request):
+        return self.group
+
+    def recent_changes(self):
+        topics = (("open", 1), ("secret", 1))
+        return [RecentChange(0, ChangeKind.TOPICS_CREATED, topics=topics, more_topics=5)]
+
+
+async def describe_group(**member):
+    cluster = Cluster(rule("describe group", "readers"), **member)
+    groups = AuthorizedGroupsService(cluster, cluster.authorizer, cluster)
+    return await groups.submit(DescribeConsumerGroup(group_id="readers"))
+
+
+async def test_group_that_reads_visible_topics_is_described():
+    assert (await describe_group(assignment=[OPEN_ID])).members
+
+
+@pytest.mark.parametrize("field", ["assignment", "target_assignment"])
+async def test_group_that_reads_a_hidden_topic_is_not_described(field):
+    with pytest.raises(TopicAuthorizationError) as raised:
+        await describe_group(**{field: [OPEN_ID, SECRET_ID]})
+
+    assert "secret" not in str(raised.value)
+
+
+@pytest.mark.parametrize(("right", "more_topics"), [("describe", 5), ("create", 0)])
+def test_unnamed_topics_of_a_change_are_counted_only_with_describe_cluster(right, more_topics):
+    cluster = Cluster(rule(f"{right} cluster"))
+
+    (change,) = AuthorizedClusterService(cluster, cluster.authorizer).recent_changes()
+
+    assert (change.topics, change.more_topics) == ((("open", 1),), more_topics)
+
+
+@pytest.mark.parametrize(
+    ("right", "call"),
+    [
+        ("describe", lambda groups, name: groups.coordinator_of(name)),
+        ("read", lambda groups, name: groups.wait_for_updates(name, "member", timeout_ms=0)),
+    ],
+    ids=["coordinator", "updates"],
+)
+async def test_call_about_a_group_needs_its_right_on_that_group(right, call):
+    async def served(*_, **__):
+        return True
+
+    cluster = Cluster(rule(f"{right} group", "readers"), rule("all topic", "others"))
+    inner = SimpleNamespace(coordinator_of=served, wait_for_updates=served)
+    groups = AuthorizedGroupsService(inner, cluster.authorizer, cluster)
+
+    assert await call(groups, "readers")
+    with pytest.raises(GroupAuthorizationError):
+        await call(groups, "others")
+
+
+def test_quick_check_of_writes_goes_by_the_right_on_the_topic():
+    authorizer = Cluster(rule("write topic", "open"), rule("all cluster")).authorizer
+
+    assert [authorizer.may_write(topic) for topic in ("open", "secret")] == [True, False]
+
+
+async def test_stream_stops_fetching_a_topic_that_may_not_be_read():
+    partitions = [TopicPartition("open", 0), TopicPartition("secret", 0)]
+    removed = []
+
+    async def responses():
+        yield [SimpleNamespace(topic_partition=each) for each in partitions]
+
+    inner = SimpleNamespace(responses=responses, remove=removed.extend)
+    stream = AuthorizedFetchStream(inner, Cluster(rule("read topic", "open")).authorizer)
+
+    assert len([response async for response in stream.responses()]) == 1
+    assert removed == partitions[1:]

@@ -1,0 +1,68 @@
+"""Certificates that cannot be used, and handshakes that fail, are reported with their reason."""
+
+import ssl
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+
+from ottla.config.broker_config import TlsConfig
+from ottla.model.errors import InvalidConfigError
+from ottla.security.certificate_files import CertificateFiles
+from ottla.security.certificates import Authority
+from ottla.security.expiry import DAY_MS, CertificateValidity
+from ottla.security.handshake import why_no_handshake
+from ottla.security.tls import PEM_BYTES_MAX
+
+
+def files_in(folder, *, padding_bytes=0):
+    issued = Authority.create("test", days=30).issue("broker-0", days=10, hosts=["localhost"])
+    certificate, key = folder / "broker.pem", folder / "broker.key"
+    certificate.write_bytes(issued.certificate + b"\n" * padding_bytes)
+    key.write_bytes(issued.key)
+    return CertificateFiles(
+        TlsConfig(certificate=certificate, key=key, ca=None, client_certificate_required=False)
+    )
+
+
+def test_broker_with_a_certificate_calls_other_brokers_over_tls(tmp_path):
+    assert files_in(tmp_path).to_brokers()() is not None
+
+
+def test_oversized_certificate_file_is_rejected(tmp_path):
+    with pytest.raises(InvalidConfigError, match=f"more than {PEM_BYTES_MAX} bytes"):
+        files_in(tmp_path, padding_bytes=PEM_BYTES_MAX).to_brokers()
+
+
+def test_expired_authority_issues_nothing():
+    times = [datetime(2030, 1, 1, tzinfo=UTC)]
+    authority = Authority.create("test", days=1, now=lambda: times[-1])
+    times.append(times[0] + timedelta(days=2))
+
+    with pytest.raises(InvalidConfigError, match="ottla certs renew"):
+        authority.issue("broker-0", days=1, hosts=["localhost"])
+
+
+def test_short_lived_certificate_is_warned_of_in_the_last_fifth_of_its_validity():
+    validity = CertificateValidity(Path("broker.pem"), 1_000 * DAY_MS, 1_010 * DAY_MS)
+
+    assert validity.warned_from_ms == 1_008 * DAY_MS
+
+
+def tls_error(reason):
+    error = ssl.SSLError()
+    error.reason = reason
+    return error
+
+
+@pytest.mark.parametrize(
+    ("error", "explanation"),
+    [
+        (tls_error("NO_SHARED_CIPHER"), "no cipher in common"),
+        (tls_error("BAD_RECORD_MAC"), "TLS failed: bad record mac"),
+        (ConnectionResetError("reset by peer"), "reset by peer"),
+        (ConnectionResetError(), "went away"),
+    ],
+)
+def test_failed_handshake_is_explained(error, explanation):
+    assert explanation in why_no_handshake(error)
