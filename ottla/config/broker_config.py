@@ -395,21 +395,25 @@ def _assemble(reader: _Reader, default_log_dir: Path) -> BrokerConfig:
         ),
         groups=groups_config(reader.number),
         transactions=transactions_config(reader.number),
-        storage=StorageConfig(
-            log_dir=reader.path("log.dir") or default_log_dir / f"broker-{node_id}",
-            ephemeral=reader.flag("log.ephemeral"),
-            reserve_bytes=reader.number("log.disk.reserve.bytes"),
-            disk_timeout_ms=reader.number("log.disk.timeout.ms"),
-            retention_check_interval_ms=reader.number("log.retention.check.interval.ms"),
-            verification_interval_ms=reader.number("log.verification.interval.ms"),
-            verification_bytes_per_second=reader.number("log.verification.max.bytes.per.second"),
-            checkpoint_interval_ms=reader.number("log.flush.offset.checkpoint.interval.ms"),
-            producer_id_expiration_ms=reader.number("producer.id.expiration.ms"),
-        ),
+        storage=_storage(reader, default_log_dir / f"broker-{node_id}"),
         diagnostics=DiagnosticsConfig(
             level=reader.text("diagnostics.level"), format=reader.text("diagnostics.format")
         ),
         values=_without_secrets(reader.canonical),
+    )
+
+
+def _storage(reader: _Reader, default_log_dir: Path) -> StorageConfig:
+    return StorageConfig(
+        log_dir=reader.path("log.dir") or default_log_dir,
+        ephemeral=reader.flag("log.ephemeral"),
+        reserve_bytes=reader.number("log.disk.reserve.bytes"),
+        disk_timeout_ms=reader.number("log.disk.timeout.ms"),
+        retention_check_interval_ms=reader.number("log.retention.check.interval.ms"),
+        verification_interval_ms=reader.number("log.verification.interval.ms"),
+        verification_bytes_per_second=reader.number("log.verification.max.bytes.per.second"),
+        checkpoint_interval_ms=reader.number("log.flush.offset.checkpoint.interval.ms"),
+        producer_id_expiration_ms=reader.number("producer.id.expiration.ms"),
     )
 
 
