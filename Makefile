@@ -66,7 +66,8 @@ smoke: $(READY)      ## one test with real processes and faults per guarantee
 
 slow: $(READY)       ## tests that take long, or need more than Python packages
 	@scripts/setup-compat kcat || [ $$? = 77 ]
-	@$(PYTEST) -n 2 --dist loadscope -m "slow and not (faults or upgrade)" $(IN_TESTS)
+	@$(PYTEST) -n 3 --dist loadscope --hypothesis-profile thorough $(IN_TESTS) \
+	  -m "(slow or hypothesis) and not (faults or upgrade)"
 
 faults: $(READY)     ## brokers that are killed, hung, cut off, filled up, flooded; run it as root
 	@$(PYTEST) -m "faults and not upgrade" $(IN_TESTS)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import logging
 import signal
 from collections.abc import Iterator
@@ -10,8 +11,10 @@ import pytest
 from hypothesis import settings
 
 # A property test may take as long as a busy machine makes it.
-settings.register_profile("ottla", deadline=None)
-settings.load_profile("ottla")
+settings.register_profile("quick", deadline=None, derandomize=True, max_examples=25)
+# For `make slow`: more examples, and other ones each time.
+settings.register_profile("thorough", deadline=None, derandomize=False, max_examples=100)
+settings.load_profile("quick")
 
 pytest_plugins = ["tests.no_skips"]
 
@@ -24,6 +27,12 @@ def pytest_configure() -> None:
     """
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+def pytest_collection_finish() -> None:
+    """Spare every later garbage collection the objects of twelve thousand collected tests."""
+    gc.collect()
+    gc.freeze()
 
 
 class Unheard(logging.Handler):

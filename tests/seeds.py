@@ -3,11 +3,7 @@
 import pytest
 
 
-def slow(*values):
-    """Return a parameter whose test only ``make slow`` runs."""
-    return pytest.param(*values, marks=pytest.mark.slow)
-
-
 def seeds(count, *, quick, first=0):
     """Return ``count`` seeds, of which ``make test`` runs the first ``quick``."""
-    return [seed if seed - first < quick else slow(seed) for seed in range(first, first + count)]
+    numbers = range(first, first + count)
+    return [*numbers[:quick], *(pytest.param(n, marks=pytest.mark.slow) for n in numbers[quick:])]

@@ -1,5 +1,6 @@
 """The gate and the full run report what happened: a check that did not run is never a success."""
 
+import os
 import re
 import shutil
 import subprocess
@@ -21,7 +22,11 @@ def script(tmp_path):
         rules = [f"{target}:\n\t@echo $@ >> ran; {recipe}" for target, recipe in recipes.items()]
         (tmp_path / "Makefile").write_text("\n".join([*rules, ".DEFAULT:\n\t@echo $@ >> ran\n"]))
         return subprocess.run(
-            [tmp_path / ".ci" / name, *arguments], capture_output=True, text=True, check=False
+            [tmp_path / ".ci" / name, *arguments],
+            env={"PATH": os.environ["PATH"]},
+            capture_output=True,
+            text=True,
+            check=False,
         )
 
     return run

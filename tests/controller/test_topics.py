@@ -155,6 +155,7 @@ def test_partitions_of_different_topics_start_at_different_brokers() -> None:
     assert leaders == set(brokers(1, 2, 3))
 
 
+@pytest.mark.slow
 def test_topic_too_large_for_one_entry_of_the_log_is_refused() -> None:
     metadata = Metadata(brokers=60)
 

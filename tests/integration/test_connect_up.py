@@ -21,7 +21,7 @@ import pytest
 from ottla.connect.jars import LOCK
 from ottla.testing.broker_process import free_port
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
 ROOT = Path(__file__).resolve().parents[2]
 JAVA = f"""#!/bin/sh

@@ -18,7 +18,7 @@ from ottla.testing.broker_process import BrokerProcess
 from ottla.testing.sandbox import OttlaBroker
 from tests.integration.test_command_line import Shell
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(120)]
 
 
 class Answer(NamedTuple):

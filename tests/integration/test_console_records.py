@@ -17,7 +17,7 @@ from ottla.client.blocking import Producer
 from ottla.testing.sandbox import OttlaBroker
 from tests.integration.test_console import Browser
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(120)]
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ import pytest
 
 from ottla.testing.broker_process import BrokerProcess
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(60)]
+pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(60)]
 
 PROXY = {"http_proxy": "http://127.0.0.1:9", "https_proxy": "http://127.0.0.1:9"}
 """No proxy listens there: a client that uses it fails."""

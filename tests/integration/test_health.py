@@ -11,7 +11,7 @@ import pytest
 from ottla.testing.broker_process import BrokerProcess
 from ottla.testing.cluster_processes import ClusterProcesses
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(120)]
 
 
 @pytest.fixture(scope="module")

@@ -14,7 +14,7 @@ from ottla.model.ids import TopicPartition
 from ottla.testing.broker_process import BrokerProcess
 from ottla.testing.cluster_processes import ClusterProcesses
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(60)]
+pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(60)]
 
 OTTLA = (sys.executable, "-m", "ottla")
 RACKS = ("north", "east", "south")

@@ -14,7 +14,7 @@ from ottla.model.administration import ConfigChange, ConfigResource, ConfigResou
 from ottla.model.ids import TopicPartition
 from ottla.testing.broker_process import BrokerProcess
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(60)]
+pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(60)]
 
 VALUE = bytes(600_000)
 """One fills more than half of the smallest segment, so each gets a segment of its own."""

@@ -14,6 +14,7 @@ import pytest
 from ottla.testing.broker_process import BrokerDidNotStartError, BrokerProcess
 
 pytestmark = [
+    pytest.mark.slow,
     pytest.mark.integration,
     pytest.mark.timeout(120),
     pytest.mark.skipif(shutil.which("openssl") is None, reason="needs openssl"),

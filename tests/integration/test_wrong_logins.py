@@ -13,7 +13,7 @@ from ottla.client import Admin
 from ottla.model.errors import AuthenticationError
 from tests.integration.closed_broker import PASSWORD, ClosedBroker, closed_broker
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(120)]
 
 REFUSED = KafkaError._AUTHENTICATION
 DISCONNECTED = KafkaError._ALL_BROKERS_DOWN

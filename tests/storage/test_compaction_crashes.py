@@ -74,6 +74,7 @@ OPERATIONS = operations_of_compaction()
 
 
 @pytest.mark.parametrize("seed", seeds(2, quick=1))
+@pytest.mark.slow
 def test_log_says_the_same_after_a_crash_at_any_operation_of_a_compaction(seed: int) -> None:
     for number in range(1, OPERATIONS + 1):
         world = written_world(seed)

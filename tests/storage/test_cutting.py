@@ -323,6 +323,7 @@ def test_deletion_that_a_crash_met_after_files_were_removed_leaves_no_gap() -> N
         assert values_in(world.log) == written[offsets(world)[0] :]
 
 
+@pytest.mark.slow
 def test_deletion_that_two_crashes_did_half_leaves_no_gap() -> None:
     for seed in range(500):
         world = World(SimulatedDisk(seed), **SMALL)

@@ -11,7 +11,6 @@ import pytest
 from ottla.model.errors import DiskFullError, PassingStorageError, StorageError
 from ottla.model.ids import Offset
 from ottla.simulation.disk import SimulatedDisk
-from tests.seeds import slow
 from tests.storage.crash_script import SETTINGS, Life, check, check_that_life_goes_on, script
 from tests.storage.world import World, batch, values_in
 
@@ -76,7 +75,8 @@ def _check_stopped_and_whole(life: Life) -> None:
     check_that_life_goes_on(life)
 
 
-@pytest.mark.parametrize("error_number", [errno.ENOSPC, slow(errno.EDQUOT), slow(errno.EMFILE)])
+@pytest.mark.parametrize("error_number", [errno.ENOSPC, errno.EDQUOT, errno.EMFILE])
+@pytest.mark.slow
 def test_log_goes_on_after_any_operation_that_had_no_room(error_number: int) -> None:
     passed = 0
     number = 1
