@@ -62,7 +62,7 @@ test: $(READY)       ## the test suite, real processes included; under four minu
 	  -m "not (slow or smoke or faults or upgrade)"
 
 smoke: $(READY)      ## one test with real processes and faults per guarantee
-	@$(PYTEST) -m smoke tests/integration tests/testing tests/upgrade
+	@$(PYTEST) -n 2 --dist loadscope -m smoke tests/integration tests/testing tests/upgrade
 
 slow: $(READY)       ## tests that take long, or need more than Python packages
 	@scripts/setup-compat kcat || [ $$? = 77 ]

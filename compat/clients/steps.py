@@ -10,6 +10,8 @@
 
 from __future__ import annotations
 
+import socket
+import struct
 import sys
 import time
 import traceback
@@ -71,3 +73,22 @@ def wait_until(done: Callable[[], bool], otherwise: Callable[[], str]) -> None:
     while not done():
         if time.monotonic() > deadline_s:
             raise TimeoutError(otherwise())
+
+
+def wait_until_all_list(bootstrap: str, topic: str) -> None:
+    """Wait until every broker knows a new topic: a client may send its next request to any."""
+    addresses = bootstrap.split(",")
+    wait_until(
+        lambda: all(topic.encode() in _metadata(address) for address in addresses),
+        lambda: "a broker does not list it",
+    )
+
+
+def _metadata(address: str) -> bytes:
+    """Return one broker's response to Metadata, version 1, for all topics."""
+    request = struct.pack(">hhihi", 3, 1, 0, -1, -1)
+    host, _, port = address.rpartition(":")
+    with socket.create_connection((host, int(port)), PATIENCE_S) as connection:
+        connection.sendall(struct.pack(">i", len(request)) + request)
+        with connection.makefile("rb") as response:
+            return response.read(int.from_bytes(response.read(4)))

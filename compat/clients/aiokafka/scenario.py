@@ -25,6 +25,7 @@ from compat.clients.steps import (
     REPETITIVE,
     Steps,
     new_name,
+    wait_until_all_list,
 )
 
 _POLL_MS = 200
@@ -87,10 +88,7 @@ class Scenario:
         forever = {"retention.ms": "-1"}
         wanted = NewTopic(self.topic, PARTITIONS, self.replicas, topic_configs=forever)
         await self.admin.create_topics([wanted])
-        # Any broker may answer, and learns of the topic a moment later.
-        async with asyncio.timeout(PATIENCE_S):
-            while self.topic not in await self.admin.list_topics():
-                await asyncio.sleep(_POLL_MS / 1000)
+        await asyncio.to_thread(wait_until_all_list, self.bootstrap, self.topic)
 
     async def describe(self) -> None:
         assert (await self.admin.describe_cluster())["brokers"]

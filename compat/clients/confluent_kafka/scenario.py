@@ -39,6 +39,7 @@ from compat.clients.steps import (
     Steps,
     new_name,
     wait_until,
+    wait_until_all_list,
 )
 
 _POLL_S = 0.2
@@ -114,8 +115,7 @@ class Scenario:
     def create(self) -> None:
         wanted = NewTopic(self.topic, PARTITIONS, config={"retention.ms": "-1"})
         self.admin.create_topics([wanted])[self.topic].result(PATIENCE_S)
-        # Any broker may answer, and learns of the topic a moment later.
-        wait_until(lambda: self.topic in self.topics(), lambda: "it is not listed")
+        wait_until_all_list(self.bootstrap, self.topic)
         try:
             self.admin.create_topics([wanted])[self.topic].result(PATIENCE_S)
         except KafkaException as error:

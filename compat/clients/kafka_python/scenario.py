@@ -31,6 +31,7 @@ from compat.clients.steps import (
     Steps,
     new_name,
     wait_until,
+    wait_until_all_list,
 )
 
 _POLL_MS = 1_000
@@ -88,8 +89,7 @@ class Scenario:
     def create(self) -> None:
         wanted = NewTopic(self.topic, PARTITIONS, -1, topic_configs={"retention.ms": "-1"})
         self.admin.create_topics([wanted])
-        # Any broker may answer, and learns of the topic a moment later.
-        wait_until(lambda: self.topic in self.admin.list_topics(), lambda: "it is not listed")
+        wait_until_all_list(self.bootstrap, self.topic)
         try:
             self.admin.create_topics([wanted])
         except TopicAlreadyExistsError:
