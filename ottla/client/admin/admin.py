@@ -24,6 +24,7 @@ from typing import Self, Unpack
 
 import grpc
 
+from ottla.client.addresses import Address
 from ottla.client.admin import convert as admin_convert
 from ottla.client.admin.access import AccessAdmin
 from ottla.client.admin.cluster import ClusterAdmin
@@ -337,26 +338,28 @@ class Admin(ClusterAdmin, GroupAdmin, TransactionAdmin, AccessAdmin):
         async def attempt(wanted: Sequence[TopicPartition]) -> Answers[tuple[TopicPartition, int]]:
             by_leader: dict[int, list[TopicPartition]] = defaultdict(list)
             answers: Answers[tuple[TopicPartition, int]] = {}
+            snapshot = metadata.snapshot  # a later one may lack these leaders
             for partition in wanted:
-                leader = metadata.snapshot.leader_of(partition)
+                leader = snapshot.leader_of(partition)
                 if leader is None:
-                    answers[str(partition)] = metadata.snapshot.why_no_leader(partition)
+                    answers[str(partition)] = snapshot.why_no_leader(partition)
                 else:
                     by_leader[leader.broker_id].append(partition)
             for broker_id, partitions in by_leader.items():
-                answers |= await self._delete_records_at(broker_id, partitions, before_offsets)
+                address = snapshot.brokers[broker_id]
+                answers |= await self._delete_records_at(address, partitions, before_offsets)
             return answers
 
         return dict(await self._usable().call_each(list(before_offsets), str, attempt))
 
     async def _delete_records_at(
         self,
-        broker_id: int,
+        address: Address,
         partitions: Sequence[TopicPartition],
         before_offsets: Mapping[TopicPartition, int],
     ) -> Answers[tuple[TopicPartition, int]]:
         session = self._usable()
-        connection = session.connections.to(session.metadata.snapshot.brokers[broker_id])
+        connection = session.connections.to(address)
         request = log_pb2.DeleteRecordsRequest(
             partitions=[
                 log_pb2.DeleteRecordsRequest.Partition(
