@@ -72,9 +72,10 @@ def test_open_that_never_returns_stalls_the_disk(jobs, tmp_path):
     settings = ("log.flush.offset.checkpoint.interval.ms=100", "log.disk.timeout.ms=2000")
     with broker_of(job, tmp_path, *settings) as broker, Admin(broker.grpc_address) as admin:
         job.wait_for('ottla_directory_is_stalled{job="$job"} == 0')
+        (lock,) = tmp_path.rglob(".lock")
         with job.causing("OttlaDiskStalled"):
             # Opening a pipe for writing blocks until it has a reader.
-            while not make_pipe(tmp_path / "replication-offset-checkpoint.tmp"):
+            while not make_pipe(lock.parent / "replication-offset-checkpoint.tmp"):
                 pass  # the broker is writing that checkpoint right now
             admin.create_topics([NewTopic("web")])
         broker.kill()

@@ -14,7 +14,7 @@ from ottla.streams.patient_sink import RefusedError  # noqa: E402
 from ottla.streams.postgresql import NoPrimaryKeyError, PostgreSQLSink  # noqa: E402
 
 sys.path.append(str(Path(__file__).parents[2] / "examples" / "cdc"))
-from database import MissingPartError, postgres  # noqa: E402
+from database import NotAvailableError, postgres  # noqa: E402
 
 ANN = {"id": 1, "name": "ann", "born": "1990-02-03", "tags": ["a"]}
 
@@ -24,7 +24,7 @@ def server():
     try:
         with postgres() as database:
             yield database
-    except MissingPartError as error:
+    except NotAvailableError as error:
         pytest.skip(str(error))
 
 
