@@ -315,8 +315,8 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             interval_ms=(300, 500),
         ),
         found_by=frozenset({"NoLostWrite", "CommittedOffsetIsKept"}),
-        first_seed=2,
-        seeds_max=40,
+        first_seed=33,
+        seeds_max=80,
     ),
     "torn-transaction": PlantedFault(
         what="a new coordinator aborts what is committed in part",

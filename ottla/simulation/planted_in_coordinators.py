@@ -47,9 +47,24 @@ def _at_once(effects: Effects, token: Token) -> Effects:
 class DecidesWithoutReplicas(TransactionShard):
     """Says that a transaction is committed before its log does."""
 
+    _just_ended: str | None = None
+
     def request(self, token: Token, request: TransactionRequest[Any], now_ms: int) -> Effects:
         effects = super().request(token, request, now_ms)
-        return _at_once(effects, token) if isinstance(request, EndTransaction) else effects
+        if not isinstance(request, EndTransaction):
+            return effects
+        if effects.records:
+            self._just_ended = request.transactional_id
+        return _at_once(effects, token)
+
+    def ended(self, token: Token, transactional_id: str) -> Effects:
+        # A commit that waited for its markers would also wait for the log, and hide the fault.
+        if transactional_id != self._just_ended:
+            return super().ended(token, transactional_id)
+        self._just_ended = None
+        effects = Effects()
+        effects.answer(token, None, after_commit=False)
+        return effects
 
 
 class ForgetsTheOutcome(TransactionShard):

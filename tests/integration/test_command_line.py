@@ -460,6 +460,7 @@ def test_emptied_topic_goes_on_where_it_was(shell: Shell) -> None:
 
 def test_topic_is_emptied_of_what_is_older_than_a_time(shell: Shell) -> None:
     lines = b"".join(b'{"value": "%d", "timestamp_ms": %d}\n' % (n, n) for n in range(4))
+    shell.output("topic", "create", "aged", "--config", "retention.ms=-1")  # these are of 1970
     shell.output("produce", "aged", "--json", stdin=lines)
 
     shell.output("topic", "empty", "aged", "--before", "3", "--yes")
