@@ -145,9 +145,10 @@ bench-peers: $(BENCH) ## beside Apache Kafka and NATS JetStream; ONLY=secure[,..
 	  $(if $(SYSTEMS),--systems $(SYSTEMS)) $(if $(WARM),--warm $(WARM)) $(if $(SCALE),--scale $(SCALE)) \
 	  $(if $(QUICK),--quick) $(if $(DOCS),--docs)
 
-compat: $(READY)     ## other people's clients and tests; ONLY=SUITE[,..] CASE=X QUICK=1 DOCS=1 TARGET=kafka
+compat: $(READY)     ## other people's clients and tests; ONLY=SUITE[,..] CASE=X QUICK=1 RECORD=1 DOCS=1 TARGET=kafka
 	@$(PY) -m compat $(if $(ONLY),--only $(ONLY)) $(if $(CASE),--case $(CASE)) $(if $(QUICK),--quick) \
-	  $(if $(DOCS),--update-docs) $(if $(TARGET),--target $(TARGET)) $(if $(JOBS),--jobs $(JOBS))
+	  $(if $(RECORD),--record) $(if $(DOCS),--update-docs) $(if $(TARGET),--target $(TARGET)) \
+	  $(if $(JOBS),--jobs $(JOBS))
 
 clean:               ## remove what was made
 	@rm -rf .venv .venv-streams .venv-warehouse .mypy_cache .ruff_cache .pytest_cache .hypothesis .mutants .releases build *.egg-info
