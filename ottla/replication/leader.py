@@ -340,6 +340,11 @@ class PartitionLeader:
         ends = [follower.last_end_offset for follower in self._followers.values()]
         return min([self._high_watermark, *ends])
 
+    def waits_for(self, replica: BrokerId) -> bool:
+        """Whether the high watermark waits for this follower: it is in sync, or about to join."""
+        follower = self._followers.get(replica)
+        return follower is not None and self._counts(replica, follower)
+
     def retained_from(self, replica: BrokerId) -> Offset:
         """Return the lowest end that ``replica`` has reported since it was made a follower."""
         follower = self._followers.get(replica)

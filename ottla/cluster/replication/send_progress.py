@@ -78,6 +78,7 @@ class SendProgress:
         "_sent_high_watermark",
         "_sent_log_start",
         "_sent_replicated_offset",
+        "_was_awaited",
         "cold_read",
         "generation",
         "handle",
@@ -99,7 +100,8 @@ class SendProgress:
         self.is_removed = False
         """Whether nothing more is to be sent of it."""
         self.is_behind = requested.catching_up
-        """Whether its follower has not had everything since it began."""
+        """Whether its follower is catching up, and so may be throttled."""
+        self._was_awaited = False
         self.cold_read: asyncio.Future[LogRead | None] | None = None
         """What follows, being read from the disk, or read."""
         self._follower = follower
@@ -228,6 +230,17 @@ class SendProgress:
             or partition.log.log_start_offset != self._sent_log_start
             or self._replicated_offset() != self._sent_replicated_offset
         )
+
+    def decide_is_behind(self) -> bool:
+        """Return what :attr:`is_behind` must become, and remember the leader's view.
+
+        A follower is never behind while commits wait for it, and is behind again once they stop.
+        """
+        partition, was_awaited = self.partition, self._was_awaited
+        if not partition.is_leader:
+            return False
+        self._was_awaited = partition.leader.waits_for(self._follower.broker_id)
+        return not self._was_awaited and (self.is_behind or was_awaited)
 
     def _replicated_offset(self) -> Offset:
         """Only compaction needs it, so other topics send no messages for it."""

@@ -11,11 +11,11 @@ import pytest
 from ottla.cluster.replication.replica_fetcher import share_of
 from ottla.cluster.replication.throttle import FILL_S, PORTION_BYTES, ByteRate
 from ottla.model.errors import InvalidRequestError
-from ottla.model.limits import FOLLOW_CREDIT_BYTES
+from ottla.model.limits import FOLLOW_COLD_READS_MAX, FOLLOW_CREDIT_BYTES
 from ottla.record.batch import split_batches
 from ottla.storage.format import segment_file
 from tests.cluster.replication.copying import Pair
-from tests.cluster.replication.following import Leading
+from tests.cluster.replication.following import THIRD, Leading, turns
 from tests.cluster.world import DIRECTORY, ME, OTHER, batch, partition, until
 
 RATE = 2_000_000
@@ -83,11 +83,18 @@ def append(leading: Leading, count: int, *, number: int = 0) -> None:
         leading.begin(("orders", number, batch(bytes(BATCH_BYTES))), acks=1)
 
 
+async def commit_alone(leading, count, *, number=0):
+    """Commit batches while no follower is in sync."""
+    await leading.change_partition("orders", number, in_sync_replicas=(ME,))
+    append(leading, count, number=number)
+    await until(lambda: leading.partition("orders", number).high_watermark == count)
+
+
 @pytest.mark.parametrize("is_cold", [False, True], ids=["from memory", "from the disk"])
 async def test_who_catches_up_is_sent_what_it_wants_in_a_second(
     leading: Leading, *, is_cold: bool
 ) -> None:
-    append(leading, 8)
+    await commit_alone(leading, 8)
     if is_cold:
         await leading.flushed()
         leading.disk.make_cold(segment_file(DIRECTORY / "orders-0", 0, ".log"))
@@ -104,7 +111,7 @@ async def test_who_catches_up_is_sent_what_it_wants_in_a_second(
 
 
 async def test_batch_that_is_larger_than_the_bucket_goes_alone(leading: Leading) -> None:
-    append(leading, 8)
+    await commit_alone(leading, 8)
     follower = leading.follower()
     follower.say(catch_up_bytes_per_second=BATCH_BYTES)
 
@@ -116,7 +123,7 @@ async def test_batch_that_is_larger_than_the_bucket_goes_alone(leading: Leading)
 
 
 async def test_those_in_step_are_not_held_back(leading: Leading) -> None:
-    append(leading, 3)
+    await commit_alone(leading, 3)
     follower = leading.follower()
     follower.say(catch_up_bytes_per_second=1)
     follower.begin(0, catching_up=True)
@@ -139,8 +146,64 @@ async def test_follower_that_began_with_nothing_to_catch_up_on_is_not_throttled(
     await follower.has(5)
 
 
-async def test_limit_is_lifted_at_once(leading: Leading) -> None:
+async def throttled_follower(leading, *numbers, **position):
+    follower = leading.follower()
+    follower.say(catch_up_bytes_per_second=1)
+    follower.begin(*numbers, catching_up=True, **position)
+    await turns()
+    return follower
+
+
+async def test_follower_that_is_in_sync_without_knowing_it_is_not_throttled(leading):
     append(leading, 5)
+
+    follower = await throttled_follower(leading, 0)
+
+    await follower.has(5)
+
+
+async def test_throttle_ends_with_the_acknowledgement_that_lets_a_follower_join(leading):
+    await commit_alone(leading, 1)
+    await leading.change_partition("orders", 0, in_sync_replicas=(ME, THIRD))
+    append(leading, 4)
+    follower = await throttled_follower(leading, 0, fetch_offset=1, last_fetched_epoch=0)
+    assert follower.end_offset() < 5
+
+    follower.acknowledge(1)
+
+    await follower.has(5)
+
+
+@pytest.mark.parametrize("is_cold", [False, True], ids=["from memory", "from the disk"])
+async def test_follower_that_joins_passes_those_that_stay_throttled(leading, is_cold):
+    numbers = range(FOLLOW_COLD_READS_MAX + 1)
+    await leading.put_orders(partitions=len(numbers))
+    for number in numbers:
+        await commit_alone(leading, 3, number=number)
+        if is_cold:
+            leading.disk.make_cold(segment_file(DIRECTORY / f"orders-{number}", 0, ".log"))
+    follower = await throttled_follower(leading, *numbers)
+
+    for number in (numbers[-1], numbers[1]):
+        await leading.change_partition("orders", number, in_sync_replicas=(ME, OTHER))
+        follower.say(alive=True)
+        await follower.has(3, number)
+
+    assert follower.end_offset(0) <= 1
+
+
+async def test_follower_that_left_the_in_sync_set_is_throttled_again(leading):
+    follower = await throttled_follower(leading, 0, 1)
+
+    await commit_alone(leading, 5)
+
+    append(leading, 1, number=1)
+    await follower.has(1, 1)
+    assert follower.end_offset(0) <= 1
+
+
+async def test_limit_is_lifted_at_once(leading: Leading) -> None:
+    await commit_alone(leading, 5)
     follower = leading.follower()
     follower.say(catch_up_bytes_per_second=1)
     follower.begin(0, catching_up=True)
@@ -158,7 +221,7 @@ async def test_leader_sends_all_who_catch_up_no_more_than_it_wants_in_a_second(
 ) -> None:
     leading.sending_rate = 1
     await leading.publish()
-    append(leading, 5)
+    await commit_alone(leading, 5)
     append(leading, 1, number=1)
     follower = leading.follower()
     follower.begin(0, catching_up=True)

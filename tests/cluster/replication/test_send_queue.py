@@ -12,7 +12,10 @@ class Copy:
     """A partition whose high watermark rises, and to which records are appended."""
 
     partition = SimpleNamespace(is_leader=True)
-    is_queued = is_removed = is_behind = holds_read = has_more = has_updates = False
+    is_queued = is_reading = is_removed = is_behind = holds_read = has_more = has_updates = False
+
+    def decide_is_behind(self):
+        return self.is_behind
 
     def read(self, **_limits):
         return SimpleNamespace(records=b"a batch")

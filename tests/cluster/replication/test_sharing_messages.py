@@ -17,7 +17,7 @@ class Replica:
     """A partition with batches of one size to send."""
 
     partition = SimpleNamespace(is_leader=True)
-    is_queued = is_removed = holds_read = has_updates = False
+    is_queued = is_reading = is_removed = holds_read = has_updates = False
 
     def __init__(self, name, *, batch_bytes, batches=1_000):
         self.name = name
@@ -28,6 +28,9 @@ class Replica:
     @property
     def has_more(self):
         return self._left_bytes > 0
+
+    def decide_is_behind(self):
+        return self.is_behind
 
     def read(self, *, max_bytes, minimum_one):
         batches = max(max_bytes // self._batch_bytes, minimum_one)
