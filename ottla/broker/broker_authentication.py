@@ -9,9 +9,11 @@ therefore *waived* while all of this holds:
 * ``inter.broker.authentication.required`` is not set;
 * the cluster has other brokers.
 
-Any other start marks the directory, which ends the waiver for good. A broker that needs other
-brokers and could not authenticate to them does not start. A sole voter starts, and rejects all
-calls between brokers.
+Any other start marks the directory, which ends the waiver for good. A broker must start on a full
+disk to free space, so it then logs an error and retries the mark until it is written.
+
+A broker that needs other brokers and could not authenticate to them does not start. A sole voter
+starts, and rejects all calls between brokers.
 """
 
 from __future__ import annotations
@@ -19,6 +21,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from functools import partial
+from itertools import count
 from typing import Final, TypeVar
 
 from ottla.broker.wiring import BrokerParts
@@ -31,9 +34,14 @@ from ottla.runtime.logging import Event, Severity, emit
 from ottla.storage.directory.authentication_mark import AUTHENTICATION_FILE, is_marked, mark
 
 NOT_AUTHENTICATED: Final = Event("access.brokers_not_authenticated", Severity.ERROR)
+NOT_RECORDED: Final = Event("access.authentication_not_recorded", Severity.ERROR)
+RECORDED: Final = Event("access.authentication_recorded", Severity.INFO)
 
 REMINDER_MS: Final = 600_000
 """Any look at the last hour of the log finds the warning."""
+
+MARK_RETRY_MS: Final = 1_000
+"""The mark is written before an operator who has freed space can restart the broker."""
 
 T = TypeVar("T")
 
@@ -47,6 +55,8 @@ class BrokerAuthentication:
         self._metrics = metrics
         self._is_sole_voter = config.quorum.is_alone(parts.broker_id)
         self._is_undecided = False
+        self._mark_path = config.storage.log_dir / AUTHENTICATION_FILE
+        self._is_mark_missing = False
 
     async def prepare(self) -> None:
         """Decide as far as possible without the metadata; call it before gRPC listens.
@@ -70,7 +80,7 @@ class BrokerAuthentication:
         await self._mark()
 
     async def run(self) -> None:
-        """Decide the rest, and repeat the warning, until cancelled."""
+        """Decide the rest, retry the mark, and repeat the warning, until cancelled."""
         control = self._parts.control
         if self._is_undecided:
             await control.driver.wait_active()
@@ -78,6 +88,8 @@ class BrokerAuthentication:
                 self._waive()
             else:
                 await self._mark()
+        if self._is_mark_missing:
+            await self._retry_mark()
         while control.guard.is_waived:
             await asyncio.sleep(REMINDER_MS / 1000)
             self._warn()
@@ -113,12 +125,34 @@ class BrokerAuthentication:
         try:
             await self._in_directory(mark)
         except OSError as error:
-            # A broker must start on a full disk to free space; its next start writes the file.
             if error.errno not in NO_ROOM or not self._parts.logs.meta.cluster_id:
                 raise StorageError(
-                    f"cannot write {self._config.storage.log_dir / AUTHENTICATION_FILE}: "
-                    f"{error.strerror}; check that the disk is writable and has free space"
+                    f"cannot write {self._mark_path}: {error.strerror}; "
+                    "check that the disk is writable and has free space"
                 ) from error
+            self._is_mark_missing = True
+            self._report_missing_mark(error)
+
+    async def _retry_mark(self) -> None:
+        for attempt in count(1):
+            await asyncio.sleep(MARK_RETRY_MS / 1000)
+            try:
+                await self._in_directory(mark)
+            except OSError as error:
+                if attempt % (REMINDER_MS // MARK_RETRY_MS) == 0:
+                    self._report_missing_mark(error)
+            else:
+                emit(RECORDED, file=str(self._mark_path))
+                return
+
+    def _report_missing_mark(self, error: OSError) -> None:
+        emit(
+            NOT_RECORDED,
+            file=str(self._mark_path),
+            reason=f"{error.strerror}; after a restart, the broker could accept "
+            "unauthenticated calls between brokers",
+            advice=f"free disk space, and until then restart the broker only with {REQUIRED}=true",
+        )
 
     async def _in_directory(self, work: Callable[..., T]) -> T:
         file_system = self._parts.control.surroundings.file_system

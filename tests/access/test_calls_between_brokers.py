@@ -12,7 +12,7 @@ from urllib.request import urlopen
 import grpc
 import pytest
 
-from ottla.broker.broker_authentication import REMINDER_MS, BrokerAuthentication
+from ottla.broker.broker_authentication import MARK_RETRY_MS, REMINDER_MS, BrokerAuthentication
 from ottla.broker.lifecycle import Broker
 from ottla.cli.tools.certs_create import make_certificates
 from ottla.client import Admin, ConfigResource, NewTopic, Producer
@@ -21,6 +21,7 @@ from ottla.model.errors import ClusterAuthorizationError, InvalidConfigError
 from ottla.runtime.system_clock import SystemClock
 from ottla.security.broker_secret import PROOF_HEADER, BrokerSecret
 from ottla.security.tls import channel_credentials
+from ottla.simulation.disk import SimulatedDisk
 from ottla.simulation.loop import let_pass, run_in_virtual_time
 from ottla.storage.directory.authentication_mark import AUTHENTICATION_FILE
 from ottla.testing.broker_process import free_port
@@ -31,6 +32,7 @@ from ottla.wire.messages.write_txn_markers import (
 )
 from tests.access.grpc_rows import GRPC_ROWS, METHODS
 from tests.access.secured_broker import exchange
+from tests.cluster.partitions.test_verifier import AtOnce
 from tests.kafka.network.servers import Client
 
 PATHS = [
@@ -331,6 +333,48 @@ def test_warning_is_repeated(caplog):
     run_in_virtual_time(run())
 
     assert caplog.messages == 3 * ["access.brokers_not_authenticated"]
+
+
+def start_on_a_full_disk(*, full_for_ms):
+    """Require authentication in an earlier version's directory; return if it gets marked."""
+    config = broker_config({**RULES, **SECRET, **REQUIRED, "log.dir": "/data"})
+    disk = SimulatedDisk(seed=0)
+    disk.make_directory(config.storage.log_dir)
+    disk.capacity_bytes = 0
+    parts = SimpleNamespace(
+        broker_id=0,
+        log_thread=AtOnce(),
+        logs=SimpleNamespace(meta=SimpleNamespace(cluster_id="earlier")),
+        control=SimpleNamespace(
+            guard=SimpleNamespace(is_waived=False), surroundings=SimpleNamespace(file_system=disk)
+        ),
+    )
+
+    async def run():
+        authentication = BrokerAuthentication(config, parts, None)
+        await authentication.prepare()
+        task = asyncio.create_task(authentication.run())
+        await let_pass(full_for_ms)
+        disk.capacity_bytes = 10_000
+        await let_pass(2 * MARK_RETRY_MS)
+        task.cancel()
+        await asyncio.wait([task])
+
+    run_in_virtual_time(run())
+    return disk.exists(config.storage.log_dir / AUTHENTICATION_FILE)
+
+
+def test_mark_is_written_as_soon_as_a_full_disk_has_space():
+    assert start_on_a_full_disk(full_for_ms=5 * MARK_RETRY_MS)
+
+
+def test_missing_mark_is_reported_until_it_is_written(caplog):
+    caplog.set_level(logging.INFO)
+
+    start_on_a_full_disk(full_for_ms=REMINDER_MS + 2 * MARK_RETRY_MS)
+
+    missing, written = "access.authentication_not_recorded", "access.authentication_recorded"
+    assert caplog.messages == [missing, missing, written]
 
 
 @pytest.mark.parametrize("once", [{**RULES, **SECRET, **REQUIRED}, MUTUAL_TLS, {}])
