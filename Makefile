@@ -128,7 +128,7 @@ monitoring: $(READY) ## alerts and dashboard, with a real Prometheus
 simulate: $(READY)   ## whole clusters in simulated time; SEEDS=1-200 PROFILE=usual
 	@.venv/bin/ottla simulate --seeds $(or $(SEEDS),1-200) $(if $(PROFILE),--profile $(PROFILE))
 
-chaos: $(READY)      ## hurt three brokers under load, in containers where an engine runs; ROUNDS=12
+chaos: $(READY)      ## hurt three brokers under plain and transactional load, in containers where an engine runs; ROUNDS=12
 	@$(PY) -m tests.chaos --rounds $(or $(ROUNDS),12) $(if $(SEED),--seed $(SEED)) $(if $(ON),--on $(ON))
 
 .PHONY: mutants

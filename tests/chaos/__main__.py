@@ -1,5 +1,7 @@
 """Hurt a cluster under load, again and again, and account for every record.
 
+The load is plain records on one topic and transactions on a compacted topic.
+
 python -m tests.chaos                      # on containers
 python -m tests.chaos --rounds 20 --seed 7 --on processes
 
@@ -23,15 +25,16 @@ from ottla.testing.broker_process import BrokerDidNotStartError
 from tests.chaos.cluster import FaultyCluster, NotHealedError
 from tests.chaos.containers import container_cluster, engine
 from tests.chaos.processes import PROCESS_FAULTS, process_cluster
-from tests.chaos.rounds import FAULTS, Fault, run_rounds
+from tests.chaos.rounds import FAULTS, ROUNDS_DEFAULT, Fault, run_rounds
+from tests.chaos.transactions import BROKER_SETTINGS
 
 _NO_ENGINE = "chaos on containers: no container engine is running; start one, or use ON=processes"
 
 
 def main() -> int:
-    """Run the rounds; 1 if a record is lost, repeated, reordered, or the cluster stayed broken."""
+    """Run the rounds; 1 if a guarantee was violated or the cluster stayed broken."""
     parser = argparse.ArgumentParser(prog="python -m tests.chaos", description=__doc__)
-    parser.add_argument("--rounds", type=int, default=12)
+    parser.add_argument("--rounds", type=int, default=ROUNDS_DEFAULT)
     parser.add_argument("--seed", type=int, default=None, help="chooses the faults")
     parser.add_argument("--on", choices=["auto", "containers", "processes"], default="auto")
     options = parser.parse_args()
@@ -54,17 +57,17 @@ def main() -> int:
 
 async def _run(client: object, rounds: int, seed: int) -> bool:
     if client is not None:
-        with container_cluster(client) as containers:
+        with container_cluster(client, BROKER_SETTINGS) as containers:
             return await _account(containers, FAULTS, rounds, seed)
+    settings = [f"{key}={value}" for key, value in BROKER_SETTINGS.items()]
     with tempfile.TemporaryDirectory(prefix="ottla-chaos-") as directory:
-        async with process_cluster(Path(directory)) as processes:
+        async with process_cluster(Path(directory), settings=settings) as processes:
             return await _account(processes, PROCESS_FAULTS, rounds, seed)
 
 
 async def _account(cluster: FaultyCluster, kinds: Sequence[Fault], rounds: int, seed: int) -> bool:
     try:
-        findings = await run_rounds(cluster, kinds=kinds, rounds=rounds, seed=seed)
-        clean = findings.is_clean
+        clean = await run_rounds(cluster, kinds=kinds, rounds=rounds, seed=seed)
     except (NotHealedError, TimeoutError, OttlaError, BrokerDidNotStartError) as error:
         print(f"chaos: {type(error).__name__}: {error}")
         clean = False

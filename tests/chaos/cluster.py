@@ -13,13 +13,20 @@ from ottla.model.errors import OttlaError
 HEALED_TIMEOUT_S: Final = 60.0
 ASK_AGAIN_S: Final = 0.1
 
+LOG_LINES: Final = 40
+"""Of each broker, where a run has failed."""
+
 
 class FaultyCluster(Protocol):
     """Three or more brokers, and a way to hurt each. Every method may wait for its effect."""
 
     @property
     def bootstrap(self) -> str:
-        """Where clients connect."""
+        """Where gRPC clients connect: an address per broker, in the order of their ids."""
+
+    @property
+    def kafka_bootstrap(self) -> str:
+        """Where Kafka clients connect."""
 
     @property
     def broker_ids(self) -> Collection[int]:
@@ -48,6 +55,12 @@ class FaultyCluster(Protocol):
 
     async def reconnect(self, broker_id: int) -> None:
         """Undo that."""
+
+
+def log_tail(log: str) -> str:
+    """Return the end of a broker's log, without the compactions that would crowd out the rest."""
+    lines = [line for line in log.splitlines() if "compaction.finished" not in line]
+    return "\n".join(lines[-LOG_LINES:])
 
 
 class NotHealedError(Exception):

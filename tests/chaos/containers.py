@@ -12,7 +12,7 @@ import contextlib
 import time
 import urllib.error
 import urllib.request
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
@@ -21,23 +21,27 @@ import docker
 
 from compat.verdict import download_error
 from ottla.testing.broker_process import free_port
+from tests.chaos.cluster import log_tail
 
 ROOT: Final = Path(__file__).resolve().parents[2]
-IMAGE: Final = "ottla:chaos"
 BROKERS: Final = 3
 READY_TIMEOUT_S: Final = 60.0
 STOP_TIMEOUT_S: Final = 20
 GRPC_PORT: Final = 7092
 HTTP_PORT: Final = 8092
+KAFKA_PORT: Final = 9092
 
 
 class ContainerCluster:
     """Three brokers in containers; see :class:`tests.chaos.cluster.FaultyCluster`."""
 
-    def __init__(self, client: Any) -> None:
-        """Prepare to run on the engine that ``client`` reaches."""
+    def __init__(self, client: Any, settings: Mapping[str, str]) -> None:
+        """Prepare to run brokers with ``settings`` on the engine that ``client`` reaches."""
+        self._settings = settings
         self._client = client
         self._name = f"ottla-chaos-{time.time_ns() % 10**9}"
+        self._image = f"{self._name}:latest"  # runs of different checkouts may overlap
+        self._kafka_ports = [free_port() for _ in range(BROKERS)]
         self._grpc_ports = [free_port() for _ in range(BROKERS)]
         self._http_ports = [free_port() for _ in range(BROKERS)]
         self._containers: list[Any] = []
@@ -50,6 +54,11 @@ class ContainerCluster:
         return ",".join(f"127.0.0.1:{port}" for port in self._grpc_ports)
 
     @property
+    def kafka_bootstrap(self) -> str:
+        """Where Kafka clients connect."""
+        return ",".join(f"127.0.0.1:{port}" for port in self._kafka_ports)
+
+    @property
     def broker_ids(self) -> Collection[int]:
         """All brokers."""
         return range(BROKERS)
@@ -59,7 +68,7 @@ class ContainerCluster:
     def create(self) -> None:
         """Build the image, and start everything."""
         try:
-            self._client.images.build(path=str(ROOT), tag=IMAGE, rm=True)
+            self._client.images.build(path=str(ROOT), tag=self._image, rm=True)
         except docker.errors.BuildError as error:
             log = "".join(entry.get("stream", "") for entry in error.build_log)
             raise download_error("building the image", f"{log}\n{error}") from error
@@ -72,12 +81,13 @@ class ContainerCluster:
             volume = self._client.volumes.create(f"{self._name}-{broker_id}")
             self._volumes.append(volume)
             container = self._client.containers.create(
-                IMAGE,
+                self._image,
                 name=f"{self._name}-{broker_id}",
                 environment=self._environment(broker_id),
                 ports={
                     f"{GRPC_PORT}/tcp": ("127.0.0.1", self._grpc_ports[broker_id]),
                     f"{HTTP_PORT}/tcp": ("127.0.0.1", self._http_ports[broker_id]),
+                    f"{KAFKA_PORT}/tcp": ("127.0.0.1", self._kafka_ports[broker_id]),
                 },
                 network=front.name,
                 volumes={volume.name: {"bind": "/var/lib/ottla", "mode": "rw"}},
@@ -96,11 +106,12 @@ class ContainerCluster:
         for thing in (*self._networks, *self._volumes):
             with contextlib.suppress(docker.errors.APIError):
                 thing.remove()
+        with contextlib.suppress(docker.errors.APIError):
+            self._client.images.remove(self._image, noprune=True)  # the layers stay cached
 
     def logs(self, broker_id: int) -> str:
         """Return what a broker wrote last."""
-        tail: bytes = self._containers[broker_id].logs(tail=40)
-        return tail.decode(errors="replace")
+        return log_tail(self._containers[broker_id].logs().decode(errors="replace"))
 
     def _environment(self, broker_id: int) -> dict[str, str]:
         voters = ",".join(f"{i}@{_back_name(i)}:{GRPC_PORT}" for i in range(BROKERS))
@@ -110,6 +121,9 @@ class ContainerCluster:
             "OTTLA_GRPC_LISTEN": f"0.0.0.0:{GRPC_PORT}",
             "OTTLA_GRPC_ADVERTISED": f"127.0.0.1:{self._grpc_ports[broker_id]}",
             "OTTLA_HTTP_LISTEN": f"0.0.0.0:{HTTP_PORT}",
+            "OTTLA_LISTENERS": f"PLAINTEXT://0.0.0.0:{KAFKA_PORT}",
+            "OTTLA_ADVERTISED_LISTENERS": f"PLAINTEXT://127.0.0.1:{self._kafka_ports[broker_id]}",
+            **{f"OTTLA_{k.upper().replace('.', '_')}": v for k, v in self._settings.items()},
         }
 
     def _wait_ready(self, broker_id: int) -> None:
@@ -178,9 +192,9 @@ def engine() -> Any | None:
 
 
 @contextmanager
-def container_cluster(client: Any) -> Iterator[ContainerCluster]:
+def container_cluster(client: Any, settings: Mapping[str, str]) -> Iterator[ContainerCluster]:
     """Run a cluster for the time of a ``with`` block."""
-    cluster = ContainerCluster(client)
+    cluster = ContainerCluster(client, settings)
     try:
         cluster.create()
         yield cluster

@@ -14,13 +14,10 @@ from typing import Final
 
 from ottla.testing.broker_process import BrokerProcess, free_port
 from ottla.testing.link_proxy import LinkProxy
-from tests.chaos.cluster import FaultyCluster
+from tests.chaos.cluster import FaultyCluster, log_tail
 from tests.chaos.rounds import FAULTS, Fault
 
 BROKERS: Final = 3
-
-LOG_LINES: Final = 40
-"""Of each broker, where a run has failed."""
 
 
 class ProcessCluster:
@@ -39,13 +36,18 @@ class ProcessCluster:
         return ",".join(broker.grpc_address for broker in self.brokers)
 
     @property
+    def kafka_bootstrap(self) -> str:
+        """Where Kafka clients connect."""
+        return ",".join(broker.kafka_address for broker in self.brokers)
+
+    @property
     def broker_ids(self) -> Collection[int]:
         """All brokers."""
         return range(len(self.brokers))
 
     def logs(self, broker_id: int) -> str:
         """Return what a broker wrote last."""
-        return "\n".join(self.brokers[broker_id].stderr().splitlines()[-LOG_LINES:])
+        return log_tail(self.brokers[broker_id].stderr())
 
     async def kill(self, broker_id: int) -> None:
         """``kill -9``."""

@@ -1,8 +1,9 @@
 """Rounds of random faults on a cluster under load, and the account at the end.
 
 One round: wait until the cluster is whole, hurt it, see how long nothing was acknowledged, let the
-fault last a while, heal. Producers and consumers run through all rounds. The same seed chooses the
-same faults; what they meet is up to the machine.
+fault last a while, heal. Producers and consumers run through all rounds, with plain records on one
+topic and transactions on a compacted one. The same seed chooses the same faults; what they meet is
+up to the machine.
 """
 
 from __future__ import annotations
@@ -15,11 +16,13 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from typing import Final, TextIO
 
-from ottla.testing.history import Findings
 from ottla.testing.workload import Workload
 from tests.chaos.cluster import FaultyCluster, controller_of, leader_of, wait_healed
+from tests.chaos.transaction_clients import TOPIC as COMPACTED_TOPIC
+from tests.chaos.transactions import TransactionWorkload
 
 TOPIC: Final = "chaos"
+ROUNDS_DEFAULT: Final = 12
 ACKNOWLEDGED_TIMEOUT_S: Final = 30.0
 """With a majority alive, a write is acknowledged again within this, or the run has failed."""
 
@@ -41,10 +44,18 @@ FAULTS: Final = (
     Fault("kill", 1, lambda c, b: c.kill(b), lambda c, b: c.start(b), (0.5, 3)),
     Fault("pause", 1, lambda c, b: c.pause(b), lambda c, b: c.resume(b), (1, 6)),
     Fault("isolate", 1, lambda c, b: c.isolate(b), lambda c, b: c.reconnect(b), (1, 6)),
+    # Long enough for the other replicas to compact, and for tombstones and markers to expire.
+    Fault("long cut", 1, lambda c, b: c.isolate(b), lambda c, b: c.reconnect(b), (10, 14)),
     Fault("restart", 1, lambda c, b: c.stop(b), lambda c, b: c.start(b), (0, 1)),
     Fault("kill two", 2, lambda c, b: c.kill(b), lambda c, b: c.start(b), (0.5, 2), False),  # noqa: FBT003
     Fault("kill all", 9, lambda c, b: c.kill(b), lambda c, b: c.start(b), (0, 1), False),  # noqa: FBT003
 )
+
+
+def choose_faults(kinds: Sequence[Fault], rounds: int, draw: random.Random) -> list[Fault]:
+    """Return a fault per round: every kind once, in random order, before any comes again."""
+    rows = range(-(-rounds // len(kinds)))
+    return [fault for _ in rows for fault in draw.sample(kinds, len(kinds))][:rounds]
 
 
 async def run_rounds(
@@ -55,33 +66,43 @@ async def run_rounds(
     kinds: Sequence[Fault] = FAULTS,
     out: TextIO = sys.stdout,
     records_per_second: int = 300,
-) -> Findings:
-    """Run ``rounds`` rounds, report each to ``out``, and return the account.
+) -> bool:
+    """Run ``rounds`` rounds, report each to ``out``, and return whether the account is clean.
 
     Raises:
         NotHealedError: the cluster did not become whole again.
-        TimeoutError: nothing was acknowledged although a majority was there.
+        TimeoutError: nothing was acknowledged or committed although a majority was there.
     """
     draw = random.Random(seed)
-    # Every fault once, in random order, before any comes again.
-    rows = range(-(-rounds // len(kinds)))
-    faults = [fault for _ in rows for fault in draw.sample(kinds, len(kinds))]
-    async with Workload(
-        cluster.bootstrap,
-        topic=TOPIC,
-        configs={"min.insync.replicas": "2"},
-        records_per_second=records_per_second,
-    ) as workload:
-        for number, fault in enumerate(faults[:rounds], 1):
-            await wait_healed(cluster.bootstrap, TOPIC)
+    async with (
+        Workload(
+            cluster.bootstrap,
+            topic=TOPIC,
+            configs={"min.insync.replicas": "2"},
+            records_per_second=records_per_second,
+        ) as workload,
+        TransactionWorkload(cluster, seed=seed) as transactions,
+    ):
+        for number, fault in enumerate(choose_faults(kinds, rounds, draw), 1):
+            await _wait_whole(cluster)
+            await transactions.wait_committing()
             line = await _round(cluster, workload, fault, draw)
             print(f"round {number:>2}  {line}", file=out, flush=True)
-        await wait_healed(cluster.bootstrap, TOPIC)
+        await _wait_whole(cluster)
         findings = await workload.finish()
         silence_s = workload.history.longest_silence_s()
-    print(findings.table(), file=out)
-    print(f"  longest time without an acknowledged write  {silence_s:.2f} s", file=out, flush=True)
-    return findings
+        print(f"plain records\n{findings.table()}", file=out)
+        print(f"  longest time without an acknowledged write  {silence_s:.2f} s", file=out)
+        verdict = await transactions.finish()
+    print(f"transactions on a compacted topic\n{verdict.table()}", file=out)
+    errors = ", ".join(f"{name} ({n})" for name, n in transactions.producer_errors.items())
+    print(f"  errors that restarted a producer: {errors or 'none'}", file=out, flush=True)
+    return findings.is_clean and verdict.is_clean
+
+
+async def _wait_whole(cluster: FaultyCluster) -> None:
+    for topic in (TOPIC, COMPACTED_TOPIC):
+        await wait_healed(cluster.bootstrap, topic)
 
 
 async def _round(
