@@ -45,7 +45,7 @@ FAULTS: Final = (
     Fault("pause", 1, lambda c, b: c.pause(b), lambda c, b: c.resume(b), (1, 6)),
     Fault("isolate", 1, lambda c, b: c.isolate(b), lambda c, b: c.reconnect(b), (1, 6)),
     # Long enough for the other replicas to compact, and for tombstones and markers to expire.
-    Fault("long cut", 1, lambda c, b: c.isolate(b), lambda c, b: c.reconnect(b), (10, 14)),
+    Fault("long cut", 1, lambda c, b: c.isolate(b), lambda c, b: c.reconnect(b), (20, 24)),
     Fault("restart", 1, lambda c, b: c.stop(b), lambda c, b: c.start(b), (0, 1)),
     Fault("kill two", 2, lambda c, b: c.kill(b), lambda c, b: c.start(b), (0.5, 2), False),  # noqa: FBT003
     Fault("kill all", 9, lambda c, b: c.kill(b), lambda c, b: c.start(b), (0, 1), False),  # noqa: FBT003

@@ -3,7 +3,8 @@
 Each transaction sets or deletes keys in the state partitions, and writes a receipt to each of the
 other partitions. Receipts have partitions of their own because they keep their commit markers from
 being removed. A producer draws its keys from a window that moves on, so the final state shows the
-results of every round, not only of the last seconds.
+results of every round, not only of the last seconds. Each transaction also sets a key that a later
+one deletes for good, so no later write hides that a replica has missed the tombstone.
 
 The clients block, so each runs in a thread. A producer that fails is replaced by one with the same
 transactional id, as when an application restarts.
@@ -88,6 +89,9 @@ def draw_writes(producer: str, number: int, draw: random.Random) -> list[Write]:
         writes.append(
             Write(partition, f"{producer}:{partition}:{index}", None if deletes else value)
         )
+    partition = number % STATE_PARTITIONS
+    writes.append(Write(partition, f"{producer}:once:{number}", value))
+    writes.append(Write(partition, f"{producer}:once:{number - 2 * STATE_PARTITIONS}", None))
     return writes + _receipts(value, range(STATE_PARTITIONS, PARTITIONS))
 
 
