@@ -21,7 +21,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from enum import Enum
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 
 from msgspec import Struct, field
 
@@ -170,6 +170,13 @@ class ConsumerJoin:
     """A static member stops and will be back: what it has stays its own for the session."""
 
 
+class TopicAccess(Protocol):
+    """A caller's rights on topics at one moment. Equal objects make the same decisions."""
+
+    def may_describe(self, topic: str) -> bool:
+        """Return whether the caller may describe a topic."""
+
+
 class ConsumerHeartbeat(GroupRequest["ConsumerHeartbeatAnswer"], frozen=True, kw_only=True):
     """Join, report what is owned, stay alive, leave. ``None``: as in the last heartbeat.
 
@@ -191,6 +198,8 @@ class ConsumerHeartbeat(GroupRequest["ConsumerHeartbeatAnswer"], frozen=True, kw
     client_host: str
     requires_member_id: bool = True
     """The client must have made its own member id (KIP-1082)."""
+    access: TopicAccess | None = None
+    """Limits the topics that the member's expression matches; ``None``: no limit."""
 
 
 class ConsumerHeartbeatAnswer(Struct, frozen=True, kw_only=True):

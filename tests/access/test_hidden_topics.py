@@ -9,7 +9,7 @@ from ottla.cluster.access.authorizer import Authorizer
 from ottla.cluster.access.coordination import AuthorizedGroupsService
 from ottla.cluster.access.records import AuthorizedFetchStream
 from ottla.cluster.api.access import CALLER, Caller
-from ottla.coordinator.requests import DescribeConsumerGroup
+from ottla.coordinator.requests import ConsumerHeartbeat, DescribeConsumerGroup
 from ottla.model.administration import ChangeKind, RecentChange
 from ottla.model.errors import GroupAuthorizationError, TopicAuthorizationError
 from ottla.model.ids import TopicPartition
@@ -63,6 +63,25 @@ async def test_group_that_reads_a_hidden_topic_is_not_described(field):
         await describe_group(**{field: [OPEN_ID, SECRET_ID]})
 
     assert "secret" not in str(raised.value)
+
+
+async def test_heartbeat_carries_the_callers_current_rights_to_the_coordinator():
+    async def rights_of(request):
+        return request.access
+
+    cluster = Cluster(rule("read group", "readers"))
+    groups = AuthorizedGroupsService(SimpleNamespace(submit=rights_of), cluster.authorizer, cluster)
+    heartbeat = ConsumerHeartbeat(
+        group_id="readers", member_id="m", member_epoch=1, client_id="", client_host=""
+    )
+
+    first, second = await groups.submit(heartbeat), await groups.submit(heartbeat)
+    cluster.image = Cluster(rule("read group", "readers"), rule("read topic", "secret")).image
+    third = await groups.submit(heartbeat)
+
+    assert first == second != third
+    assert [first.may_describe(topic) for topic in ("open", "secret")] == [True, False]
+    assert third.may_describe("secret")
 
 
 @pytest.mark.parametrize(("right", "more_topics"), [("describe", 5), ("create", 0)])

@@ -194,7 +194,13 @@ class Client:
         self.tells = False
         instance = self.said.get("group_instance_id")
         answer = self.world.beat(
-            self.world.request(self.member_id, self.epoch, owned=owned, group_instance_id=instance)
+            self.world.request(
+                self.member_id,
+                self.epoch,
+                owned=owned,
+                group_instance_id=instance,
+                access=self.said.get("access"),
+            )
         )
         self.take(answer)
         return answer

@@ -7,7 +7,7 @@ caller, an operation and a resource, until the rules change, for refused clients
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from typing import Final, Protocol, TypeVar
+from typing import Final, NamedTuple, Protocol, TypeVar
 
 from ottla.cluster.api.access import CALLER, Caller
 from ottla.model.acls import Acl, Operation, Resource, ResourceType, word
@@ -53,6 +53,18 @@ class Metadata(Protocol):
     @property
     def image(self) -> ClusterImage:
         """The cluster as this broker knows it."""
+
+
+class CallerAccess(NamedTuple):
+    """One caller's rights under one set of rules, for decisions made after its request."""
+
+    rules: AccessRules
+    caller: Caller
+
+    def may_describe(self, topic: str) -> bool:
+        """Return whether the caller may describe a topic."""
+        resource = Resource(ResourceType.TOPIC, topic)
+        return self.rules.allows(*self.caller, Operation.DESCRIBE, resource)
 
 
 class Authorizer:

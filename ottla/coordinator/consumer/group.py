@@ -233,7 +233,7 @@ class ConsumerGroup:
 
     def means(self, topic: str) -> bool:
         """Return the same for a topic that the group may not have looked at yet."""
-        return self._state.subscriptions.means(topic)
+        return self._state.subscriptions.means(topic, self._members)
 
     def summary(self) -> GroupSummary:
         """Return the group as metrics have it."""
@@ -331,7 +331,8 @@ class ConsumerGroup:
         state = self._state
         assignor, members = state.assignor, len(self._members)
         member = self._settle(request, before, profile, effects)
-        resubscribed = not old_profile.subscribes_alike(profile)
+        topics_changed = state.change_access(member, request.access)
+        resubscribed = topics_changed or not old_profile.subscribes_alike(profile)
         if len(self._members) != members or resubscribed or state.assignor != assignor:
             state.raise_epoch(now_ms, effects)
         state.divide_if_due(now_ms, effects)

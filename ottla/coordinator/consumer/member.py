@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from itertools import filterfalse
 from typing import Final
 
 from msgspec import Struct, field
@@ -13,6 +14,7 @@ from ottla.coordinator.requests import (
     ConsumerHeartbeat,
     ConsumerHeartbeatAnswer,
     ConsumerMemberDescription,
+    TopicAccess,
 )
 from ottla.model.ids import TopicId
 
@@ -81,6 +83,33 @@ def _updated(new: str | None, old: str | None) -> str | None:
     return old if new is None else new
 
 
+class TopicFilter:
+    """Hides from a member's expression the topics that the member may not describe.
+
+    The log does not store rights. Each heartbeat carries them, and only the response to a heartbeat
+    assigns partitions, so a new coordinator knows them in time.
+    """
+
+    __slots__ = ("_hidden", "_matched", "access")
+
+    def __init__(self, access: TopicAccess | None = None) -> None:
+        """Hide nothing if ``access`` is ``None``."""
+        self.access = access
+        self._matched: frozenset[str] = frozenset()
+        self._hidden: frozenset[str] = frozenset()
+
+    def allows(self, topic: str) -> bool:
+        """Return whether the member may describe a topic."""
+        return self.access is None or self.access.may_describe(topic)
+
+    def hidden(self, matched: frozenset[str]) -> frozenset[str]:
+        """Return the topics of ``matched`` that the member may not describe."""
+        if self.access is not None and matched is not self._matched:
+            self._matched = matched
+            self._hidden = frozenset(filterfalse(self.access.may_describe, matched))
+        return self._hidden
+
+
 class ConsumerMember(Struct):
     """A member."""
 
@@ -89,6 +118,7 @@ class ConsumerMember(Struct):
     current: CurrentAssignment = field(default_factory=CurrentAssignment)
     target: Mapping[TopicId, frozenset[int]] = field(default_factory=dict)
     """What it shall have, as of the assignment epoch of its group."""
+    topic_filter: TopicFilter = field(default_factory=TopicFilter)
     quiet_answer: ConsumerHeartbeatAnswer | None = None
     """What it is answered while nothing has changed; made when it is first needed."""
 
@@ -106,6 +136,7 @@ class ConsumerMember(Struct):
             and request.server_assignor in {None, profile.server_assignor}
             and request.client_id == profile.client_id
             and request.client_host == profile.client_host
+            and request.access == self.topic_filter.access
         )
 
     def describe(self) -> ConsumerMemberDescription:

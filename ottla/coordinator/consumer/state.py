@@ -16,12 +16,12 @@ from ottla.coordinator.consumer.current_assignment import (
     MemberState,
     reconcile,
 )
-from ottla.coordinator.consumer.member import ConsumerMember, MemberProfile
+from ottla.coordinator.consumer.member import ConsumerMember, MemberProfile, TopicFilter
 from ottla.coordinator.consumer.members import ConsumerMembers
 from ottla.coordinator.consumer.subscriptions import Subscriptions, TopicExpression
 from ottla.coordinator.consumer.target_assignment import divide
 from ottla.coordinator.effects import Effects, GroupRecord
-from ottla.coordinator.requests import ConsumerJoin
+from ottla.coordinator.requests import ConsumerJoin, TopicAccess
 from ottla.coordinator.settings import GroupSettings
 from ottla.coordinator.timers import Timers
 from ottla.model.image import ClusterImage
@@ -88,6 +88,7 @@ class ConsumerGroupState:
             profile=profile,
             current=replace(before.current, member_epoch=0, previous_member_epoch=0),
             target=before.target,
+            topic_filter=before.topic_filter,
         )
         self.members.add(member)
         self._subscribe(profile, effects)
@@ -110,6 +111,14 @@ class ConsumerGroupState:
             self._unsubscribe(member.profile, effects)
         self.members.change_profile(member, profile)
         effects.records.append(records.profile_record(self.group_id, member.member_id, profile))
+
+    def change_access(self, member: ConsumerMember, access: TopicAccess | None) -> bool:
+        """Store a member's rights; return whether they change the topics that it subscribes to."""
+        if access == member.topic_filter.access:
+            return False
+        before = self.subscriptions.topic_ids(member)
+        member.topic_filter = TopicFilter(access)
+        return self.subscriptions.topic_ids(member) != before
 
     def pause(self, member: ConsumerMember, effects: Effects) -> None:
         """Keep the place of a static member that stops for a while."""
@@ -190,7 +199,7 @@ class ConsumerGroupState:
         goal = Goal(
             epoch=self.assignment_epoch,
             target=member.target,
-            subscribed=self.subscriptions.topic_ids(member.profile),
+            subscribed=self.subscriptions.topic_ids(member),
             is_free=self.members.is_free,
         )
         return reconcile(

@@ -4,6 +4,7 @@ A member subscribes by names, by a regular expression, or by both: then to all t
 Expressions are RE2's, which match in linear time, and must match a name as a whole. Topics that
 the cluster keeps for itself match one only if it spells out the two underscores with which their
 names begin: who subscribes to ``.*`` would read the commits of that very group, for ever.
+For each member, an expression matches only topics that the member may describe.
 
 Everything here is as of one image of the cluster, until :meth:`Subscriptions.move_to` changes to a
 later one. Expressions are then compared with the names that are new. A hash of the topics that the
@@ -21,7 +22,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from ottla.coordinator.consumer.member import MemberProfile
+from ottla.coordinator.consumer.member import ConsumerMember, MemberProfile
 from ottla.coordinator.consumer.topic_expressions import TopicPattern
 from ottla.model.errors import InvalidRegularExpressionError
 from ottla.model.ids import TopicId
@@ -87,8 +88,8 @@ class Subscriptions:
         self._image = image
         self._names: Counter[str] = Counter()
         self._expressions: dict[str, _Subscribed] = {}
-        self._topic_ids: dict[tuple[frozenset[str], str], frozenset[TopicId]] = {}
-        """By names and expression: many members subscribe to the same."""
+        self._topic_ids: dict[tuple[frozenset[str], str, frozenset[str]], frozenset[TopicId]] = {}
+        """By names, expression and hidden topics: many members subscribe to the same."""
 
     @property
     def image(self) -> ClusterImage:
@@ -168,20 +169,27 @@ class Subscriptions:
             topic in one.expression.topics for one in self._expressions.values()
         )
 
-    def means(self, topic: str) -> bool:
-        """Return whether a member subscribes to a topic that a later image may have."""
-        return topic in self._names or any(
-            one.expression.matches(topic) for one in self._expressions.values()
+    def means(self, topic: str, members: Iterable[ConsumerMember]) -> bool:
+        """Return whether one of the members subscribes to a topic that a later image may have."""
+        if topic in self._names:
+            return True
+        matching = {one.expression for one in self.expressions() if one.matches(topic)}
+        return bool(matching) and any(
+            member.profile.topic_expression in matching and member.topic_filter.allows(topic)
+            for member in members
         )
 
-    def topic_ids(self, profile: MemberProfile) -> frozenset[TopicId]:
+    def topic_ids(self, member: ConsumerMember) -> frozenset[TopicId]:
         """Return what a member subscribes to, of what exists: one object for all who are alike."""
-        key = (profile.topic_names, profile.topic_expression)
+        profile = member.profile
+        matched: frozenset[str] = frozenset()
+        if profile.topic_expression:
+            matched = self._expressions[profile.topic_expression].expression.topics
+        hidden = member.topic_filter.hidden(matched)
+        key = (profile.topic_names, profile.topic_expression, hidden)
         found = self._topic_ids.get(key)
         if found is None:
-            names: Iterable[str] = profile.topic_names
-            if profile.topic_expression:
-                names = chain(names, self._expressions[profile.topic_expression].expression.topics)
+            names = chain(profile.topic_names, matched - hidden)
             topics = self._image.topics
             found = frozenset(topics[name].topic_id for name in names if name in topics)
             self._topic_ids[key] = found

@@ -24,7 +24,7 @@ def divide(
     to_assign = {
         member.member_id: MemberToAssign(
             group_instance_id=member.profile.group_instance_id,
-            topics=subscriptions.topic_ids(member.profile),
+            topics=subscriptions.topic_ids(member),
             target=member.target,
         )
         for member in members
