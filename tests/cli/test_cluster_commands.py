@@ -115,6 +115,10 @@ def test_where_nothing_moves_nothing_is_cancelled(
     assert done(served, capsys, "topic", "reassign", "web", "--cancel") == printed
 
 
+def test_rebalance_of_a_broker_that_does_not_exist_fails(served, capsys):
+    assert "no broker 77" in refused(served, capsys, "cluster", "rebalance", "--brokers", "77")
+
+
 def test_dry_run_prints_the_plan_and_moves_nothing(
     served: ServedCluster, capsys: CaptureFixture
 ) -> None:
@@ -156,6 +160,12 @@ def test_without_partitions_that_lack_a_leader_nothing_is_lost(
     printed = done(served, capsys, "cluster", "elect-leaders", "--unclean")
 
     assert printed.startswith("nothing to elect")
+
+
+def test_broker_without_a_replica_is_rejected_as_leader(served, capsys):
+    arguments = ("cluster", "elect-leaders", "--unclean", "--topic", "web", "--leader", "7", "-y")
+
+    assert "broker 7 has no replica of web; specify one of" in refused(served, capsys, *arguments)
 
 
 # --- Settings -------------------------------------------------------------------------

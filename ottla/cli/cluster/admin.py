@@ -90,15 +90,21 @@ def elect_named_leader(
 
     async def find(admin: Admin) -> list[TopicPartition]:
         snapshot = await _snapshot(admin, topics)
-        return sorted(name for name, part in snapshot.items() if leader in part.replicas)
+        found = sorted(name for name, part in snapshot.items() if leader in part.replicas)
+        if not found:
+            replicas = sorted({replica for part in snapshot.values() for replica in part.replicas})
+            raise CommandError(
+                f"broker {leader} has no replica of {', '.join(topics)}; "
+                f"specify one of the brokers {', '.join(map(str, replicas))} with --leader"
+            )
+        return found
 
     partitions = with_admin(connection, find)
-    if partitions:
-        say(
-            f"Broker {leader} is to lead {', '.join(map(str, partitions))}. Every record that it "
-            "does not have is LOST, also acknowledged ones that others have."
-        )
-        confirm("Go by what this broker has?", yes=yes)
+    say(
+        f"Broker {leader} is to lead {', '.join(map(str, partitions))}. Every record that it "
+        "does not have is LOST, also acknowledged ones that others have."
+    )
+    confirm("Go by what this broker has?", yes=yes)
 
     async def call(admin: Admin) -> tuple[list[TopicPartition], dict[str, OttlaError]]:
         return await _elect(admin, partitions, unclean=True, leader=leader)
