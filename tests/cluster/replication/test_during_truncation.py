@@ -88,19 +88,22 @@ async def test_compaction_waits_for_the_end_of_a_truncation(pair: Pair) -> None:
 
 
 async def test_new_settings_request_no_flush_during_a_truncation(pair: Pair) -> None:
-    await begin_truncation(pair)
+    # With write caching nothing else has requested one, and the truncation waits for its own sync.
+    await begin_truncation(pair, write_caching="true")
     await until(lambda: pair.one.disk.waiting)
-
     partition = pair.one.partition("orders")
-    before = partition.flush_requested  # by the change of role, if the sync had begun by then
+    assert not partition.flush_requested
+    assert partition.log.recovery_point < partition.log.log_end_offset
+
     (part,) = pair.image.topics["orders"].partitions
-    altering = asyncio.create_task(pair.put_orders(part=part, flush_messages="1"))
-    await until(lambda: partition.log.config.flush_messages == 1)
-    requested = partition.flush_requested
+    altering = asyncio.create_task(pair.put_orders(part=part, write_caching="false"))
+    await until(lambda: not partition.log.config.write_caching)
+    is_requested, is_truncating = partition.flush_requested, partition.is_truncating
     await finish_truncation(pair)
     await altering
 
-    assert requested == before
+    assert is_truncating
+    assert not is_requested
 
 
 async def test_log_of_a_deleted_topic_stays_until_its_truncation_ends(pair: Pair) -> None:
