@@ -802,6 +802,16 @@ DELETE_RETENTION_FINITE_MAX_MS: Final = 100 * 365 * 24 * 3_600_000
 """A longer ``delete.retention.ms`` means for ever, and no delete horizon is written: records hold
 their timestamps as distances from it, which overflow in clients that count nanoseconds."""
 
+COMPACTION_STALL_MS: Final = 600_000
+"""A compaction process that neither reads nor reports for so long is killed. A healthy one pauses
+only to process one batch or to sync one segment."""
+
+COMPACTION_BYTES_PER_SECOND_MIN: Final = 1 * MIB
+"""Assumed of a compaction process on a system that does not count the bytes that it reads."""
+
+COMPACTION_EXIT_MS: Final = 2_000
+"""A killed compaction process exits at once, unless the disk blocks it."""
+
 COMPACTION_RETRY_MS: Final = 600_000
 """Before a log is compacted again that could not be: what kept it, as a full disk, may be over."""
 

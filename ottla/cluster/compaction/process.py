@@ -1,12 +1,17 @@
-"""The broker's end of its compacting process, which runs while there is something to do."""
+"""The broker's end of its compacting process, which runs while there is something to do.
+
+A process that neither reports nor reads for ``COMPACTION_STALL_MS`` is killed, and its job fails.
+No successor starts until it has exited, because both would write the same files.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import sys
 from asyncio.subprocess import PIPE, Process
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 from contextlib import suppress
+from pathlib import Path
 from typing import Protocol
 
 from ottla.cluster.compaction import worker
@@ -20,6 +25,12 @@ from ottla.cluster.compaction.messages import (
     decode_report,
     encode_job,
 )
+from ottla.model.limits import (
+    BATCH_BYTES_MAX,
+    COMPACTION_BYTES_PER_SECOND_MIN,
+    COMPACTION_EXIT_MS,
+    COMPACTION_STALL_MS,
+)
 
 
 class DoesCompactions(Protocol):
@@ -32,11 +43,37 @@ class DoesCompactions(Protocol):
         """Let go of everything; a job that is being done is given up."""
 
 
+def bytes_read_by(pid: int) -> int | None:
+    """Return how many bytes a process has read; ``None`` if the system does not count them."""
+    try:
+        return int(Path(f"/proc/{pid}/io").read_bytes().split()[1]) or None
+    except (OSError, IndexError, ValueError):
+        return None
+
+
+def silence_max_s(job: CompactionJob, *, stall_ms: int, are_reads_counted: bool) -> float:
+    """Return how long a healthy process may show no progress."""
+    size_bytes = sum(segment.size_bytes for group in job.groups for segment in group)
+    if are_reads_counted:
+        # A throttled process sleeps after a batch for as long as the batch is worth.
+        return stall_ms / 1000 + min(size_bytes, BATCH_BYTES_MAX) / job.bytes_per_second
+    return stall_ms / 1000 + size_bytes / min(job.bytes_per_second, COMPACTION_BYTES_PER_SECOND_MIN)
+
+
 class CompactionProcess:
     """See the module. Used on the event loop."""
 
-    def __init__(self) -> None:
+    def __init__(
+        self,
+        *,
+        stall_ms: int = COMPACTION_STALL_MS,
+        bytes_read: Callable[[int], int | None] = bytes_read_by,
+    ) -> None:
+        """``bytes_read`` measures the progress of a process between its reports."""
+        self._stall_ms = stall_ms
+        self._bytes_read = bytes_read
         self._process: Process | None = None
+        self._killed: Process | None = None
         self._gives_way = False
         """Whether the process was told to, which it cannot take back."""
 
@@ -50,13 +87,16 @@ class CompactionProcess:
             yield JobFailed(reason=f"the process that compacts could not be started: {error}")
             return
         assert process.stdin is not None
-        assert process.stdout is not None
         self._gives_way |= job.gives_way
         with suppress(ConnectionError):
             process.stdin.write(encode_job(job))
-            await process.stdin.drain()
         while True:
-            line = await process.stdout.readline()
+            try:
+                line = await self._next_line(process, job)
+            except TimeoutError as error:
+                await self.stop()
+                yield JobFailed(reason=str(error))
+                return
             if not line.endswith(b"\n"):
                 await self.stop()
                 yield JobFailed(
@@ -69,7 +109,6 @@ class CompactionProcess:
                 if report.is_new:
                     with suppress(ConnectionError):
                         process.stdin.write(GO_ON)
-                        await process.stdin.drain()
             elif not isinstance(report, KeysRead):
                 return
 
@@ -80,9 +119,34 @@ class CompactionProcess:
         if process is not None:
             with suppress(ProcessLookupError):
                 process.kill()
-            await process.wait()
+            self._killed = process
+            with suppress(TimeoutError):
+                async with asyncio.timeout(COMPACTION_EXIT_MS / 1000):
+                    await process.wait()
+
+    async def _next_line(self, process: Process, job: CompactionJob) -> bytes:
+        """Wait for a report while the process reads; raises :exc:`TimeoutError` if it stalls."""
+        assert process.stdout is not None
+        read_bytes = self._bytes_read(process.pid)
+        while True:
+            limit_s = silence_max_s(
+                job, stall_ms=self._stall_ms, are_reads_counted=read_bytes is not None
+            )
+            with suppress(TimeoutError):
+                async with asyncio.timeout(limit_s):
+                    return await process.stdout.readline()
+            before, read_bytes = read_bytes, self._bytes_read(process.pid)
+            if read_bytes == before:
+                raise TimeoutError(
+                    f"the compaction process made no progress for {limit_s:.0f} s and was killed; "
+                    "check the disk"
+                )
 
     async def _started(self) -> Process:
+        if self._killed is not None and self._killed.returncode is None:
+            raise OSError(
+                f"its killed predecessor {self._killed.pid} has not exited; check the disk"
+            )
         if self._process is None:
             self._process = await asyncio.create_subprocess_exec(
                 sys.executable, "-P", "-m", worker.__name__, stdin=PIPE, stdout=PIPE

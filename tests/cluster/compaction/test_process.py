@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import sys
+from itertools import count, repeat
 from pathlib import Path
 
 import pytest
@@ -18,7 +19,7 @@ from ottla.cluster.compaction.messages import (
     KeysRead,
     Report,
 )
-from ottla.cluster.compaction.process import CompactionProcess
+from ottla.cluster.compaction.process import CompactionProcess, bytes_read_by, silence_max_s
 from ottla.cluster.compaction.worker import (
     STARVED_AFTER_NS,
     OrphanedError,
@@ -27,6 +28,8 @@ from ottla.cluster.compaction.worker import (
     Spent,
     StarvedError,
 )
+from ottla.model.limits import MIB
+from ottla.model.replacing import replace
 from tests.cluster.compactions import LOG, job_in
 
 
@@ -83,6 +86,47 @@ async def test_process_that_was_killed_is_started_again(tmp_path: Path) -> None:
     assert isinstance(reports[-1], JobFailed)
     assert len(await reports_of(process, job_in(tmp_path))) == 3
     await process.stop()
+
+
+async def test_process_that_hangs_is_killed_and_replaced(tmp_path):
+    progress = count()
+    process = CompactionProcess(stall_ms=10, bytes_read=lambda _: next(progress))
+    reports = process.run(job_in(tmp_path))
+    assert isinstance(await anext(reports), KeysRead)  # its start takes longer than the limit
+    hanging = process._process
+    hanging.send_signal(signal.SIGSTOP)
+    progress = repeat(1)
+
+    *_, last = [report async for report in reports]
+
+    assert "made no progress" in last.reason
+    assert hanging.returncode == -signal.SIGKILL
+    progress = count()
+    assert isinstance((await reports_of(process, job_in(tmp_path)))[-1], JobFinished)
+    await process.stop()
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="other systems do not count reads")
+def test_reading_a_file_counts_as_progress():
+    before = bytes_read_by(os.getpid())
+
+    size_bytes = len(Path(__file__).read_bytes())
+
+    assert bytes_read_by(os.getpid()) >= before + size_bytes
+
+
+@pytest.mark.parametrize(
+    ("bytes_per_second", "are_reads_counted", "extra_s"),
+    [(1e300, True, 0), (MIB, True, 100), (1e300, False, 1_000), (MIB / 2, False, 2_000)],
+)
+def test_slow_job_is_given_more_time(tmp_path, bytes_per_second, are_reads_counted, extra_s):
+    job = job_in(tmp_path)
+    segment = replace(job.groups[0][0], size_bytes=1_000 * MIB)
+    job = replace(job, groups=((segment,),), bytes_per_second=bytes_per_second)
+
+    limit_s = silence_max_s(job, stall_ms=5_000, are_reads_counted=are_reads_counted)
+
+    assert limit_s == 5 + extra_s
 
 
 def test_pace_is_kept_on_average() -> None:
