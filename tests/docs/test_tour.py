@@ -11,7 +11,7 @@ import re
 import signal
 import socket
 import subprocess
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -45,6 +45,9 @@ EXPECTED = {
     "curl -s localhost:8092/metrics | grep ottla_ | head": r"ottla_requests_total",
 }
 """What each command prints, in the order of the tour."""
+
+README_COMMANDS = 4
+"""``make test`` types these; ``make slow`` types the whole tour."""
 
 INSTALL = "pip install ."
 """Is not typed here: it would ask the registry."""
@@ -93,7 +96,14 @@ class Newcomer:
             "OTTLA_HTTP_LISTEN": f"127.0.0.1:{self.http}",
         }
         self.printed: dict[str, str] = {}
+        self._untyped = iter(commands())
         self._open: list[subprocess.Popen[bytes]] = []
+
+    def type_up_to(self, command: str) -> str:
+        """Continue the tour through ``command``; return what that printed."""
+        while command not in self.printed:
+            self.type(next(self._untyped))
+        return self.printed[command]
 
     def type(self, command: str) -> None:
         """Run a command to its end, or until it has printed what is expected of it."""
@@ -133,24 +143,25 @@ class Newcomer:
 
 
 @pytest.fixture(scope="module")
-def printed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mapping[str, str]]:
-    """What each command of the tour printed, all typed one after another."""
+def newcomer(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Newcomer]:
     newcomer = Newcomer(tmp_path_factory.mktemp("home"))
-    try:
-        for command in commands():
-            newcomer.type(command)
-        yield newcomer.printed
-    finally:
-        newcomer.leave()
+    yield newcomer
+    newcomer.leave()
 
 
 def test_the_tour_has_the_commands_that_are_tried() -> None:
     assert commands() == list(EXPECTED)
 
 
-@pytest.mark.parametrize("command", EXPECTED)
-def test_command_of_the_tour_prints_what_it_is_there_for(
-    printed: Mapping[str, str], command: str
-) -> None:
-    assert re.search(EXPECTED[command], printed[command])
-    assert "Traceback" not in printed[command]
+@pytest.mark.parametrize(
+    "command",
+    [
+        pytest.param(command, marks=() if number < README_COMMANDS else pytest.mark.slow)
+        for number, command in enumerate(EXPECTED)
+    ],
+)
+def test_command_of_the_tour_prints_what_it_is_there_for(newcomer: Newcomer, command: str) -> None:
+    printed = newcomer.type_up_to(command)
+
+    assert re.search(EXPECTED[command], printed)
+    assert "Traceback" not in printed

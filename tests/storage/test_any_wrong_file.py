@@ -102,7 +102,8 @@ def spoiled(content, *, is_text):
         ".txncrc",
     ],
 )
-def test_log_shows_the_same_or_is_not_trusted(kind, stopped):
+@pytest.mark.parametrize("step", [5, pytest.param(1, marks=pytest.mark.slow)])
+def test_log_shows_the_same_or_is_not_trusted(kind, stopped, step):
     sound = files(stopped=stopped)
     expected = shown(sound)
     paths = [path for path in sound if path.name.endswith(kind)]
@@ -110,7 +111,8 @@ def test_log_shows_the_same_or_is_not_trusted(kind, stopped):
     assert len(expected["aborted"]) == 4
 
     for path in paths:
-        for content in spoiled(sound[path], is_text=kind.endswith("checkpoint")):
+        contents = list(spoiled(sound[path], is_text=kind.endswith("checkpoint")))
+        for content in contents[::step]:
             assert (shown({**sound, path: content}) or expected) == expected, (path, content)
 
 

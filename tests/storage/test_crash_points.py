@@ -7,11 +7,11 @@ from random import Random
 import pytest
 
 from ottla.simulation.disk import SimulatedCrash, SimulatedDisk
-from tests.seeds import seeds
 from tests.storage.crash_script import Life, check, check_that_life_goes_on, run_until_crash, script
 from tests.storage.world import batch
 
-SEEDS = seeds(3, quick=1)
+SEEDS_AND_STEPS = [(0, 7), *(pytest.param(seed, 1, marks=pytest.mark.slow) for seed in range(3))]
+"""``make test`` tries every seventh crash point of one seed, ``make slow`` all of three."""
 
 
 def operations_of_script() -> int:
@@ -38,9 +38,9 @@ def test_script_meets_everything_that_a_log_does() -> None:
     check_that_life_goes_on(life)
 
 
-@pytest.mark.parametrize("seed", SEEDS)
-def test_log_is_sound_after_a_crash_at_any_operation(seed: int) -> None:
-    for number in range(1, OPERATIONS + 1):
+@pytest.mark.parametrize(("seed", "step"), SEEDS_AND_STEPS)
+def test_log_is_sound_after_a_crash_at_any_operation(seed: int, step: int) -> None:
+    for number in range(1, OPERATIONS + 1, step):
         life = run_until_crash(seed * 1_000 + number, number)
         try:
             life.world.disk.crash()
@@ -51,10 +51,10 @@ def test_log_is_sound_after_a_crash_at_any_operation(seed: int) -> None:
             raise AssertionError(f"seed {seed}, crash at operation {number}") from error
 
 
-@pytest.mark.parametrize("seed", SEEDS)
-def test_log_is_sound_after_a_crash_during_the_recovery_from_a_crash(seed: int) -> None:
+@pytest.mark.parametrize(("seed", "step"), SEEDS_AND_STEPS)
+def test_log_is_sound_after_a_crash_during_the_recovery_from_a_crash(seed: int, step: int) -> None:
     random = Random(seed)
-    for number in range(1 + seed, OPERATIONS + 1, 3):
+    for number in range(1 + seed, OPERATIONS + 1, 3 * step):
         life = run_until_crash(seed * 1_000 + number, number)
         disk = life.world.disk
         disk.crash()

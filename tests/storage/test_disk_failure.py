@@ -50,16 +50,19 @@ def lives_with_failure(error_number: int, *, step: int, first: int) -> Iterator[
         number += step
 
 
-@pytest.mark.parametrize("first", [1, 2])
-def test_failure_of_any_operation_loses_nothing_and_stops_writes(first: int) -> None:
+@pytest.mark.parametrize(
+    ("first", "step"),
+    [(1, 7), *(pytest.param(first, 2, marks=pytest.mark.slow) for first in (1, 2))],
+)
+def test_failure_of_any_operation_loses_nothing_and_stops_writes(first: int, step: int) -> None:
     met = 0
-    for number, life in lives_with_failure(errno.EIO, step=2, first=first):
+    for number, life in lives_with_failure(errno.EIO, step=step, first=first):
         met += 1
         try:
             _check_stopped_and_whole(life)
         except AssertionError as error:
             raise AssertionError(f"operation {number}") from error
-    assert met > 100
+    assert met * step > 200
 
 
 def _check_stopped_and_whole(life: Life) -> None:

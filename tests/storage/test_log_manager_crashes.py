@@ -122,9 +122,12 @@ def operations_of_a_whole_run() -> int:
     return disk.operations
 
 
-@pytest.mark.parametrize("seed", seeds(4, quick=1))
-def test_acknowledged_records_survive_a_crash_at_every_point(seed: int) -> None:
-    for point in range(1, operations_of_a_whole_run() + 1):
+@pytest.mark.parametrize(
+    ("seed", "step"),
+    [(0, 5), *(pytest.param(seed, 1, marks=pytest.mark.slow) for seed in range(4))],
+)
+def test_acknowledged_records_survive_a_crash_at_every_point(seed: int, step: int) -> None:
+    for point in range(1, operations_of_a_whole_run() + 1, step):
         disk, told = SimulatedDisk(seed * 10_000 + point, crash_at_operation=point), Acknowledged()
         with pytest.raises(SimulatedCrash):
             run(disk, told)

@@ -8,6 +8,7 @@ from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.simulation.disk import SimulatedDisk
 from ottla.storage.log.restart_point import FILE_NAME
 from ottla.storage.segment.damage import DamagedLogError
+from tests.seeds import seeds
 from tests.storage.world import DIRECTORY, NOW_MS, World, batch, marker, values_in
 
 PRODUCERS = (7, 8)
@@ -179,7 +180,7 @@ def known_of(world):
     )
 
 
-@pytest.mark.parametrize("seed", range(60))
+@pytest.mark.parametrize("seed", seeds(60, quick=15))
 def test_what_is_recovered_is_what_a_whole_scan_finds(seed):
     draw = random.Random(seed)
     world = World(SimulatedDisk(seed=seed), segment_bytes=draw.choice((6_000, 1 << 20)))

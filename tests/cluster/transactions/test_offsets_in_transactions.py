@@ -17,6 +17,7 @@ from ottla.model.topic_names import CONSUMER_OFFSETS
 from tests.cluster.transactions.transactional_groups import TransactionalGroups
 from tests.cluster.transactions.transactional_world import producer
 from tests.cluster.world import ME, OTHER, BusyReaders, error_of, until
+from tests.seeds import seeds
 
 
 @pytest.fixture
@@ -173,7 +174,7 @@ async def test_log_is_not_rewritten_where_a_transaction_keeps_it_from_being_shor
     await until(lambda: groups.partition(CONSUMER_OFFSETS).log.log_start_offset > 0)
 
 
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", seeds(10, quick=3))
 async def test_any_history_leaves_what_a_dictionary_beside_it_says(
     groups: TransactionalGroups, seed: int
 ) -> None:
@@ -247,7 +248,7 @@ async def test_offset_that_nothing_overtook_is_written_once(groups: Transactiona
     assert groups.log_end(CONSUMER_OFFSETS) == 2
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", seeds(6, quick=2))
 async def test_compaction_changes_nothing_that_the_next_coordinator_answers(
     groups: TransactionalGroups, seed: int
 ) -> None:
