@@ -58,6 +58,7 @@ demo-warehouse: $(WAREHOUSE) ## page views in an Iceberg table every hour; the w
 	@.venv-warehouse/bin/python examples/warehouse/demo.py $(if $(QUICK),--quick)
 
 test: $(READY)       ## the test suite, real processes included; about four minutes on two cores
+	@$(PY) -m tests.precompile
 	@$(PY) -m pytest -q -rfEs -n 3 --dist loadscope --no-loadscope-reorder $(if $(NO_SKIPS),--no-skips) $(IN_TESTS) \
 	  -m "not (slow or smoke or faults or upgrade)"
 
@@ -84,7 +85,10 @@ workflows:           ## check .github/workflows with actionlint
 package: $(READY)    ## install it as users do, with the newest and the oldest of what it needs, and use it
 	@scripts/try_package
 
-check: lint types layers tidy proto-check  ## what a change must pass besides the tests
+# mypy and the tidiness tests take longest and use one core each, so they start first.
+check: $(READY)      ## what a change must pass besides the tests
+	@$(MAKE) --no-print-directory -j 2 $(if $(filter output-sync,$(.FEATURES)),--output-sync) \
+	  types tidy lint layers proto-check
 
 fmt: $(READY)        ## format the code
 	@$(PY) -m ruff format . && $(PY) -m ruff check --fix -q .
