@@ -42,6 +42,34 @@ def test_only_the_last_record_of_each_key_is_kept_at_its_offset() -> None:
     assert world.findings() == []
 
 
+def with_restart_point_in_a_closed_segment() -> World:
+    world = new_world()
+    world.append(keyed((b"a", b"1")))
+    world.log.begin_restart_point()()
+    world.append(keyed((b"a", b"2")))
+    roll_and_flush(world)
+    world.append(keyed((b"b", b"1")))
+    return world
+
+
+def test_restart_point_can_follow_one_whose_segment_was_compacted() -> None:
+    world = with_restart_point_in_a_closed_segment()
+    compact(world)
+
+    world.log.begin_restart_point()()
+
+    assert world.names(".snapshot") == [world.file(each, ".snapshot").name for each in (2, 3)]
+
+
+def test_restart_point_can_be_made_after_a_swap_has_removed_the_last_one() -> None:
+    world = with_restart_point_in_a_closed_segment()
+    world.disk.remove(world.file(1, ".snapshot"))  # the swap has not taken effect yet
+
+    world.log.begin_restart_point()()
+
+    assert world.log.failure is None
+
+
 def test_active_segment_is_left_alone_and_counts_for_nothing() -> None:
     world = new_world()
     world.append(keyed((b"a", b"1"), (b"a", b"2")))

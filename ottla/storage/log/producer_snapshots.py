@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from bisect import bisect_right, insort
 from collections.abc import Collection, Iterable, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from ottla.runtime.files import FileSystem
@@ -100,13 +101,17 @@ class ProducerSnapshots:
         """Take note that these are removed together with their segments."""
         self._offsets = [known for known in self._offsets if known not in offsets]
 
+    def forget_between(self, base_offset: int, end_offset: int) -> None:
+        """Take note that a compacted segment has replaced all files between these offsets."""
+        self._offsets = [known for known in self._offsets if not base_offset < known < end_offset]
+
     def _remove(self, offsets: Iterable[int]) -> None:
         for offset in offsets:
             self._offsets.remove(offset)
-            earlier = self._path(offset, PRODUCERS_SUFFIX)
-            if self._file_system.exists(earlier):
-                self._file_system.remove(earlier)
-            self._file_system.remove(self._path(offset))
+            for suffix in (PRODUCERS_SUFFIX, SNAPSHOT_SUFFIX):
+                # A swap of compacted segments may be removing it on another thread.
+                with suppress(FileNotFoundError):
+                    self._file_system.remove(self._path(offset, suffix))
 
     def _path(self, offset: int, suffix: str = SNAPSHOT_SUFFIX) -> Path:
         return segment_file(self._directory, offset, suffix)
