@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import errno
 
-from ottla.cluster.compaction.messages import GroupCompacted, JobFinished, Report
+import pytest
+
+from ottla.cluster.compaction.messages import GroupCompacted, JobFinished, KeysRead, Report
 from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
 from ottla.model.replacing import replace
 from ottla.storage.log.compaction_note import read_compacted_to
@@ -193,7 +195,7 @@ async def test_uncommitted_record_does_not_replace_the_committed_value_of_its_ke
     assert keys_in(world) == [(1, b"old"), (2, b"a"), (3, b"a"), (4, b"b")]
 
 
-async def compact_and_truncate(world: World, *, before: type[Report]) -> None:
+async def compact_and_truncate(world: World, *, before: type[Report]):
     """Compact, and replace every record after the first just before a report of this type."""
     log = world.partition("table").log
     compactions = CompactionsHere(world.disk)
@@ -206,7 +208,24 @@ async def compact_and_truncate(world: World, *, before: type[Report]) -> None:
             log.flush()
 
     compactions.between = truncate
-    await compactor_of(world, compactions).run_due()
+    compactor = compactor_of(world, compactions)
+    await compactor.run_due()
+    return compactor
+
+
+@pytest.mark.parametrize("before", [KeysRead, GroupCompacted])
+async def test_log_that_was_truncated_during_compaction_is_compacted_at_the_next_check(
+    world, before
+):
+    await fill(world, b"a", b"a", b"b")
+    compactor = await compact_and_truncate(world, before=before)
+    finished = len(world.counted.compactions)
+    world.clock.passed_ms += compactor.interval_ms
+
+    await compactor.run_due()
+
+    assert (compactor.failed_count, list(world.replicas.offline)) == (0, [])
+    assert len(world.counted.compactions) > finished
 
 
 async def test_record_whose_successor_is_truncated_during_compaction_is_kept(world: World) -> None:
