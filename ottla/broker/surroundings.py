@@ -15,6 +15,7 @@ from msgspec import Struct, field
 from ottla.cluster.compaction.process import CompactionProcess, DoesCompactions
 from ottla.cluster.controller.log_reporter import DueReports
 from ottla.cluster.partitions.flusher import SYNC_THREADS
+from ottla.cluster.partitions.maintenance import PRODUCER_EXPIRY_INTERVAL_MS
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.signing import Sign
@@ -61,6 +62,7 @@ class Surroundings(Struct, frozen=True, kw_only=True):
     stopwatch: Callable[[], float] = time.perf_counter
     """Counts seconds, more finely than the clock."""
     restart_point_bytes: int = RESTART_POINT_BYTES
+    producer_expiry_interval_ms: int = PRODUCER_EXPIRY_INTERVAL_MS
     compactions: Callable[[], DoesCompactions] = CompactionProcess
     """Makes what compacts logs."""
     engine: Callable[..., RaftEngine] = RaftEngine

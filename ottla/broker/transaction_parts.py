@@ -60,6 +60,7 @@ class TransactionParts(Struct, frozen=True, kw_only=True):
     service: BrokerTransactionsService
     verifier: TransactionVerifier
     markers: BrokerTransactionMarkersService
+    writer: MarkerWriter
 
     def servicer(self) -> TransactionMarkersServicer:
         """Return what other brokers call."""
@@ -121,7 +122,9 @@ def wire_transactions(
         lease=control.lease,
         clock=clock,
     )
-    parts = TransactionParts(shards=shards, service=service, verifier=verifier, markers=markers)
+    parts = TransactionParts(
+        shards=shards, service=service, verifier=verifier, markers=markers, writer=writer
+    )
     return parts
 
 

@@ -17,7 +17,7 @@ from ottla.model.ids import BrokerId
 from ottla.simulation.clients import CALL_TIMEOUT_MS, RETRY_MAX_MS, RETRY_MIN_MS, Client
 from ottla.simulation.conversation import Ask
 from ottla.simulation.loop import SimulatedLoop
-from ottla.simulation.network import Network
+from ottla.simulation.network import ClientCall, Network
 from ottla.simulation.world import Action, World
 
 LOST_ANSWERS: Final = 1 / 50
@@ -64,6 +64,13 @@ class CoroutineClient(Client):
         self.ending = False
         """Set to true, it ends in good order."""
         self.has_ended = False
+        self._unanswered: list[ClientCall] = []
+
+    @property
+    def has_stray_calls(self) -> bool:
+        """Whether a request that it has given up may still be served. No real client knows."""
+        self._unanswered = [call for call in self._unanswered if call.may_take_effect]
+        return bool(self._unanswered)
 
     async def live(self) -> None:
         """Work until :attr:`ending`, or until it cannot go on."""
@@ -100,8 +107,13 @@ class CoroutineClient(Client):
             if not answered.done():
                 answered.set_result(None if self.world.chance(LOST_ANSWERS) else answer)
 
-        self._network.call(self, broker, request, replied=replied, timeout_ms=CALL_TIMEOUT_MS)
-        return await answered
+        call = self._network.call(
+            self, broker, request, replied=replied, timeout_ms=CALL_TIMEOUT_MS
+        )
+        answer = await answered
+        if answer is None:
+            self._unanswered.append(call)
+        return answer
 
     async def insist(self, ask: Callable[[], Awaitable[object | None]]) -> object:
         """Ask until the answer is none after which to try again; raise it if it is an error."""
@@ -121,14 +133,16 @@ class CoroutineClient(Client):
 class Application:
     """One client after another."""
 
-    def __init__(self, world: World, new_client: Callable[[], CoroutineClient]) -> None:
-        """Make clients by ``new_client``."""
+    def __init__(
+        self, world: World, new_client: Callable[[], CoroutineClient], *, is_safe: bool = False
+    ) -> None:
+        """Make clients by ``new_client``; with ``is_safe``, none of them is killed or hangs."""
         self._world = world
         self._new_client = new_client
         self._latest: CoroutineClient | None = None
         self.clients: list[CoroutineClient] = []
         """Those that live; a client that hung for long has a successor besides."""
-        self._is_safe = False
+        self._is_safe = is_safe
         self._is_over = False
 
     def start(self) -> None:

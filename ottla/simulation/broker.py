@@ -27,15 +27,16 @@ from ottla.controller.state_machine import MetadataStateMachine
 from ottla.grpc_api.listeners import GrpcListeners
 from ottla.kafka.handling import ServedApi
 from ottla.kafka.network.server import KafkaServer
-from ottla.model.errors import OttlaError
+from ottla.model.errors import OttlaError, StorageError
 from ottla.model.ids import BrokerId, MetadataOffset
 from ottla.runtime.open_files import OpenFiles
 from ottla.security.session import Sasl
+from ottla.simulation.compactions import SimulatedCompactions
 from ottla.simulation.disk import SimulatedCrash
 from ottla.simulation.machine import Machine
 from ottla.simulation.process import Process
 from ottla.simulation.rpc import SimulatedChannels, SimulatedServer, address_of
-from ottla.simulation.threads import SimulatedExecutor, SimulatedWorker
+from ottla.simulation.threads import DiskHang, SimulatedExecutor, SimulatedWorker
 from ottla.simulation.watched import WatchedLogs, watched
 from ottla.simulation.world import Violation
 from ottla.storage.directory.log_manager import LogManager
@@ -44,18 +45,26 @@ DESCRIPTORS: Final = 4
 """So few that files are closed and opened again all the time."""
 
 CHECKPOINT_INTERVAL_MS: Final = 2_500
+EXPIRY_INTERVAL_MS: Final = 1_000
+"""Of old segments and of silent producers."""
 
 
 class SimulatedBroker(Broker):
     """See the module."""
 
     def __init__(
-        self, machine: Machine, process: Process, listen: Callable[[SimulatedServer], None]
+        self,
+        machine: Machine,
+        process: Process,
+        listen: Callable[[SimulatedServer], None],
+        disk_hang: DiskHang,
     ) -> None:
         """Prepare it; ``listen`` lets other brokers reach its server."""
         self._process = process
         self._listen = listen
+        self._disk_hang = disk_hang
         self.machine = machine
+        self.disk_watch_type = machine.machinery.disk_watch
         super().__init__(_config(machine), file_system=machine.disk, clock=process.clock)
         self._file_system = OpenFiles(machine.disk, descriptors_max=DESCRIPTORS)
         self.reports_logs = machine.machinery.reports_logs
@@ -68,6 +77,11 @@ class SimulatedBroker(Broker):
         """Whether it lets clients in."""
         return self._gate
 
+    @property
+    def directory_failure(self) -> StorageError | None:
+        """Why it has given up its data directory, if it has."""
+        return self._directory.failure
+
     # --- What surrounds it ---
 
     def _surroundings(self) -> Surroundings:
@@ -79,7 +93,9 @@ class SimulatedBroker(Broker):
             random=machine.world.random,
             channels=lambda *_: SimulatedChannels(machine.network, process),
             worker=self._worker,
-            threads=lambda name, _: SimulatedExecutor(process, machine.delay_of(name)),
+            threads=lambda name, _: self._thread(name),
+            compactions=lambda: SimulatedCompactions(machine.disk, self._thread("compaction")),
+            producer_expiry_interval_ms=EXPIRY_INTERVAL_MS,
             sync_threads=1,
             restart_point_bytes=machine.settings.restart_point_bytes,
             stopwatch=lambda: process.clock.now_ms() / 1000,
@@ -90,8 +106,14 @@ class SimulatedBroker(Broker):
             transactions=machine.machinery.transactions,
         )
 
+    def _thread(self, name: str) -> SimulatedExecutor:
+        gate = self._disk_hang.gate(name)
+        return SimulatedExecutor(self._process, self.machine.delay_of(name), gate)
+
     def _worker(self, name: str) -> SimulatedWorker[Any]:
-        worker: SimulatedWorker[Any] = SimulatedWorker(self._process, self.machine.delay_of(name))
+        worker: SimulatedWorker[Any] = SimulatedWorker(
+            self._process, self.machine.delay_of(name), self._disk_hang.gate(name)
+        )
         self._workers.append(worker)
         return worker
 
@@ -148,6 +170,8 @@ class SimulatedBroker(Broker):
 
     async def _start_grpc(self, parts: BrokerParts, served: Services) -> GrpcListeners:
         self.wired, self.services = parts, served
+        if self.machine.machinery.plant is not None:
+            self.machine.machinery.plant(parts)
         server = SimulatedServer(self._tasks)
         for add_to in between_brokers(parts):
             add_to(cast("Any", server))
@@ -184,6 +208,9 @@ def _config(machine: Machine) -> BrokerConfig:
             "group.consumer.assignment.interval.ms": "100",
             "transaction.state.log.num.partitions": "2",
             "log.flush.offset.checkpoint.interval.ms": str(CHECKPOINT_INTERVAL_MS),
+            "log.retention.check.interval.ms": str(EXPIRY_INTERVAL_MS),
+            "log.cleaner.backoff.ms": str(settings.compaction_backoff_ms),
+            "log.disk.timeout.ms": str(settings.disk_timeout_ms),
             "log.verification.interval.ms": "0",
             "broker.session.timeout.ms": str(settings.session_timeout_ms),
             "replica.lag.time.max.ms": str(settings.replica_lag_time_max_ms),

@@ -10,11 +10,13 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from ottla.model.ids import Offset, TopicPartition
+from ottla.model.ids import BrokerId, Offset, TopicPartition
+from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, split_batches
-from ottla.record.records import iterate_records
 from ottla.record.transaction_markers import read_marker
 from ottla.simulation.history import PartitionHistory
+from ottla.simulation.ledger import Ledger
+from ottla.simulation.values import values_of
 from ottla.simulation.world import Violation
 from ottla.storage.log.log import PartitionLog
 from ottla.testing.history import LAST_READER, History, Outcome, Polled, Sent, check
@@ -31,15 +33,6 @@ INVARIANTS: Final = {
     "never sent": "NothingInvented",
 }
 """By what :func:`ottla.testing.history.check` calls it."""
-
-
-def values_of(batch: RecordBatch) -> list[tuple[Offset, bytes]]:
-    """Return the offsets and values of a batch."""
-    base_offset = batch.header.base_offset
-    return [
-        (Offset(base_offset + number), record.value or b"")
-        for number, record in enumerate(iterate_records(batch))
-    ]
 
 
 def read_whole_log(log: PartitionLog) -> list[RecordBatch]:
@@ -90,17 +83,46 @@ def check_partition(
         for offset, value in committed_values(batches).items()
         if offset >= start_offset
     }
+    _check_seen(topic_partition, history, values)
+    known = _as_history(topic_partition.partition, history, values, start_offset)
+    known.has_transactions = any(batch.header.is_control for batch in batches)
+    _check_history(topic_partition, known)
+    return values
+
+
+def check_compacted_partition(
+    ledger: Ledger, history: PartitionHistory, logs: Mapping[BrokerId, PartitionLog]
+) -> Mapping[Offset, bytes]:
+    """As :func:`check_partition`, but return what would be there without compaction."""
+    topic_partition = ledger.topic_partition
+    for broker, log in logs.items():
+        assert log.log_start_offset == 0, log
+        assert ledger.has_committed(log), log
+        ledger.check_table(broker, log, read_whole_log(log))
+    values = committed_values(ledger.committed_batches)
+    latest = (Offset(record.offset) for record in ledger.table.values.values())
+    _check_seen(topic_partition, history, {offset: values[offset] for offset in latest})
+    # Consumers may have missed any other record.
+    with_holes = replace(history, skipped_to=ledger.committed_end)
+    known = _as_history(topic_partition.partition, with_holes, values, Offset(0))
+    known.has_transactions = True
+    _check_history(topic_partition, known)
+    return values
+
+
+def _check_seen(
+    topic_partition: TopicPartition, history: PartitionHistory, values: Mapping[Offset, bytes]
+) -> None:
     for offset, value in values.items():
         if offset >= history.skipped_to and offset not in history.seen:
             raise Violation(
                 "NothingUnseen", f"{value!r} at {offset} of {topic_partition} was never read"
             )
-    known = _as_history(topic_partition.partition, history, values, start_offset)
-    known.has_transactions = any(batch.header.is_control for batch in batches)
-    findings = check(known)
-    for kind, examples in findings.wrong.items():
+
+
+def _check_history(topic_partition: TopicPartition, known: History) -> None:
+    for kind, examples in check(known).wrong.items():
         raise Violation(INVARIANTS[kind], f"{topic_partition}, {kind}: {examples[0]}")
-    return values
 
 
 def _as_history(

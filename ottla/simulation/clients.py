@@ -30,11 +30,11 @@ from ottla.record.batch import split_batches
 from ottla.record.builder import BatchBuilder
 from ottla.record.transaction_markers import read_marker
 from ottla.replication.leader import ACKS_ALL
-from ottla.simulation.checker import values_of
 from ottla.simulation.conversation import AskMetadata, Deleted, Fetch, Fetched, Produce
 from ottla.simulation.history import History
 from ottla.simulation.network import Network
 from ottla.simulation.process import Process, ProcessClock
+from ottla.simulation.values import Updates, values_of
 from ottla.simulation.world import Violation, World
 
 FIRST_CLIENT_NUMBER: Final = 100
@@ -111,6 +111,8 @@ class Load:
     records_max: int
     value_bytes: int = 0
     """Padding, to make segments roll."""
+    updates: Updates | None = None
+    """Set if it writes to a compacted topic."""
 
 
 class ProducerIds:
@@ -183,8 +185,11 @@ class SimulatedProducer(Client):
             base_sequence=sequence.next_sequence,
         )
         for value in values:
-            key = b"k" * self._load.value_bytes or None
-            builder.append(key=key, value=value, timestamp_ms=self.clock.wall_ms())
+            if self._load.updates is not None:
+                self._load.updates.append(builder, value, self)
+            else:
+                key = b"k" * self._load.value_bytes or None
+                builder.append(key=key, value=value, timestamp_ms=self.clock.wall_ms())
         sequence.next_sequence += len(values)
         return _Batch(values, builder.build())
 

@@ -23,6 +23,7 @@ class _ToHistory(logging.Handler):
         if isinstance(event, Event) and isinstance(loop, SimulatedLoop):
             fields = getattr(record, "ottla_fields", {})
             text = " ".join(f"{name}={value}" for name, value in fields.items())
+            self._world.counts[event.name] += 1
             self._world.note(loop.name, event.name, text)
 
 

@@ -20,6 +20,7 @@ from ottla.simulation.world import Violation
 from ottla.storage.log.log import PartitionLog
 
 MIN_INSYNC_KEY: Final = "min.insync.replicas"
+CLEANUP_POLICY_KEY: Final = "cleanup.policy"
 WRITE_CACHING_KEY: Final = "write.caching"
 
 
@@ -76,6 +77,7 @@ class Invariants:
         needed = partition.min_insync_needed(int(topic.configs.get(MIN_INSYNC_KEY, "1")))
         ledger.min_insync_needed = needed
         ledger.write_caching = topic.configs.get(WRITE_CACHING_KEY) == "true"
+        ledger.is_compacted = topic.configs.get(CLEANUP_POLICY_KEY) == "compact"
         if eligible and len(in_sync) >= needed:
             raise Violation("EligibleOnlyBelowMinIsr", f"{ledger.topic_partition}: {partition}")
         if ledger.image is None:
@@ -141,7 +143,7 @@ class Invariants:
             epoch = header.partition_leader_epoch
             if epoch > leader_epoch:
                 raise Violation("EpochsOfTheFollowed", f"{batch} from a leader of {leader_epoch}")
-            ledger.write(broker, header.base_offset, epoch, header.next_offset, batch)
+            ledger.copy(broker, batch)
         self._held(ledger, broker, batches[-1].header.next_offset)
 
     def produced(
@@ -176,6 +178,31 @@ class Invariants:
             )
         # It may die in the midst of it.
         ledger.durable[broker] = min(ledger.durable.get(broker, Offset(0)), offset)
+
+    def rebuilding(self, broker: BrokerId, topic_partition: TopicPartition) -> None:
+        """Expect nothing of what a follower had."""
+        self.ledger(topic_partition).durable[broker] = Offset(0)
+
+    def expired(self, topic_partition: TopicPartition, log_start_offset: Offset) -> None:
+        """Only what is committed expires, and no replica needs to keep it."""
+        ledger = self.ledger(topic_partition)
+        if log_start_offset > ledger.committed_end:
+            raise Violation(
+                "CommittedIsWritten",
+                f"{topic_partition} expired below {log_start_offset}, and only what is below "
+                f"{ledger.committed_end} is committed",
+            )
+        ledger.deleted(log_start_offset)
+
+    def verified(
+        self,
+        broker: BrokerId,
+        topic_partition: TopicPartition,
+        log: PartitionLog,
+        batches: Sequence[RecordBatch],
+    ) -> None:
+        """A compacted replica that has caught up means the same as the log never compacted."""
+        self.ledger(topic_partition).check_table(broker, log, batches)
 
     def truncated(
         self, broker: BrokerId, topic_partition: TopicPartition, log: PartitionLog
@@ -275,6 +302,16 @@ class Invariants:
                 "AcknowledgedIsDurable",
                 f"broker {broker} acknowledges {topic_partition} below {end_offset}; durable "
                 f"are {ledger.durable}, in sync {image.in_sync_replicas}, {needed} needed",
+            )
+
+    def acknowledging_alone(self, topic_partition: TopicPartition, end_offset: Offset) -> None:
+        """What the only replica acknowledges can be read at once."""
+        committed_end = self.ledger(topic_partition).committed_end
+        if committed_end < end_offset:
+            raise Violation(
+                "AcknowledgedIsReadable",
+                f"the only replica of {topic_partition} acknowledges below {end_offset}, and its "
+                f"high watermark is {committed_end}",
             )
 
     def showing(

@@ -3,16 +3,22 @@
 *Log matching* is checked batch by batch: a leader epoch puts one batch at an offset, and always
 after the same predecessor. By induction, two logs that have the same epoch at the same offset are
 equal up to there. So everything else may compare epochs instead of contents.
+
+Compaction rewrites batches, so of a compacted partition the ledger keeps the originals. A copy may
+lack records of its original, and a whole replica must have the same :class:`~.table.Table`.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from ottla.model.ids import BrokerId, LeaderEpoch, Offset, TopicPartition
 from ottla.model.image import PartitionImage
-from ottla.record.batch import RecordBatch
+from ottla.record.batch import RecordBatch, with_header
+from ottla.record.records import iterate_records
+from ottla.simulation.table import Table
 from ottla.simulation.world import Violation
 from ottla.storage.log.log import PartitionLog
 
@@ -41,6 +47,11 @@ class Ledger:
         """How many replicas must be in sync for anything to be committed."""
         self.write_caching = False
         """Whether what is not synced yet counts as well."""
+        self.is_compacted = False
+        self.committed_batches: list[RecordBatch] = []
+        """Of a compacted partition: the committed log as if it had never been compacted."""
+        self.table = Table()
+        self._originals: dict[tuple[int, int], RecordBatch] = {}
         self.leaders: dict[LeaderEpoch, BrokerId] = {}
         self.shown: dict[LeaderEpoch, tuple[Offset, Offset]] = {}
         """The lowest and the highest high watermark that readers saw from each epoch's leader."""
@@ -98,6 +109,40 @@ class Ledger:
                 f"{self.topic_partition} in epoch {epoch}, another {known} after {known_before}",
             )
         self._last_epochs[broker] = LeaderEpoch(epoch)
+        if self.is_compacted and place not in self._originals:
+            header = batch.header._replace(base_offset=base_offset, partition_leader_epoch=epoch)
+            self._originals[place] = with_header(header, bytes(batch.records))
+
+    def copy(self, broker: BrokerId, batch: RecordBatch) -> None:
+        """Learn of a batch that a follower copied; its leader may have compacted it."""
+        header = batch.header
+        epoch = header.partition_leader_epoch
+        original = self._originals.get((header.base_offset, epoch))
+        if not self.is_compacted or (original and original.header.crc == header.crc):
+            self.write(broker, header.base_offset, epoch, header.next_offset, batch)
+            return
+        records = set(iterate_records(batch))
+        if records and (original is None or not records <= set(iterate_records(original))):
+            raise Violation(
+                "LogMatching",
+                f"broker {broker} has {records} in {self.topic_partition}, which the leader of "
+                f"epoch {epoch} never wrote",
+            )
+        self._last_epochs[broker] = None
+
+    def check_table(
+        self, broker: BrokerId, log: PartitionLog, batches: Sequence[RecordBatch]
+    ) -> None:
+        """Compare the ``batches`` of a compacted replica that has caught up with the originals."""
+        if not self.is_compacted or log.log_start_offset > 0 or not self.has_committed(log):
+            return
+        table = Table(each for each in batches if each.header.base_offset < self.committed_end)
+        if difference := table.difference(self.table):
+            raise Violation(
+                "CompactedMeansTheSame",
+                f"in {self.topic_partition} of broker {broker}, up to {self.committed_end}, "
+                f"{difference}",
+            )
 
     # --- What is committed ---
 
@@ -121,6 +166,9 @@ class Ledger:
                 self._committed_starts.append(offset)
                 self._committed_epochs.append(epoch)
             self.committed_end = written.next_offset
+            if self.is_compacted:
+                self.committed_batches.append(self._originals[offset, epoch])
+                self.table.apply(self._originals[offset, epoch])
 
     def has_committed(self, log: PartitionLog) -> bool:
         """Whether a log has everything that is committed."""

@@ -9,7 +9,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from ottla.broker.wiring import BrokerParts
 from ottla.cluster.controller.log_reporter import DueReports
+from ottla.cluster.partitions.disk_watch import DiskWatch
 from ottla.cluster.partitions.partition import Partition
 from ottla.controller.raft.engine import RaftEngine
 from ottla.controller.raft.messages import Message
@@ -40,6 +42,10 @@ class ClusterSettings:
     replica_lag_time_max_ms: int
     segment_bytes: int
     restart_point_bytes: int = RESTART_POINT_BYTES
+    disk_timeout_ms: int = 20_000
+    compaction_backoff_ms: int = 15_000
+    producer_expiration_ms: int | None = None
+    """Of the compacted topic, if its producers are to expire within a run."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,6 +60,9 @@ class Machinery:
     disk: type[SimulatedDisk] = SimulatedDisk
     groups: type[GroupShard] = GroupShard
     transactions: type[TransactionShard] = TransactionShard
+    disk_watch: type[DiskWatch] = DiskWatch
+    plant: Callable[[BrokerParts], None] | None = None
+    """Changes a broker when it is wired, for parts that are not chosen by their type."""
     reports_logs: bool = True
     """Whether brokers report their logs of partitions without a leader, or are elected on trust."""
 

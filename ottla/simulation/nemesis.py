@@ -30,6 +30,10 @@ preferred leaders   an operator elects the preferred leaders
 reassignment        an operator moves a partition to other brokers, or cancels that
 deleted records     a client deletes committed records from the beginning of a partition
 contested election  two voters need the third, which dies when it has voted
+long absence        one broker stays away for longer than records, markers and producers are kept
+hanging disk        syncs of one broker do not return: for some seconds, or until it is reset
+late calls          calls of one broker arrive late or twice, or their responses are lost
+late markers        a coordinator is deposed while it retries a marker; the retries arrive later
 ==================  ======================================================================
 """
 
@@ -44,6 +48,7 @@ from ottla.controller.requests import ElectLeaders, ReadmitVoter, Reassign, Reas
 from ottla.model.ids import NO_BROKER, BrokerId, Offset
 from ottla.simulation import wrong_files
 from ottla.simulation.invariants import Invariants
+from ottla.simulation.late_calls import LateCalls
 from ottla.simulation.network import DELAY_MAX_MS, Network
 from ottla.simulation.node import DATA, BrokerMachine, BrokerProcess
 from ottla.simulation.world import Action, World
@@ -52,6 +57,8 @@ DOWN_SHORT_MS: Final = (1, 300)
 DOWN_LONG_MS: Final = (500, 4_000)
 DOWN_LONGER_MS: Final = (500, 9_000)
 """Also longer than a sound copy waits for the others."""
+ABSENCE_MS: Final = (4_000, 10_000)
+HANG_MS: Final = (1_000, 7_000)
 WALL_JUMP_MAX_MS: Final = 3_600_000
 
 WEIGHTS: Final[Mapping[str, int]] = {
@@ -76,6 +83,10 @@ WEIGHTS: Final[Mapping[str, int]] = {
     "reassignment": 2,
     "deleted records": 2,
     "contested election": 1,
+    "long absence": 2,
+    "hanging disk": 2,
+    "late calls": 2,
+    "late markers": 2,
 }
 
 
@@ -89,6 +100,7 @@ _UNCLEAN_ENDS: Final = frozenset(
         "wrong files",
         "restored backup",
         "contested election",
+        "hanging disk",
     }
 )
 
@@ -113,6 +125,7 @@ class Nemesis:
         self._invariants = invariants
         self._interval_ms = interval_ms
         self._active = False
+        self._late_calls = LateCalls(world, network)
         self._contestants: set[BrokerId] = set()
         self._faults: dict[str, Action] = {
             "kill": self._kill,
@@ -136,6 +149,10 @@ class Nemesis:
             "reassignment": self._reassignment,
             "deleted records": self._deleted_records,
             "contested election": self._contested_election,
+            "long absence": self._long_absence,
+            "hanging disk": self._hanging_disk,
+            "late calls": self._delay_calls,
+            "late markers": self._late_markers,
         }
         self._names = list(weights)
         self._weights = list(weights.values())
@@ -152,7 +169,10 @@ class Nemesis:
         self._active = False
         self._note("everything heals")
         self._network.heal()
+        self._late_calls.end()
         for machine in self._machines:
+            if machine.process is not None:
+                machine.process.disk_hang.end()
             machine.disk_slow_ms = 0
             machine.disk.crash_at_operation = None
             machine.eavesdrop = machine.notice_proposal = None
@@ -324,16 +344,24 @@ class Nemesis:
     def _stop(self) -> None:
         machine = self._one(self._running())
         if machine is not None:
-            self._count("stops", f"stops broker {machine.id}")
-            machine.stop()
+            self._stop_for(machine, DOWN_LONG_MS)
 
-            def start() -> None:
-                if machine.process is None:
-                    machine.start()
-                else:
-                    self._later(DOWN_LONG_MS, start)
+    def _stop_for(self, machine: BrokerMachine, down_ms: tuple[int, int]) -> None:
+        self._count("stops", f"stops broker {machine.id}")
+        machine.stop()
 
-            self._later(DOWN_LONG_MS, start)
+        def start() -> None:
+            if machine.process is None:
+                machine.start()
+            else:
+                self._later(DOWN_LONG_MS, start)
+
+        self._later(down_ms, start)
+
+    def _long_absence(self) -> None:
+        running = self._running()
+        if len(running) == len(self._machines):  # else the others may have no majority meanwhile
+            self._stop_for(self._world.random.choice(running), ABSENCE_MS)
 
     def _wipe(self) -> None:
         machine = self._one([m for m in self._machines if self._may_lose_its_disk(m)])
@@ -495,6 +523,16 @@ class Nemesis:
 
         self._later((200, 5_000), mend)
 
+    def _hanging_disk(self) -> None:
+        """Once per process at most: after each further stall, a broker stays away for longer."""
+        machine = self._one(self._running())
+        process = None if machine is None else machine.process
+        if machine and process and process.is_serving and not process.disk_hang.has_happened:
+            self._count("hanging disks", f"hangs the disk of broker {machine.id}")
+            process.disk_hang.begin(whole_disk=self._world.chance(1 / 2))
+            never_returns = self._world.chance(1 / 2)
+            self._later(HANG_MS, self._killing(machine) if never_returns else process.disk_hang.end)
+
     def _slow_network(self) -> None:
         machine = self._one(self._machines)
         assert machine is not None
@@ -601,6 +639,29 @@ class Nemesis:
 
         if controller != leader and self._world.chance(2 / 3):
             self._world.after(self._world.between(0, 3), "nemesis", block)
+
+    def _delay_calls(self) -> None:
+        broker = self._world.random.choice(self._numbers())
+        self._note(f"delays and repeats calls of broker {broker}")
+        self._late_calls.disturb(broker)
+        self._later((500, 3_000), self._late_calls.end)
+        if self._world.chance(1 / 2):
+            self._later((100, 1_500), partial(self._depose, broker))
+
+    def _late_markers(self) -> None:
+        self._note("lies in wait for a marker")
+        self._late_calls.ambush_coordinator(
+            lambda broker: self._later((50, 700), partial(self._depose, broker))
+        )
+        self._later((1_500, 3_000), self._late_calls.end)
+
+    def _depose(self, broker: int) -> None:
+        if self._world.chance(1 / 2):
+            self._stop_for(self._machines[broker], DOWN_LONG_MS)
+        else:
+            self._count("partitions", f"cuts off broker {broker} to depose it")
+            self._cut_off(broker, outward=self._world.chance(1 / 2))
+            self._heal_later((1_500, 5_000))
 
     def _swizzle(self) -> None:
         self._count("partitions", "cuts off one broker after another")

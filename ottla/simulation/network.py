@@ -20,8 +20,9 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
+from enum import Enum, auto
 from functools import partial
-from typing import Final, Protocol
+from typing import Final, NamedTuple, Protocol
 
 from ottla.simulation.process import Process
 from ottla.simulation.world import Action, World
@@ -44,6 +45,39 @@ class Listener(Protocol):
 
     def answer(self, request: object, respond: Callable[[object], None]) -> None:
         """Serve a call; ``respond`` is called at most once, at any time."""
+
+
+class UnaryCall(NamedTuple):
+    """One gRPC request of a broker to another."""
+
+    sender: int
+    target: int
+    method: str
+    request: bytes
+
+
+class CallFate(Enum):
+    """What happens to a :class:`UnaryCall`. Unless it is delivered, its caller gets an error."""
+
+    DELIVERED = auto()
+    RESPONSE_LOST = auto()
+    WITHHELD = auto()
+
+
+class ClientCall:
+    """A call of a client, as an observer sees it: the caller may have given up long ago."""
+
+    __slots__ = ("is_over", "server")
+
+    def __init__(self) -> None:
+        """Be on its way."""
+        self.is_over = False
+        self.server: Process | None = None
+
+    @property
+    def may_take_effect(self) -> bool:
+        """Whether it is still on its way, or being served."""
+        return not self.is_over and (self.server is None or self.server.alive)
 
 
 class LinkEnd:
@@ -175,6 +209,8 @@ class Network:
         """Directions in which nothing gets through."""
         self.slow_ms: dict[int, int] = {}
         """What is added to the delay of messages from and to a process."""
+        self.call_fate: Callable[[UnaryCall], CallFate] | None = None
+        """Set while unary calls between brokers are disturbed."""
         self._listeners: dict[int, tuple[Process, Listener]] = {}
         self._links: dict[int, Link] = {}
         self._numbers = 0
@@ -259,9 +295,10 @@ class Network:
         *,
         replied: Callable[[object | None], None],
         timeout_ms: int,
-    ) -> None:
+    ) -> ClientCall:
         """Call the process that listens at ``target``; ``replied`` gets the answer, or ``None``."""
         waiting = [replied]
+        call = ClientCall()
         world = self.world
 
         def finish(answer: object | None) -> None:
@@ -273,21 +310,24 @@ class Network:
                 process.run("answer", lambda: finish(answer))
 
         def respond(answer: object) -> None:
+            call.is_over = True
             delay_ms = self.delay_ms(target, process.number)
             world.after(delay_ms, "answer", lambda: answered(answer))
 
         def arrive() -> None:
             found = self._listeners.get(target)
             if self.is_blocked(process.number, target):
-                return
-            if found is None:
+                call.is_over = True
+            elif found is None:
                 respond(None)
             else:
                 peer, listener = found
+                call.server = peer
                 peer.run("call", lambda: listener.answer(request, respond))
 
         world.after(self.delay_ms(process.number, target), "call", arrive)
         process.after(timeout_ms, "call timeout", lambda: finish(None))
+        return call
 
     def remember(self, link: Link) -> None:
         """Know of a link."""

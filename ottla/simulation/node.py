@@ -30,6 +30,7 @@ from ottla.model.errors import (
     OttlaError,
 )
 from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
+from ottla.model.image import PartitionImage
 from ottla.record.batch import split_batches
 from ottla.replication.leader import ACKS_ALL
 from ottla.simulation.broker import SimulatedBroker
@@ -49,7 +50,7 @@ from ottla.simulation.machine import Machine
 from ottla.simulation.network import LinkEnd
 from ottla.simulation.process import Process, ProcessClock
 from ottla.simulation.rpc import SimulatedServer
-from ottla.simulation.threads import SimulatedExecutor
+from ottla.simulation.threads import DiskHang, SimulatedExecutor
 from ottla.simulation.verifier import Verifier
 from ottla.simulation.world import Action, Violation
 
@@ -132,6 +133,7 @@ class BrokerProcess(Process):
         """Begin to live; :meth:`start` begins to work."""
         super().__init__(machine.world, machine.id, f"broker {machine.id}", clock)
         self.machine: Final = machine
+        self.disk_hang: Final = DiskHang(self)
         self._loop = SimulatedLoop(self)
         self._loop.default_executor = SimulatedExecutor(self, machine.delay_of("asyncio"))
         self._server: SimulatedServer | None = None
@@ -159,7 +161,7 @@ class BrokerProcess(Process):
     def start(self) -> None:
         """Start the broker."""
         self.note("starts")
-        self.broker = SimulatedBroker(self.machine, self, self._listen)
+        self.broker = SimulatedBroker(self.machine, self, self._listen, self.disk_hang)
         self._running = self._loop.create_task(self._live())
         self._running.add_done_callback(self._check)
 
@@ -262,6 +264,7 @@ class BrokerProcess(Process):
             respond(error)
 
     async def _produce(self, request: Produce) -> object:
+        alone = self._led_alone(request.topic_partition)
         pending = await self.broker.services.produce.prepare_and_begin(
             [
                 PartitionToAppend(
@@ -280,7 +283,14 @@ class BrokerProcess(Process):
             self.machine.watcher.acknowledging(
                 self.machine.id, request.topic_partition, result.end_offset
             )
+        elif alone and self._led_alone(request.topic_partition) is alone:
+            self.machine.watcher.acknowledging_alone(request.topic_partition, result.end_offset)
         return result.base_offset
+
+    def _led_alone(self, topic_partition: TopicPartition) -> PartitionImage | None:
+        """Return the metadata of a partition if this broker is its only replica."""
+        image = self.broker.wired.control.metadata.image.partition(topic_partition)
+        return image if image is not None and image.replicas == (self.number,) else None
 
     async def _fetch(self, request: Fetch) -> Fetched | Deleted:
         topic_partition = request.topic_partition

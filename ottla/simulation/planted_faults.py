@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from ottla.cluster.controller.log_reporter import DueReports, HostedLog
+from ottla.cluster.partitions.disk_watch import DiskWatch
 from ottla.controller.raft.engine import RaftEngine
 from ottla.model.ids import BrokerId, LeaderEpoch, Offset
 from ottla.model.image import BrokerImage
@@ -22,6 +23,7 @@ from ottla.replication import leader as leading
 from ottla.replication.follower import PartitionFollower
 from ottla.replication.follower_progress import FollowerProgress
 from ottla.replication.leader import PartitionLeader
+from ottla.replication.removals import RemovalGuard
 from ottla.simulation.disk import SimulatedDisk
 from ottla.simulation.machine import Machinery
 from ottla.simulation.planted_in_coordinators import (
@@ -29,6 +31,7 @@ from ottla.simulation.planted_in_coordinators import (
     CommitsWithoutReplicas,
     DecidesWithoutReplicas,
     DropsOffsetsOfTransactions,
+    FencesAfterTimeout,
     FencesNobody,
     ForgetsTheOutcome,
     HidesTooMuch,
@@ -36,9 +39,13 @@ from ottla.simulation.planted_in_coordinators import (
     ShowsAbortedTransactions,
     ShowsOpenTransactions,
     TakesWhatIsInUse,
+    take_late_markers,
+    wait_for_replaced_leaders,
 )
 from ottla.simulation.scenario import Profile
 from ottla.simulation.watched import WatchedPartition
+from ottla.storage.log.log import PartitionLog
+from ottla.storage.log_config import INT64_MAX
 
 # ruff: noqa: SLF001 -- a mistake is made inside
 
@@ -139,6 +146,62 @@ class TakesCopiesForOriginals(SimulatedDisk):
         return "0"
 
 
+class AcknowledgesBeforeCommit(PartitionLeader):
+    """Answers ``acks=1`` at once, also as the only replica."""
+
+    @property
+    def commits_alone(self) -> bool:
+        return False
+
+
+class WaitsForEver(DiskWatch):
+    """Has no deadline for the disk."""
+
+    def is_overdue(self, checks: int) -> bool:
+        del checks
+        return False
+
+
+class _NeverRebuilds(RemovalGuard):
+    def must_rebuild(self, *, copied_from: Offset | None, retained_from: Offset) -> bool:
+        del copied_from, retained_from
+        return False
+
+
+class _ByTheClockAlone(_NeverRebuilds):
+    def removable_before(self, replicated_offset: Offset) -> Offset:
+        del replicated_offset
+        return Offset(INT64_MAX)
+
+
+class RemovesByTheClock(WatchedPartition):
+    """Removes tombstones and markers when they have expired, whichever replica lacks them."""
+
+    removal_guard = _ByTheClockAlone()
+
+
+class TrustsAcknowledgements(WatchedPartition):
+    """Retains tombstones and markers for all replicas, but rebuilds none that lost them later."""
+
+    removal_guard = _NeverRebuilds()
+
+
+class _SyncsNewRecordsOnly(PartitionLog):
+    __slots__ = ()
+
+    @property
+    def has_unsynced_segment(self) -> bool:
+        return False
+
+
+class LeavesClosedSegmentsUnsynced(WatchedPartition):
+    """Syncs a segment that was closed by the clock only when the next record comes."""
+
+    def __init__(self, **arguments: Any) -> None:  # noqa: ANN401 -- passed through
+        arguments["log"].__class__ = _SyncsNewRecordsOnly
+        super().__init__(**arguments)
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PlantedFault:
     """A mistake, and the worlds in which it shows."""
@@ -149,13 +212,11 @@ class PlantedFault:
     """The invariants one of which it breaks first."""
     seeds_max: int = 10
     """How many seeds are enough to find it, with a margin."""
-    first_seed: int = 1
-    """Where to begin; for a fault that shows rarely, shortly before a seed that finds it."""
 
     @property
     def seeds(self) -> range:
         """The seeds in which it must be found."""
-        return range(self.first_seed, self.first_seed + self.seeds_max)
+        return range(1, self.seeds_max + 1)
 
 
 _SMALL: Final = Profile(
@@ -165,10 +226,18 @@ _SMALL: Final = Profile(
     groups=0.0,
     members=0.0,
     transactions=0.0,
+    compaction=0.0,
+    retention=0.0,
+    hanging_disk_drill=0.0,
+    hanging_leader_drill=0.0,
     replication_factors=(3,),
     poll_max_ms=(500, 1_000),
 )
 _TRANSACTIONS: Final = replace(_SMALL, transactions=1.0, poll_max_ms=(100, 300))
+_COMPACTION: Final = replace(_SMALL, compaction=1.0, pause_max_ms=(200, 600))
+_ABSENCES: Final = replace(
+    _COMPACTION, machinery=Machinery(partition=RemovesByTheClock), weights={"long absence": 1}
+)
 _MEMBERS: Final = replace(_SMALL, members=1.0)
 _COORDINATORS_DIE: Final = {"kill": 4, "slow disk": 3, "partition": 2}
 _ELECTIONS: Final = {"contested election": 1}
@@ -193,7 +262,6 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             pause_max_ms=(20, 60),
         ),
         found_by=frozenset({"AcknowledgedIsDurable", "LeaderCompleteness"}),
-        first_seed=20,
         seeds_max=40,
     ),
     "forgotten-vote": PlantedFault(
@@ -269,7 +337,6 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             weights=_WRONG_FILES,
         ),
         found_by=frozenset({"LeaderCompleteness"}),
-        first_seed=41,
         seeds_max=80,
     ),
     "copies-believed": PlantedFault(
@@ -282,7 +349,6 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             pause_max_ms=(1_000, 2_000),
         ),
         found_by=frozenset({"MetadataLogMatching", "ElectionSafety", "BrokerKeepsRunning"}),
-        first_seed=25,
         seeds_max=80,
     ),
     "aborted-reads": PlantedFault(
@@ -315,7 +381,6 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             interval_ms=(300, 500),
         ),
         found_by=frozenset({"NoLostWrite", "CommittedOffsetIsKept"}),
-        first_seed=33,
         seeds_max=80,
     ),
     "torn-transaction": PlantedFault(
@@ -328,7 +393,13 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         ),
         # The producer may learn first that its transaction, which was committed, is being aborted.
         found_by=frozenset(
-            {"TransactionsAreWhole", "NoLostWrite", "ProcessedOnce", "NothingUnexpected"}
+            {
+                "TransactionsAreWhole",
+                "NoLostWrite",
+                "ProcessedOnce",
+                "ReadsAreCommitted",
+                "NothingUnexpected",
+            }
         ),
         seeds_max=40,
     ),
@@ -347,12 +418,94 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         what="a producer that has a successor may go on",
         profile=replace(_TRANSACTIONS, machinery=Machinery(transactions=FencesNobody)),
         found_by=frozenset({"FencedWritesNothing"}),
-        first_seed=2,
     ),
     "processed-twice": PlantedFault(
         what="offsets that are committed in a transaction do not count",
         profile=replace(_TRANSACTIONS, machinery=Machinery(groups=DropsOffsetsOfTransactions)),
         found_by=frozenset({"ProcessedOnce", "CommittedOffsetIsKept"}),
+    ),
+    "late-marker": PlantedFault(
+        what="a deposed coordinator's late marker ends the producer's next transaction",
+        profile=replace(
+            _TRANSACTIONS,
+            machinery=Machinery(plant=take_late_markers),
+            weights={"late markers": 1},
+            interval_ms=(2_000, 3_000),
+            second_version=0.0,
+            safe_producers=1.0,
+        ),
+        found_by=frozenset({"ReadsAreCommitted", "TransactionsAreWhole", "NoLostWrite"}),
+        seeds_max=40,
+    ),
+    "waiting-markers": PlantedFault(
+        what="markers wait for a leader that hangs, although it was replaced",
+        profile=replace(
+            _TRANSACTIONS,
+            machinery=Machinery(plant=wait_for_replaced_leaders),
+            hanging_leader_drill=1.0,
+            duration_ms=(0, 0),
+        ),
+        found_by=frozenset({"MarkersFollow"}),
+        seeds_max=40,
+    ),
+    "fenced-by-timeout": PlantedFault(
+        what="a producer cannot go on after its transaction has timed out",
+        profile=replace(
+            _TRANSACTIONS, machinery=Machinery(transactions=FencesAfterTimeout), second_version=1.0
+        ),
+        found_by=frozenset({"OnlySuccessorsFence"}),
+        seeds_max=40,
+    ),
+    "missed-marker": PlantedFault(
+        what="a marker is removed although a replica that is away lacks it",
+        profile=replace(_ABSENCES, tombstones=0.0),
+        found_by=frozenset({"CompactedMeansTheSame", "ReadsAreCommitted", "Recovers"}),
+        seeds_max=40,
+    ),
+    "missed-tombstone": PlantedFault(
+        what="a tombstone is removed although a replica that is away lacks it",
+        profile=_ABSENCES,
+        found_by=frozenset({"CompactedMeansTheSame", "ReadsAreCommitted"}),
+        seeds_max=40,
+    ),
+    "never-rebuilt": PlantedFault(
+        what="a replica from an older copy catches up past tombstones and markers that are gone",
+        profile=replace(
+            _COMPACTION,
+            machinery=Machinery(partition=TrustsAcknowledgements),
+            weights={"wrong files": 1, "restored backup": 1},
+            interval_ms=(1_500, 3_000),
+        ),
+        found_by=frozenset({"CompactedMeansTheSame", "ReadsAreCommitted"}),
+        seeds_max=40,
+    ),
+    "quiet-topic": PlantedFault(
+        what="a topic that goes quiet is not compacted",
+        profile=replace(
+            _COMPACTION,
+            machinery=Machinery(partition=LeavesClosedSegmentsUnsynced),
+            compaction_lag=1.0,
+            duration_ms=(2_000, 4_000),
+        ),
+        found_by=frozenset({"QuietIsCompacted"}),
+        seeds_max=40,
+    ),
+    "hanging-disk": PlantedFault(
+        what="a leader whose disk hangs leads on",
+        profile=replace(
+            _SMALL, machinery=Machinery(disk_watch=WaitsForEver), hanging_disk_drill=1.0
+        ),
+        found_by=frozenset({"StalledHandsOver"}),
+    ),
+    "unreadable-acks-1": PlantedFault(
+        what="the only replica acknowledges acks=1 before the record can be read",
+        profile=replace(
+            _SMALL,
+            machinery=Machinery(leader=AcknowledgesBeforeCommit),
+            replication_factors=(1,),
+            acks_all=0.0,
+        ),
+        found_by=frozenset({"AcknowledgedIsReadable"}),
     ),
     "two-owners": PlantedFault(
         what="a partition is given to a member before another has given it up",

@@ -5,10 +5,16 @@ As those in :mod:`ottla.simulation.planted_faults`, which lists all.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
 from operator import attrgetter
 from typing import Any
 
+from ottla.broker.wiring import BrokerParts
+from ottla.cluster.api.transactions import Leadership, TransactionMarker
+from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.services.transaction_markers import BrokerTransactionMarkersService
+from ottla.cluster.transactions.markers import Leaderships, MarkerWriter
 from ottla.coordinator.consumer.members import ConsumerMembers
 from ottla.coordinator.effects import Effects, Token
 from ottla.coordinator.requests import CommitOffsets, GroupRequest
@@ -20,7 +26,7 @@ from ottla.coordinator.transactions.requests import (
     TransactionRequest,
 )
 from ottla.coordinator.transactions.shard import TransactionShard
-from ottla.model.ids import Offset, TopicId
+from ottla.model.ids import NO_OFFSET, Offset, TopicId
 from ottla.model.replacing import replace
 from ottla.model.transactions import TransactionState
 from ottla.record.batch import BatchHeader
@@ -99,6 +105,68 @@ class FencesNobody(TransactionShard):
         if known is not None and known.state in IDLE:
             return known.identity
         return super()._init_producer(known, request, now_ms, effects)
+
+
+class FencesAfterTimeout(TransactionShard):
+    """Ends a producer whose transaction has timed out, as if it had a successor."""
+
+    _is_ticking = False
+
+    def tick(self, now_ms: int) -> Effects:
+        self._is_ticking = True
+        try:
+            return super().tick(now_ms)
+        finally:
+            self._is_ticking = False
+
+    def _change(
+        self,
+        transactional_id: str,
+        metadata: TransactionMetadata | None,
+        now_ms: int,
+        effects: Effects,
+    ) -> None:
+        if self._is_ticking:
+            metadata = self._known[transactional_id].fenced(now_ms=now_ms)
+        super()._change(transactional_id, metadata, now_ms, effects)
+
+
+# --- Markers ------------------------------------------------------------------------------
+
+
+class _SkipsRepetitions(ProducerStates):
+    __slots__ = ()
+
+    def check_marker(self, producer_id: int, epoch: int, **marker: Any) -> bool:  # noqa: ANN401
+        known = self._producers.get(producer_id)
+        return super().check_marker(producer_id, epoch, **marker) and (
+            known is None or epoch > known.epoch or known.transaction_first_offset != NO_OFFSET
+        )
+
+
+class _BelievesEverySender(BrokerTransactionMarkersService):
+    def _check_sender(
+        self, marker: TransactionMarker, partition: Partition, leadership: Leadership | None
+    ) -> None:
+        del marker, leadership
+        partition.log.producer_states.__class__ = _SkipsRepetitions
+
+
+def take_late_markers(parts: BrokerParts) -> None:
+    """Skip a new coordinator's repetition of a marker, and so never learn of its epoch."""
+    parts.coordinators.transactions.markers.__class__ = _BelievesEverySender
+
+
+class _IgnoresElections(MarkerWriter):
+    @asynccontextmanager
+    async def _while_current(self, led: Leaderships) -> AsyncIterator[None]:
+        del led
+        yield
+
+
+def wait_for_replaced_leaders(parts: BrokerParts) -> None:
+    """Let a call with markers run into its timeout, although another broker leads by now."""
+    parts.coordinators.transactions.writer.__class__ = _IgnoresElections
 
 
 # --- Coordinators of groups ---------------------------------------------------------------

@@ -6,13 +6,16 @@ from collections.abc import Mapping, Sequence
 from typing import Protocol
 
 from ottla.cluster.partitions.partition import Partition
-from ottla.model.ids import Offset, TopicPartition
+from ottla.model.ids import BrokerId, Offset, TopicPartition
 from ottla.model.image import ClusterImage, PartitionImage
 from ottla.replication.leader import PartitionLeader
-from ottla.simulation.checker import check_partition
+from ottla.simulation.checker import check_compacted_partition, check_partition, read_whole_log
 from ottla.simulation.history import History
+from ottla.simulation.ledger import Ledger
 from ottla.simulation.node import BrokerMachine
+from ottla.simulation.table import Table
 from ottla.simulation.world import Violation
+from ottla.storage.log.log import PartitionLog
 
 
 class Reader(Protocol):
@@ -111,19 +114,41 @@ def _leader(replicas: Sequence[Partition], image: PartitionImage) -> PartitionLe
     return None
 
 
+def what_is_not_compacted(
+    machines: Sequence[BrokerMachine], partitions: Sequence[TopicPartition]
+) -> str | None:
+    """Name a replica that still has a superseded or aborted record; ``None`` if none has."""
+    for partition in partitions:
+        for broker, log in _logs(machines, partition).items():
+            if not Table(read_whole_log(log)).is_compact:
+                return f"broker {broker} has not compacted {log}"
+    return None
+
+
+def _logs(
+    machines: Sequence[BrokerMachine], partition: TopicPartition
+) -> dict[BrokerId, PartitionLog]:
+    return {
+        machine.id: hosted.log
+        for machine in machines
+        if machine.process is not None
+        and (hosted := machine.process.partition(partition)) is not None
+    }
+
+
 def check_everything(
-    machines: Sequence[BrokerMachine], partitions: Sequence[TopicPartition], history: History
+    machines: Sequence[BrokerMachine], ledgers: Sequence[Ledger], history: History
 ) -> Mapping[TopicPartition, Mapping[Offset, bytes]]:
     """Return all committed values; raise :exc:`Violation` unless everybody agrees on everything."""
     values: dict[TopicPartition, Mapping[Offset, bytes]] = {}
     processes = [machine.process for machine in machines if machine.process is not None]
-    for partition in partitions:
-        logs = [
-            hosted.log
-            for process in processes
-            if (hosted := process.partition(partition)) is not None
-        ]
-        values[partition] = check_partition(partition, history.of(partition), logs)
+    for ledger in ledgers:
+        partition = ledger.topic_partition
+        logs, known = _logs(machines, partition), history.of(partition)
+        if ledger.is_compacted:
+            values[partition] = check_compacted_partition(ledger, known, logs)
+        else:
+            values[partition] = check_partition(partition, known, list(logs.values()))
     if len({process.broker.wired.control.machine.snapshot() for process in processes}) > 1:
         raise Violation("MetadataLogMatching", "the brokers' metadata differs")
     return values

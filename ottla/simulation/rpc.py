@@ -25,7 +25,7 @@ import grpc
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.config.addresses import Address
 from ottla.runtime.tasks import TaskSupervisor
-from ottla.simulation.network import LinkEnd, Network
+from ottla.simulation.network import CallFate, LinkEnd, Network, UnaryCall
 from ottla.simulation.process import Process
 
 RPC: Final = "rpc"
@@ -182,8 +182,12 @@ class SimulatedCall:
         status = self._inbox.status
         assert status is not None
         if status.code is not grpc.StatusCode.OK:
-            nothing = grpc.aio.Metadata()
-            raise grpc.aio.AioRpcError(status.code, nothing, nothing, status.details, None)
+            raise _error(status.code, status.details)
+
+
+def _error(code: grpc.StatusCode, details: str) -> grpc.aio.AioRpcError:
+    nothing = grpc.aio.Metadata()
+    return grpc.aio.AioRpcError(code, nothing, nothing, details, None)
 
 
 class SimulatedChannel:
@@ -295,16 +299,28 @@ class SimulatedChannel:
         """Return what makes calls of a method with one message each way."""
 
         async def ask(request: object, *, timeout: float) -> object:  # noqa: ASYNC109 -- as gRPC
+            fate = CallFate.DELIVERED
+            if self._network.call_fate is not None and self._end is not None:
+                encoded = request_serializer(request)
+                fate = self._network.call_fate(
+                    UnaryCall(self._process.number, self._target, method, encoded)
+                )
+            if fate is CallFate.DELIVERED:
+                return await deliver(request, timeout)
+            if fate is CallFate.RESPONSE_LOST:
+                await deliver(request, timeout)
+            await asyncio.sleep(self._process.world.between(1, BACKOFF_MIN_MS) / 1000)
+            raise _error(grpc.StatusCode.UNAVAILABLE, "the connection broke")
+
+        async def deliver(request: object, timeout_s: float) -> object:
             call = self._begin(method, request_serializer, response_deserializer, patient=False)
             try:
-                async with asyncio.timeout(timeout):
+                async with asyncio.timeout(timeout_s):
                     if not call.done():  # else reading raises why
                         await call.write(request)
                     return await call.read()
             except TimeoutError:
-                nothing = grpc.aio.Metadata()
-                late = grpc.StatusCode.DEADLINE_EXCEEDED
-                raise grpc.aio.AioRpcError(late, nothing, nothing, "no answer", None) from None
+                raise _error(grpc.StatusCode.DEADLINE_EXCEEDED, "no answer") from None
             finally:
                 call.cancel()
 

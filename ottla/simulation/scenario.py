@@ -3,7 +3,8 @@
 1. The shape is drawn: three brokers that vote or five, two of which do not; one to three topics
    with their replicas; producers, consumers, how often something goes wrong.
 2. The cluster forms, topics are created, clients begin.
-3. The nemesis does its work for some ten to twenty virtual seconds.
+3. Some seeds have a drill: one fault alone, with a deadline. Then the nemesis does its work for
+   some ten to twenty virtual seconds.
 4. Everything heals. Within a bounded time every partition must have a leader and all its replicas
    in sync, every producer its answer, every consumer everything: :data:`RECOVERY_MAX_MS`.
 5. The logs are compared with each other and with what clients got acknowledged and read.
@@ -12,7 +13,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import count
 from typing import Final
@@ -23,6 +24,7 @@ from ottla.controller.requests import CreatedTopic, CreateTopics, NewTopic
 from ottla.model.errors import OttlaError, RetriableError, TopicAlreadyExistsError
 from ottla.model.ids import BrokerId, TopicPartition
 from ottla.model.limits import RESTART_POINT_BYTES
+from ottla.model.replacing import replace
 from ottla.replication.leader import ACKS_ALL
 from ottla.simulation.clients import (
     Load,
@@ -30,17 +32,31 @@ from ottla.simulation.clients import (
     SimulatedConsumer,
     SimulatedProducer,
 )
+from ottla.simulation.drills import Drills
 from ottla.simulation.events import logged_to
 from ottla.simulation.groups import SimulatedCommitter
 from ottla.simulation.history import History
-from ottla.simulation.invariants import MIN_INSYNC_KEY, WRITE_CACHING_KEY, Invariants
+from ottla.simulation.invariants import (
+    CLEANUP_POLICY_KEY,
+    MIN_INSYNC_KEY,
+    WRITE_CACHING_KEY,
+    Invariants,
+)
 from ottla.simulation.machine import ClusterSettings, Machinery
 from ottla.simulation.nemesis import WEIGHTS, Nemesis
 from ottla.simulation.network import Network
 from ottla.simulation.node import BrokerMachine
 from ottla.simulation.people import Operator
-from ottla.simulation.recovery import Reader, check_everything, what_is_missing, who_does_not_serve
+from ottla.simulation.recovery import (
+    Reader,
+    check_everything,
+    what_is_missing,
+    what_is_not_compacted,
+    who_does_not_serve,
+)
+from ottla.simulation.values import Updates
 from ottla.simulation.workload import (
+    ACCOUNTS,
     PROCESSED,
     TRANSFERS,
     GroupWorkload,
@@ -49,13 +65,19 @@ from ottla.simulation.workload import (
     committing_group,
 )
 from ottla.simulation.world import Noted, Violation, World
+from ottla.storage.log_config import INT64_MAX
 
 FORMING_MAX_MS: Final = 10_000
 RECOVERY_MAX_MS: Final = 20_000
-LOOK_INTERVAL_MS: Final = 200
+COMPACTED_MAX_MS: Final = 8_000
+"""After recovery, for a topic with :data:`COMPACTION_LAG_MAX_MS`."""
+COMPACTION_LAG_MAX_MS: Final = 1_500
+DISK_TIMEOUT_MS: Final = 2_000
 
 FLUSH_MAX_MS: Final = 2_000
 """``flush.ms`` of topics with write caching."""
+
+COMPACTION_LAG_KEY: Final = "max.compaction.lag.ms"
 
 TIMESTAMP_AFTER_MAX_MS: Final = 1 << 40
 
@@ -85,6 +107,21 @@ class Profile:
     """How likely a group has members."""
     transactions: float = 1 / 3
     """How likely there are transactions, and a group that processes what they write."""
+    compaction: float = 1 / 4
+    """How likely there is a compacted topic, with transactions of its own."""
+    compaction_lag: float = 1 / 2
+    """How likely that topic has ``max.compaction.lag.ms``."""
+    tombstones: float = 1 / 4
+    """Their share of its records."""
+    second_version: float = 1 / 2
+    """How likely producers use the second version of transactions."""
+    safe_producers: float = 1 / 3
+    retention: float = 1 / 4
+    """How likely the records of a topic expire after some seconds."""
+    acks_all: float = 3 / 4
+    hanging_disk_drill: float = 1 / 12
+    hanging_leader_drill: float = 1 / 6
+    """Of the seeds with transactions."""
     lag_time_max_ms: tuple[int, int] = (1_000, 3_000)
     """``replica.lag.time.max.ms``; drawn for each seed."""
     topics_max: int = 3
@@ -117,6 +154,7 @@ class Scenario:
         self._profile = profile
         world = self.world
         brokers = 5 if world.chance(profile.five_brokers) else 3
+        compacts = world.chance(profile.compaction)
         settings = ClusterSettings(
             voters=frozenset(map(BrokerId, range(3))),
             raft=_raft_settings(world),
@@ -124,6 +162,9 @@ class Scenario:
             replica_lag_time_max_ms=world.between(*profile.lag_time_max_ms),
             segment_bytes=world.random.choice((1_024, 4_096, 1 << 20)),
             restart_point_bytes=1 if seed % 3 == 0 else RESTART_POINT_BYTES,
+            disk_timeout_ms=DISK_TIMEOUT_MS,
+            compaction_backoff_ms=world.between(100, 500) if compacts else 3_000,
+            producer_expiration_ms=world.random.choice((None, 2_000)),
         )
         self.machines = [
             BrokerMachine(
@@ -148,17 +189,20 @@ class Scenario:
             weights=profile.weights,
         )
         self.topics = [
-            self._topic(f"topic{number}", brokers)
+            self._topic(f"topic{number}", brokers, configs=self._retention())
             for number in range(world.between(1, profile.topics_max))
         ]
         self.transactional_topics: list[NewTopic] = []
-        if profile.transactions and world.chance(profile.transactions):
-            # A profile without them draws no numbers for them.
+        if world.chance(profile.transactions):
             self.transactional_topics = [
                 self._topic(TRANSFERS, brokers, partitions=2),
                 self._topic(PROCESSED, brokers, partitions=1),
             ]
-        self.transactions: TransactionWorkload | None = None
+        self.compacted_topics: list[NewTopic] = []
+        if compacts:
+            accounts = self._topic(ACCOUNTS, brokers, partitions=2, configs=self._compaction())
+            self.compacted_topics.append(accounts)
+        self.transactions: list[TransactionWorkload] = []
         self.groups: list[GroupWorkload] = []
         self.producers: list[SimulatedProducer] = []
         self.consumers: list[SimulatedConsumer] = []
@@ -166,10 +210,34 @@ class Scenario:
 
     # --- The shape ---
 
-    def _topic(self, name: str, brokers: int, *, partitions: int | None = None) -> NewTopic:
+    def _retention(self) -> dict[str, str]:
+        if self.world.chance(self._profile.retention):
+            return {"retention.ms": str(self.world.between(1_000, 4_000))}
+        return {}
+
+    def _compaction(self) -> dict[str, str]:
+        world = self.world
+        configs = {
+            CLEANUP_POLICY_KEY: "compact",
+            "delete.retention.ms": str(world.random.choice((0, 0, 300, 300, 1_000, INT64_MAX))),
+            "min.cleanable.dirty.ratio": world.random.choice(("0.01", "0.01", "0.5")),
+        }
+        if world.chance(self._profile.compaction_lag):
+            configs[COMPACTION_LAG_KEY] = str(COMPACTION_LAG_MAX_MS)
+        return configs
+
+    def _topic(
+        self,
+        name: str,
+        brokers: int,
+        *,
+        partitions: int | None = None,
+        configs: Mapping[str, str] | None = None,
+    ) -> NewTopic:
         world = self.world
         replication_factor = world.random.choice(self._profile.replication_factors)
         configs = {
+            **(configs or {}),
             MIN_INSYNC_KEY: str(world.between(1, min(2, replication_factor))),
             "flush.ms": str(FLUSH_MAX_MS),
             "file.delete.delay.ms": "1000",
@@ -199,9 +267,10 @@ class Scenario:
         world = self.world
         for machine in self.machines:
             world.after(world.between(0, 500), "start", machine.start)
-        self._until(FORMING_MAX_MS, self._has_formed, "ClusterForms")
+        self.world.run_until_nothing(self._has_formed, FORMING_MAX_MS, "ClusterForms")
         self._create_topics()
         self._start_clients()
+        self._drill()
         self.nemesis.start()
         world.run_until(world.now_ms + world.between(*self._profile.duration_ms))
         self.nemesis.end()
@@ -210,33 +279,49 @@ class Scenario:
             client.sending = False
         for group in self.groups:
             group.heal()
-        if self.transactions is not None:
-            self.transactions.end()
-        self._until(RECOVERY_MAX_MS, self._has_recovered, "Recovers")
-        partitions = self._partitions([*self.topics, *self.transactional_topics])
-        values = check_everything(self.machines, partitions, self.history)
+        for workload in self.transactions:
+            workload.end()
+        world.run_until_nothing(self._has_recovered, RECOVERY_MAX_MS, "Recovers")
+        self._await_compaction()
+        ledgers = [self.invariants.ledger(each) for each in self._partitions(self._all_topics())]
+        values = check_everything(self.machines, ledgers, self.history)
         self.history.transactions.check(values)
 
     def end(self) -> None:
         """Leave nothing behind that runs."""
         for group in self.groups:
             group.close()
-        if self.transactions is not None:
-            self.transactions.close()
+        for workload in self.transactions:
+            workload.close()
         for machine in self.machines:
             if machine.process is not None:
                 machine.disk.switch_off()
                 machine.process.die()
 
-    def _until(self, duration_ms: int, missing: Callable[[], str | None], invariant: str) -> None:
-        """Let time pass until nothing is missing."""
-        end_ms = self.world.now_ms + duration_ms
-        why = missing()
-        while why is not None and self.world.now_ms < end_ms:
-            self.world.run_until(self.world.now_ms + LOOK_INTERVAL_MS)
-            why = missing()
-        if why is not None:
-            raise Violation(invariant, f"{why}, {duration_ms} ms later")
+    def _drill(self) -> None:
+        drills = Drills(self.world, self.machines, self.invariants)
+        # With write caching, nothing waits for a sync at once.
+        if not self._write_caching and self.world.chance(self._profile.hanging_disk_drill):
+            drills.hanging_disk(self._partitions(self.topics)[0])
+        elif self.transactions and self.world.chance(self._profile.hanging_leader_drill):
+            written = self._partitions([*self.transactional_topics, *self.compacted_topics])
+            drills.hanging_leader(written[0])
+
+    def _await_compaction(self) -> None:
+        """A topic that has gone quiet is compacted within its lag, if the clocks were right."""
+        topics = [topic for topic in self.compacted_topics if COMPACTION_LAG_KEY in topic.configs]
+        if topics and not self.world.counts["clock jumps"]:
+            self.world.run_until_nothing(
+                lambda: (
+                    self._has_recovered()
+                    or what_is_not_compacted(self.machines, self._partitions(topics))
+                ),
+                COMPACTED_MAX_MS,
+                "QuietIsCompacted",
+            )
+
+    def _all_topics(self) -> tuple[NewTopic, ...]:
+        return (*self.topics, *self.transactional_topics, *self.compacted_topics)
 
     def _create_topics(self) -> None:
         created: list[CreatedTopic] = []
@@ -244,8 +329,7 @@ class Scenario:
         assert process is not None
 
         def submit() -> None:
-            topics = (*self.topics, *self.transactional_topics)
-            process.submit(CreateTopics(topics=topics), answered)
+            process.submit(CreateTopics(topics=self._all_topics()), answered)
 
         def answered(answer: object) -> None:
             if isinstance(answer, tuple):
@@ -255,86 +339,98 @@ class Scenario:
                 submit()
 
         submit()
-        self._until(FORMING_MAX_MS, lambda: None if created else "no topics", "ClusterForms")
+        self.world.run_until_nothing(
+            lambda: None if created else "no topics", FORMING_MAX_MS, "ClusterForms"
+        )
         for topic in created:
             assert topic.error is None or isinstance(topic.error, TopicAlreadyExistsError), topic
 
     def _start_clients(self) -> None:
-        world = self.world
-        numbers = count()
-        brokers = [int(machine.id) for machine in self.machines]
+        world, profile = self.world, self._profile
+        site = Site(
+            world=world,
+            network=self.network,
+            brokers=[int(machine.id) for machine in self.machines],
+            numbers=count(),
+            history=self.history,
+            updates=Updates(profile.tombstones),
+            second_version=profile.second_version,
+            safe_producers=profile.safe_producers,
+        )
         ids = ProducerIds()
         for topic in self.topics:
-            partitions = self._partitions([topic])
             for _ in range(world.between(1, 2)):
-                load = Load(
-                    acks=ACKS_ALL if world.chance(3 / 4) else 1,
-                    pause_max_ms=world.between(*self._profile.pause_max_ms),
-                    records_max=world.between(1, 3),
-                    value_bytes=world.random.choice((0, 0, 100)),
-                )
-                producer = SimulatedProducer(
+                self._add_producer(site, topic, ids)
+            self.consumers += [
+                SimulatedConsumer(
                     world,
                     self.network,
-                    next(numbers),
-                    brokers,
-                    partitions=partitions,
-                    load=load,
-                    ids=ids,
-                    history=self.history,
-                )
-                self.producers.append(producer)
-            for partition in partitions:
-                consumer = SimulatedConsumer(
-                    world,
-                    self.network,
-                    next(numbers),
-                    brokers,
+                    next(site.numbers),
+                    site.brokers,
                     partition=partition,
-                    pause_max_ms=world.between(*self._profile.poll_max_ms),
+                    pause_max_ms=world.between(*profile.poll_max_ms),
                     history=self.history,
                 )
-                self.consumers.append(consumer)
-        if world.chance(self._profile.groups):
+                for partition in self._partitions([topic])
+            ]
+        # A retry of a producer that has expired meanwhile would be appended twice, as in Kafka.
+        if self.machines[0].settings.producer_expiration_ms is None:
+            for topic in self.compacted_topics:
+                self._add_producer(site, topic, ids)
+        if world.chance(profile.groups):
             self.committers = [
                 SimulatedCommitter(
                     world,
                     self.network,
-                    next(numbers),
-                    brokers,
+                    next(site.numbers),
+                    site.brokers,
                     partition=partition,
-                    pause_max_ms=world.between(*self._profile.poll_max_ms),
+                    pause_max_ms=world.between(*profile.poll_max_ms),
                 )
                 for partition in self._partitions(self.topics)
             ]
-        self._draw_groups(
-            Site(
-                world=world,
-                network=self.network,
-                brokers=brokers,
-                numbers=numbers,
-                history=self.history,
-            )
-        )
+        self._draw_groups(site)
         for client in (*self.producers, *self.consumers, *self.committers):
             client.start()
         for group in self.groups:
             group.start()
 
+    def _add_producer(self, site: Site, topic: NewTopic, ids: ProducerIds) -> None:
+        world, is_keyed = self.world, topic in self.compacted_topics
+        load = Load(
+            acks=ACKS_ALL if is_keyed or world.chance(self._profile.acks_all) else 1,
+            pause_max_ms=world.between(*self._profile.pause_max_ms) * (3 if is_keyed else 1),
+            records_max=world.between(1, 3),
+            value_bytes=world.random.choice((0, 0, 100)),
+            updates=site.updates if is_keyed else None,
+        )
+        producer = SimulatedProducer(
+            world,
+            self.network,
+            next(site.numbers),
+            site.brokers,
+            partitions=self._partitions([topic]),
+            load=load,
+            ids=ids,
+            history=self.history,
+        )
+        self.producers.append(producer)
+
     def _draw_groups(self, site: Site) -> None:
-        members = self._profile.members
-        if members and self.world.chance(members):
+        if self.world.chance(self._profile.members):
             self.groups.append(committing_group(site, "members", self._partitions(self.topics)))
         if self.transactional_topics:
-            transfers, processed = ([each] for each in self.transactional_topics)
-            self.transactions = TransactionWorkload(
-                site,
-                transfers=self._partitions(transfers),
-                processed=self._partitions(processed),
+            transfers, processed = (self._partitions([each]) for each in self.transactional_topics)
+            self.transactions.append(
+                TransactionWorkload(site, transfers=transfers, processed=processed)
             )
-            self.groups.append(self.transactions.group)
-            self.consumers += self.transactions.consumers
-            self.transactions.start()
+        if self.compacted_topics:
+            accounts = self._partitions(self.compacted_topics)
+            self.transactions.append(TransactionWorkload(site, transfers=accounts))
+        for workload in self.transactions:
+            self.groups += workload.groups
+            self.consumers += workload.consumers
+            workload.start()
 
     def _writers(self) -> Sequence[SimulatedProducer | SimulatedCommitter]:
         return (*self.producers, *self.committers)
@@ -350,7 +446,7 @@ class Scenario:
         return (
             self._has_formed()
             or (waiting and f"{waiting} waits for an answer")
-            or (self.transactions and self.transactions.missing())
+            or next((missing for each in self.transactions if (missing := each.missing())), None)
             or next((missing for group in self.groups if (missing := group.missing())), None)
             or what_is_missing(self.machines, self.invariants.image, readers)
         )
@@ -361,12 +457,26 @@ USUAL: Final = Profile()
 TRANSACTIONS: Final = Profile(
     members=1 / 4,
     transactions=1.0,
+    compaction=0.0,
     five_brokers=0.0,
     topics_max=1,
     groups=0.0,
     duration_ms=(5_000, 9_000),
 )
 """Transactions in every seed, and little else: as fast as a usual one without."""
+
+COMPACTION: Final = replace(
+    TRANSACTIONS,
+    weights={**WEIGHTS, "long absence": 12, "wrong files": 6, "restored backup": 4},
+    compaction=1.0,
+    transactions=0.0,
+    members=0.0,
+    pause_max_ms=(200, 600),
+    poll_max_ms=(300, 600),
+    duration_ms=(7_000, 12_000),
+    replication_factors=(2, 3, 3, 3),
+)
+"""Transactions on a compacted topic in every seed, whose replicas are away or lose files."""
 
 WRONG_FILES: Final = Profile(
     weights={
@@ -391,7 +501,12 @@ WRONG_FILES: Final = Profile(
 )
 """Most faults change the files of a broker."""
 
-PROFILES: Final = {"usual": USUAL, "transactions": TRANSACTIONS, "wrong-files": WRONG_FILES}
+PROFILES: Final = {
+    "usual": USUAL,
+    "transactions": TRANSACTIONS,
+    "compaction": COMPACTION,
+    "wrong-files": WRONG_FILES,
+}
 """By their names in ``ottla simulate --profile``."""
 
 

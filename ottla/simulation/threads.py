@@ -15,21 +15,58 @@ from typing import Any, Final, Generic, ParamSpec, TypeVar
 
 from ottla.runtime.worker import NOTHING, Nothing, Rounds
 from ottla.simulation.process import Process
+from ottla.simulation.world import Action
 
 Delay = Callable[[], int]
 """Draws how long a piece of work takes, in milliseconds."""
+
+_DISK_THREADS: Final = ("ottla-flusher", "ottla-raft", "ottla-logs", "ottla-reader", "compaction")
 
 T = TypeVar("T")
 R = TypeVar("R")
 P = ParamSpec("P")
 
 
+def _at_once(action: Action) -> None:
+    action()
+
+
+class DiskHang:
+    """Keeps the threads of one process waiting while its disk does not respond."""
+
+    def __init__(self, process: Process) -> None:
+        """Begin with a disk that responds."""
+        self._process = process
+        self._threads: tuple[str, ...] = ()
+        self._waiting: list[Action] = []
+        self.has_happened = False
+
+    def begin(self, *, whole_disk: bool) -> None:
+        """Let syncs of logs hang from now on, and with ``whole_disk`` all other operations too."""
+        self.has_happened = True
+        self._threads = _DISK_THREADS if whole_disk else _DISK_THREADS[:1]
+
+    def end(self) -> None:
+        """Let everything go on."""
+        self._threads = ()
+        waiting, self._waiting = self._waiting, []
+        for action in waiting:
+            self._process.after(0, "disk responds", action)
+
+    def gate(self, thread: str) -> Callable[[Action], None]:
+        """Return what runs the work of a thread: at once, or when the disk responds again."""
+        return lambda action: self._waiting.append(action) if thread in self._threads else action()
+
+
 class SimulatedExecutor(Executor):
     """One thread, or several that happen never to work at the same time."""
 
-    def __init__(self, process: Process, delay_ms: Delay) -> None:
-        """Do everything within ``process``."""
+    def __init__(
+        self, process: Process, delay_ms: Delay, gate: Callable[[Action], None] = _at_once
+    ) -> None:
+        """Do everything within ``process``, when ``gate`` lets it."""
         self._process = process
+        self._gate = gate
         self._delay_ms = delay_ms
         self._waiting: deque[Callable[[], None]] = deque()
 
@@ -51,14 +88,17 @@ class SimulatedExecutor(Executor):
 
         self._waiting.append(work)
         if len(self._waiting) == 1:
-            self._process.after(self._delay_ms(), "thread", self._work)
+            self._work_soon()
         return future
+
+    def _work_soon(self) -> None:
+        self._process.after(self._delay_ms(), "thread", lambda: self._gate(self._work))
 
     def _work(self) -> None:
         self._waiting[0]()
         self._waiting.popleft()
         if self._waiting:
-            self._process.after(self._delay_ms(), "thread", self._work)
+            self._work_soon()
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:  # noqa: FBT001, FBT002
         """Have nothing to end."""
@@ -67,9 +107,12 @@ class SimulatedExecutor(Executor):
 class SimulatedWorker(Generic[T]):
     """See :class:`~ottla.runtime.worker.Worker`."""
 
-    def __init__(self, process: Process, delay_ms: Delay) -> None:
-        """Do everything within ``process``."""
+    def __init__(
+        self, process: Process, delay_ms: Delay, gate: Callable[[Action], None] = _at_once
+    ) -> None:
+        """Do everything within ``process``, when ``gate`` lets it."""
         self._process = process
+        self._gate = gate
         self._delay_ms: Final = delay_ms
         self._inbox: deque[T] = deque()
         self._rounds: Rounds[T] | None = None
@@ -115,7 +158,7 @@ class SimulatedWorker(Generic[T]):
     def _wake(self) -> None:
         if self._inbox and self._round and not self._is_woken:
             self._is_woken = True
-            self._process.after(self._delay_ms(), "round", self._next)
+            self._process.after(self._delay_ms(), "round", lambda: self._gate(self._next))
 
     def _next(self) -> None:
         self._is_woken = False
@@ -144,7 +187,8 @@ class SimulatedWorker(Generic[T]):
 
     def _idle(self, number: int) -> None:
         if number == self._round and not self._is_woken:
-            self._next()
+            self._is_woken = True
+            self._gate(self._next)
 
 
 def _finish(future: asyncio.Future[Any], error: Exception | None) -> None:

@@ -2,7 +2,8 @@
 
 Both versions of transactions are there. In the second (KIP-890) every end raises the epoch, so that
 whatever comes late is fenced. In the first a late copy of a request could be taken for one of the
-next transaction; so after a silence the producer begins again, with another epoch.
+next transaction, as in Kafka; so the producer keeps its epoch only once all requests that it gave
+up have been served or lost. Late markers must be harmless in both versions.
 """
 
 from __future__ import annotations
@@ -30,11 +31,15 @@ from ottla.simulation.clients import APPEND_TIMEOUT_MS
 from ottla.simulation.conversation import Produce
 from ottla.simulation.history import History
 from ottla.simulation.transactions import Fate, Transaction
+from ottla.simulation.values import Updates
 from ottla.simulation.world import Violation
 
 TIMEOUT_MS: Final = (600, 4_000)
 ABORTS: Final = 1 / 6
 """How often a producer changes its mind."""
+
+STRAY_CALL_LOOKS: Final = 10
+STRAY_CALL_LOOK_MS: Final = (50, 200)
 
 FENCED: Final = (ProducerFencedError, InvalidProducerEpochError)
 ABORTABLE: Final = (TransactionAbortableError, InvalidTransactionStateError)
@@ -48,9 +53,21 @@ class TransactionalProducer:
     """Writes one transaction after another, for a client."""
 
     def __init__(
-        self, client: CoroutineClient, transactional_id: str, history: History, *, second: bool
+        self,
+        client: CoroutineClient,
+        transactional_id: str,
+        history: History,
+        *,
+        second: bool,
+        updates: Updates | None = None,
+        open_max_ms: int = 0,
     ) -> None:
-        """Write for ``client``, by the second version of transactions or the first."""
+        """Write for ``client``, by the second version of transactions or the first.
+
+        ``updates`` are for a compacted topic. It may wait ``open_max_ms`` after each batch.
+        """
+        self._updates = updates
+        self._open_max_ms = open_max_ms
         self._client = client
         self._id = transactional_id
         self._history = history
@@ -61,8 +78,8 @@ class TransactionalProducer:
         )
         self._identity: ProducerIdentity | None = None
         self._sequences: Counter[TopicPartition] = Counter()
-        self._has_silence = False
-        """Whether a request was not answered, and may be served later."""
+        self._initialisations = 0
+        """How often the id had been initialised when this producer got its identity."""
         self._sent = 0
 
     def new_value(self) -> bytes:
@@ -80,17 +97,14 @@ class TransactionalProducer:
         self._history.transactions.begin(transaction)
         producer = await self.begin()
         try:
-            if not self._second:
-                await self._add(producer, list(transaction.values), group)
-            for topic_partition, values in transaction.values.items():
-                transaction.offsets |= await self._send(producer, topic_partition, values)
-            if group is not None:
-                await self._commit_offsets(producer, group)
+            await self._write(producer, transaction, group)
         except ABORTABLE:
             commit = False
         except FENCED as error:
             transaction.fate = Fate.ABORTED
-            raise FencedError from error
+            if not (self._second and isinstance(error, InvalidProducerEpochError)):
+                raise self._fenced(error) from error
+            commit = False  # it may have timed out; the response to the abort says so
         except OttlaError:
             if group is None:
                 raise
@@ -102,21 +116,52 @@ class TransactionalProducer:
             await self._end(producer, transaction, commit=commit)
         return commit
 
+    async def _write(
+        self, producer: ProducerIdentity, transaction: Transaction, group: CommitOffsets | None
+    ) -> None:
+        if not self._second:
+            await self._add(producer, list(transaction.values), group)
+        for topic_partition, values in transaction.values.items():
+            transaction.offsets |= await self._send(producer, topic_partition, values)
+            if self._open_max_ms and self._client.world.chance(1 / 2):
+                await self._client.wait(1, self._open_max_ms)
+        if group is not None:
+            await self._commit_offsets(producer, group)
+
     async def begin(self) -> ProducerIdentity:
         """Fence earlier producers of the id, and end what they left open, if that is to be done."""
         if self._identity is None:
-            timeout_ms = self._timeout_ms
-            answer = await self._ask(
-                lambda services: services.transactions.init_producer(
-                    self._id, timeout_ms=timeout_ms
-                )
-            )
-            assert isinstance(answer, ProducerIdentity), answer
-            self._identity = answer
+            answer = await self._ask(self._initialise)
+            assert isinstance(answer, tuple), answer
+            identity, self._initialisations = answer
+            assert isinstance(identity, ProducerIdentity), identity
+            self._identity = identity
             self._sequences.clear()
-            self._has_silence = False
-            self._history.transactions.initialised(self._id, answer, self._client.number)
+            self._history.transactions.initialised(self._id, identity, self._client.number)
         return self._identity
+
+    async def _initialise(self, services: Services) -> tuple[ProducerIdentity, int]:
+        """On the coordinator: return the new identity, and what the count of the id will be."""
+        counts = self._history.transactions.initialisations
+        counts[self._id] += 1
+        expected = counts[self._id] + 1
+        try:
+            identity = await services.transactions.init_producer(
+                self._id, timeout_ms=self._timeout_ms
+            )
+        finally:
+            counts[self._id] += 1
+        # While another one is being served, the count is odd and proves nothing.
+        return identity, expected if expected % 2 == 0 else -1
+
+    def _fenced(self, error: OttlaError) -> FencedError:
+        """Return what ends the producer; in the second version, only a successor may."""
+        count = self._history.transactions.initialisations[self._id]
+        if self._second and count == self._initialisations:
+            raise Violation(
+                "OnlySuccessorsFence", f"{self._client.name} has no successor, and got: {error}"
+            )
+        return FencedError()
 
     async def _add(
         self,
@@ -149,7 +194,10 @@ class TransactionalProducer:
             is_transactional=True,
         )
         for value in values:
-            builder.append(key=None, value=value, timestamp_ms=client.clock.wall_ms())
+            if self._updates is not None:
+                self._updates.append(builder, value, client)
+            else:
+                builder.append(key=None, value=value, timestamp_ms=client.clock.wall_ms())
         request = Produce(
             topic_partition,
             builder.build(),
@@ -164,7 +212,6 @@ class TransactionalProducer:
             answer = None if leader is None else await client.ask(leader, request)
             if not isinstance(answer, int):
                 client.ask_metadata()
-            self._has_silence |= answer is None
             return answer
 
         offset = await self._unless_fenced(producer, lambda: client.insist(send))
@@ -188,7 +235,7 @@ class TransactionalProducer:
     async def _end(
         self, producer: ProducerIdentity, transaction: Transaction, *, commit: bool
     ) -> None:
-        if not commit and not self._second and self._has_silence:
+        if not commit and not self._second and await self._has_stray_calls():
             # What comes late would be taken for part of the next transaction.
             transaction.fate = Fate.ABORTED
             self._identity = None
@@ -207,7 +254,7 @@ class TransactionalProducer:
                 ),
             )
         except FENCED as error:
-            raise FencedError from error
+            raise self._fenced(error) from error
         except InvalidTransactionStateError:
             if commit:
                 raise
@@ -218,19 +265,22 @@ class TransactionalProducer:
             self._history.committed(transaction)
         if answer != producer:
             self._sequences.clear()
-        self._identity = None if self._has_silence and not second else answer
+        self._identity = None if not second and await self._has_stray_calls() else answer
+
+    async def _has_stray_calls(self) -> bool:
+        """Whether a request that was given up may still be served, even after a while."""
+        for _ in range(STRAY_CALL_LOOKS):
+            if not self._client.has_stray_calls:
+                return False
+            await self._client.wait(*STRAY_CALL_LOOK_MS)
+        return True
 
     async def _ask(
         self,
         of: Callable[[Services], Awaitable[object]],
         coordinator: Coordinator | None = None,
     ) -> object:
-        async def ask() -> object | None:
-            answer = await (coordinator or self._coordinator).ask(of)
-            self._has_silence |= answer is None
-            return answer
-
-        return await self._client.insist(ask)
+        return await self._client.insist(lambda: (coordinator or self._coordinator).ask(of))
 
     async def _unless_fenced(
         self, producer: ProducerIdentity, ask: Callable[[], Awaitable[object]]
@@ -257,10 +307,19 @@ class Transfers(CoroutineClient):
         pause_max_ms: int,
         history: History,
         second: bool,
+        updates: Updates | None,
+        open_max_ms: int,
     ) -> None:
         """Write to some of ``partitions`` in each transaction."""
         super().__init__(*where)
-        self._producer = TransactionalProducer(self, transactional_id, history, second=second)
+        self._producer = TransactionalProducer(
+            self,
+            transactional_id,
+            history,
+            second=second,
+            updates=updates,
+            open_max_ms=open_max_ms,
+        )
         self._partitions = partitions
         self._pause_max_ms = pause_max_ms
 

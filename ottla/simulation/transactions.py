@@ -8,6 +8,7 @@ asked for by then:
                              nor one that was aborted
 ``TransactionsAreWhole``     at the end all records of a transaction are there, or none
 ``FencedWritesNothing``      a producer that has a successor writes nothing, and commits nothing
+``OnlySuccessorsFence``      in the second version, a producer without one goes on after a timeout
 ``ProcessedOnce``            each record of the input was processed once, by all that is committed
 ===========================  ======================================================================
 """
@@ -56,6 +57,8 @@ class Transactions:
         """Know of none."""
         self._all: list[Transaction] = []
         self._by_value: dict[bytes, Transaction] = {}
+        self.initialisations: Counter[str] = Counter()
+        """Per transactional id, how often a coordinator began or ceased to initialise it."""
         self._producers: dict[str, tuple[ProducerIdentity, int]] = {}
 
     # --- Producers ---

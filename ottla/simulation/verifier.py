@@ -10,6 +10,7 @@ from ottla.model.ids import Offset
 from ottla.simulation.broker import SimulatedBroker
 from ottla.simulation.checker import READ_BYTES, read_whole_log
 from ottla.simulation.process import Process
+from ottla.simulation.world import Violation
 from ottla.storage.segment.damage import DamagedLogError
 
 INTERVAL_MS: Final = (500, 4_000)
@@ -28,24 +29,31 @@ class Verifier:
         self._process.after(self._process.world.between(*INTERVAL_MS), "verify", self._verify)
 
     def _verify(self) -> None:
+        machine = self._broker.machine
+        if self._broker.directory_failure is not None and not machine.disk_was_hurt:
+            raise Violation(
+                "BrokerKeepsRunning",
+                f"the disk of broker {machine.id} is sound: {self._broker.directory_failure}",
+            )
         if self._broker.gate.state is GateState.SERVING:
             replicas = self._broker.wired.replicas
-            sound = [_is_sound(partition) for partition in list(replicas.partitions.values())]
+            sound = [self._is_sound(each) for each in list(replicas.partitions.values())]
             if all(sound) and not replicas.offline:
-                self._broker.machine.may_be_damaged = False
+                machine.may_be_damaged = False
         self.start()
 
-
-def _is_sound(partition: Partition) -> bool:
-    log = partition.log
-    if partition.is_truncating:
-        return False
-    offset = log.log_start_offset
-    try:
-        while offset < log.closed_end_offset:
-            offset = Offset(log.verify(offset, max_bytes=READ_BYTES))
-        read_whole_log(log)
-    except DamagedLogError as error:
-        partition.damage_found(error)
-        return False
-    return True
+    def _is_sound(self, partition: Partition) -> bool:
+        log = partition.log
+        if partition.is_truncating:
+            return False
+        offset = log.log_start_offset
+        try:
+            while offset < log.closed_end_offset:
+                offset = Offset(log.verify(offset, max_bytes=READ_BYTES))
+            batches = read_whole_log(log)
+        except DamagedLogError as error:
+            partition.damage_found(error)
+            return False
+        machine = self._broker.machine
+        machine.watcher.verified(machine.id, partition.topic_partition, log, batches)
+        return True

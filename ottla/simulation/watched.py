@@ -24,9 +24,13 @@ from ottla.simulation.world import Violation
 from ottla.storage.directory.log_creation import NewLog
 from ottla.storage.directory.log_manager import LogManager, OpeningReport
 from ottla.storage.log.log import Appended, PartitionLog
+from ottla.storage.log.removal import RemovedSegments
+from ottla.storage.log.retention_plan import RetentionPlan
 
 COORDINATOR_SEGMENT_BYTES_MIN: Final = 1 << 14
 """A coordinator writes all that changes at once in one batch, which has to fit into a segment."""
+
+COMPACTED_SEGMENT_BYTES: Final = 1 << 10
 
 
 class WatchedFollowing(Following):
@@ -45,9 +49,12 @@ class WatchedFollowing(Following):
         machine, log = self.machine, self._log
         is_end = isinstance(effect, following.TruncateTo)
         machine.note(f"truncates {self.topic_partition}: {effect}")
-        machine.watcher.truncating(
-            machine.id, self.topic_partition, log, effect.offset if is_end else log.log_start_offset
-        )
+        if isinstance(effect, following.StartAt) and effect.missed_removal:
+            machine.world.counts["rebuilt replicas"] += 1
+            machine.watcher.rebuilding(machine.id, self.topic_partition)
+        else:
+            offset = effect.offset if is_end else log.log_start_offset
+            machine.watcher.truncating(machine.id, self.topic_partition, log, offset)
         super()._cut(effect)
 
     def _was_cut(self, error: StorageError | None) -> None:
@@ -78,12 +85,18 @@ class WatchedPartition(Partition):
 
     def _roll_early(self) -> None:
         """Have segments smaller than a topic may set, so that there are several."""
-        segment_bytes = self.machine.settings.segment_bytes
+        settings = self.machine.settings
+        config = replace(
+            self.log.config, segment_bytes=settings.segment_bytes, index_interval_bytes=256
+        )
         if self.topic_partition.topic in INTERNAL_TOPICS:
-            segment_bytes = max(segment_bytes, COORDINATOR_SEGMENT_BYTES_MIN)
-        config = replace(self.log.config, segment_bytes=segment_bytes, index_interval_bytes=256)
-        # Compaction is not simulated: it has a process, and the checks compare logs byte by byte.
-        self.log.reconfigure(replace(config, compaction=None))
+            segment_bytes = max(settings.segment_bytes, COORDINATOR_SEGMENT_BYTES_MIN)
+            config = replace(config, segment_bytes=segment_bytes)
+        elif config.compaction is not None:
+            config = replace(config, segment_bytes=COMPACTED_SEGMENT_BYTES)
+            if settings.producer_expiration_ms is not None:
+                config = replace(config, producer_id_expiration_ms=settings.producer_expiration_ms)
+        self.log.reconfigure(config)
 
     # --- The leader ---
 
@@ -190,6 +203,15 @@ class WatchedLogs(LogManager):
         machine = self.machine
         if failed and not (machine.has_wrong_files or machine.disk_was_hurt):
             raise Violation("DurableSurvives", f"broker {machine.id} cannot use {failed}")
+
+    def retain(self, plan: RetentionPlan, *, wall_ms: int) -> RemovedSegments | None:
+        start_offset = plan.log.log_start_offset
+        try:
+            return super().retain(plan, wall_ms=wall_ms)
+        finally:
+            if plan.log.log_start_offset > start_offset:
+                self.machine.world.counts["expired segments"] += 1
+                self.machine.watcher.expired(plan.log.topic_partition, plan.log.log_start_offset)
 
     def delete(self, topic_partition: TopicPartition, *, now_ms: int) -> None:
         self._dropped(topic_partition)

@@ -99,6 +99,24 @@ class Watcher(Protocol):
     ) -> None:
         """A leader is about to answer a producer that asked for all."""
 
+    def acknowledging_alone(self, topic_partition: TopicPartition, end_offset: Offset) -> None:
+        """The only replica is about to answer a producer with ``acks=1``."""
+
+    def rebuilding(self, broker: BrokerId, topic_partition: TopicPartition) -> None:
+        """A follower is about to empty its log, because it missed a tombstone or a marker."""
+
+    def expired(self, topic_partition: TopicPartition, log_start_offset: Offset) -> None:
+        """Retention has deleted what a replica had below ``log_start_offset``."""
+
+    def verified(
+        self,
+        broker: BrokerId,
+        topic_partition: TopicPartition,
+        log: PartitionLog,
+        batches: Sequence[RecordBatch],
+    ) -> None:
+        """A broker has read all ``batches`` of a log, and found no damage."""
+
     def deleted(self, topic_partition: TopicPartition, low_watermark: Offset) -> None:
         """A leader is about to acknowledge the deletion of everything below ``low_watermark``."""
 

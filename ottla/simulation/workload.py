@@ -2,13 +2,15 @@
 
 Some clients move amounts between the partitions of a topic, in transactions. A group processes what
 they have committed, record by record, and writes what comes of it in transactions, too. Another
-group only commits offsets. All of these clients are killed, hang, leave and come back.
+group only commits offsets. Further clients update and delete the keys of a compacted topic, in
+transactions. All of these clients are killed, hang, leave and come back.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Final, NamedTuple
 
 from ottla.model.ids import Offset, TopicPartition
@@ -18,12 +20,16 @@ from ottla.simulation.history import History
 from ottla.simulation.members import Group, Member, Processor
 from ottla.simulation.network import Network
 from ottla.simulation.transactional_producer import Transfers
+from ottla.simulation.values import Updates
 from ottla.simulation.world import World
 
 TRANSFERS: Final = "transfers"
 PROCESSED: Final = "processed"
+ACCOUNTS: Final = "accounts"
 
 PAUSE_MAX_MS: Final = (50, 400)
+OPEN_MAX_MS: Final = (0, 100, 600)
+"""How long a producer of transfers may wait between two batches of a transaction."""
 
 
 class Position(NamedTuple):
@@ -43,6 +49,11 @@ class Site:
     brokers: list[int]
     numbers: Iterator[int]
     history: History
+    updates: Updates
+    second_version: float
+    """How likely the producers of a workload use the second version of transactions."""
+    safe_producers: float
+    """How likely a producer of transfers is never killed, so that it keeps its epoch for long."""
 
 
 class GroupWorkload:
@@ -119,51 +130,35 @@ def committing_group(
 
 
 class TransactionWorkload:
-    """Transactions over several partitions, and a group that processes them."""
+    """Transactions over several partitions, their readers, and perhaps a group that processes."""
 
     def __init__(
         self,
         where: Site,
         *,
         transfers: Sequence[TopicPartition],
-        processed: Sequence[TopicPartition],
+        processed: Sequence[TopicPartition] = (),
     ) -> None:
-        """Write to ``transfers``, and from there to ``processed``."""
-        self.partitions: Final = (*transfers, *processed)
-        world, history = where.world, where.history
-        second = world.chance(2 / 3)
-        group = Group("processors", transfers)
-
-        def transferring(number: int) -> Callable[[], Transfers]:
-            return lambda: Transfers(
+        """Write to ``transfers``, and from there to ``processed``, if there are any."""
+        self._where = where
+        world = where.world
+        self._second = world.chance(where.second_version)
+        self._transfers = [
+            Application(
                 world,
-                where.network,
-                next(where.numbers),
-                where.brokers,
-                transactional_id=f"transfers{number}",
-                partitions=transfers,
-                pause_max_ms=world.between(*PAUSE_MAX_MS),
-                history=history,
-                second=second,
+                partial(self._transferring, transfers, number),
+                is_safe=world.chance(where.safe_producers),
             )
-
-        def processing(number: int) -> Callable[[], Processor]:
-            return lambda: Processor(
-                world,
-                where.network,
-                next(where.numbers),
-                where.brokers,
-                group=group,
-                pause_max_ms=world.between(*PAUSE_MAX_MS),
-                transactional_id=f"processor{number}",
-                output=processed,
-                history=history,
-                second=second,
-            )
-
-        self._transfers = [Application(world, transferring(number)) for number in range(2)]
-        members = [Application(world, processing(number)) for number in range(2)]
-        self.group = GroupWorkload(group, members, reads=True)
+            for number in range(2)
+        ]
+        self.groups: list[GroupWorkload] = []
+        if processed:
+            group = Group("processors", transfers)
+            members = [
+                Application(world, partial(self._processing, group, processed, number))
+                for number in range(2)
+            ]
+            self.groups.append(GroupWorkload(group, members, reads=True))
         self.consumers = [
             SimulatedConsumer(
                 world,
@@ -172,12 +167,43 @@ class TransactionWorkload:
                 where.brokers,
                 partition=partition,
                 pause_max_ms=world.between(*PAUSE_MAX_MS),
-                history=history,
+                history=where.history,
                 read_committed=True,
                 without_aborted=world.chance(1 / 2),
             )
-            for partition in self.partitions
+            for partition in (*transfers, *processed)
         ]
+
+    def _transferring(self, partitions: Sequence[TopicPartition], number: int) -> Transfers:
+        where, topic = self._where, partitions[0].topic
+        return Transfers(
+            where.world,
+            where.network,
+            next(where.numbers),
+            where.brokers,
+            transactional_id=f"{topic}{number}",
+            partitions=partitions,
+            pause_max_ms=where.world.between(*PAUSE_MAX_MS),
+            history=where.history,
+            second=self._second,
+            updates=where.updates if topic == ACCOUNTS else None,
+            open_max_ms=where.world.random.choice(OPEN_MAX_MS),
+        )
+
+    def _processing(self, group: Group, output: Sequence[TopicPartition], number: int) -> Processor:
+        where = self._where
+        return Processor(
+            where.world,
+            where.network,
+            next(where.numbers),
+            where.brokers,
+            group=group,
+            pause_max_ms=where.world.between(*PAUSE_MAX_MS),
+            transactional_id=f"processor{number}",
+            output=output,
+            history=where.history,
+            second=self._second,
+        )
 
     def start(self) -> None:
         """Let transfers begin; the group and the consumers are started as all others."""

@@ -27,6 +27,8 @@ from zlib import crc32
 EVENTS_KEPT: Final = 400
 """What is shown of a history that ended badly is its end."""
 
+LOOK_INTERVAL_MS: Final = 200
+
 Action = Callable[[], None]
 
 
@@ -108,6 +110,18 @@ class World:
             self.digest = crc32(label.encode(), self.digest ^ tie)
             action()
         self.now_ms = end_ms
+
+    def run_until_nothing(
+        self, missing: Callable[[], str | None], duration_ms: int, invariant: str
+    ) -> None:
+        """Let time pass until nothing is ``missing``; after ``duration_ms`` it is a violation."""
+        end_ms = self.now_ms + duration_ms
+        why = missing()
+        while why is not None and self.now_ms < end_ms:
+            self.run_until(self.now_ms + LOOK_INTERVAL_MS)
+            why = missing()
+        if why is not None:
+            raise Violation(invariant, f"{why}, {duration_ms} ms later")
 
     def run_next(self) -> bool:
         """Let the next event happen, whenever it is; false if there is none."""

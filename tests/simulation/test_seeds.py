@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from ottla.simulation.scenario import TRANSACTIONS, WRONG_FILES, Profile, run_seed
+from ottla.simulation.scenario import COMPACTION, TRANSACTIONS, WRONG_FILES, Profile, run_seed
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
@@ -36,6 +36,13 @@ def test_no_promise_of_transactions_is_broken(seed: int) -> None:
     assert outcome.violation is None, f"seed {seed}: {outcome.violation}"
 
 
+def test_no_promise_is_broken_while_logs_are_compacted():
+    outcomes = [run_seed(seed, COMPACTION) for seed in range(1, 4)]
+
+    assert [outcome.violation for outcome in outcomes] == [None] * 3
+    assert all(outcome.counts["compaction.finished"] for outcome in outcomes)
+
+
 @pytest.mark.parametrize("seed", range(1, 3))
 def test_no_promise_is_broken_by_wrong_files(seed: int) -> None:
     outcome = run_seed(seed, WRONG_FILES)
@@ -53,6 +60,8 @@ def test_idle_followers_stay_in_sync_however_their_clocks_run() -> None:
         transactions=0.0,
         members=0.0,
         groups=0.0,
+        compaction=0.0,
+        hanging_disk_drill=0.0,
         topics_max=1,
     )
     for seed in range(1, 4):

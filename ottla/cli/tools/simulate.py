@@ -29,7 +29,8 @@ def _as_seeds(context: click.Context, parameter: click.Parameter, value: str) ->
 @click.option(
     "--profile",
     metavar="NAME",
-    help="The mix of clients and faults: usual (the default), transactions or wrong-files.",
+    help="The mix of clients and faults: usual (the default), transactions, compaction or "
+    "wrong-files.",
 )
 @click.option("--verbose", is_flag=True, help="Show what happened in every history.")
 @click.option(

@@ -1,0 +1,30 @@
+"""Stands for the process that compacts: the same work, step by step, on the simulated disk."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator
+from concurrent.futures import Executor
+
+from ottla.cluster.compaction import worker
+from ottla.cluster.compaction.messages import CompactionJob, Report
+from ottla.runtime.files import FileSystem
+
+
+class SimulatedCompactions:
+    """See :class:`~ottla.cluster.compaction.process.DoesCompactions`."""
+
+    def __init__(self, disk: FileSystem, thread: Executor) -> None:
+        """Run each step on ``thread``, so that the broker goes on between two steps."""
+        self._disk = disk
+        self._thread = thread
+
+    async def run(self, job: CompactionJob) -> AsyncGenerator[Report, None]:
+        """Yield the reports of a job."""
+        loop = asyncio.get_running_loop()
+        reports = worker.work(job, file_system=self._disk, has_read=lambda _: None)
+        while (report := await loop.run_in_executor(self._thread, next, reports, None)) is not None:
+            yield report
+
+    async def stop(self) -> None:
+        """Do nothing: a job ends when its next report is not requested."""
