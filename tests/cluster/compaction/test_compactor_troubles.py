@@ -91,6 +91,18 @@ async def test_failure_is_counted_until_the_retry_succeeds(world, compactions, c
     assert (compactor.failed_count, keys_in(world)) == (0, COMPACTED)
 
 
+async def test_new_log_does_not_wait_because_an_earlier_one_of_its_name_failed(world, compactions):
+    world.disk.fail("append", errno.ENOSPC)
+    compactor = compactor_of(world, compactions)
+    await compactor.run_due()
+    await world.delete_topic("table")
+    await fill(world, b"a", b"b", b"a", b"a")
+
+    await compactor.run_due()
+
+    assert keys_in(world) == COMPACTED
+
+
 async def test_deleted_topic_has_neither_a_failure_nor_progress(world, compactions):
     world.disk.fail("append", errno.ENOSPC)
     compactor = compactor_of(world, compactions)
