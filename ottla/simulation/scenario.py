@@ -308,9 +308,9 @@ class Scenario:
             drills.hanging_leader(written[0])
 
     def _await_compaction(self) -> None:
-        """A topic that has gone quiet is compacted within its lag, if the clocks were right."""
+        """A topic that has gone quiet is compacted within its lag, if clocks and disks allow."""
         topics = [topic for topic in self.compacted_topics if COMPACTION_LAG_KEY in topic.configs]
-        if topics and not self.world.counts["clock jumps"]:
+        if topics and not (self.world.counts["clock jumps"] or self.world.counts["full disks"]):
             self.world.run_until_nothing(
                 lambda: (
                     self._has_recovered()
@@ -353,7 +353,10 @@ class Scenario:
             brokers=[int(machine.id) for machine in self.machines],
             numbers=count(),
             history=self.history,
-            updates=Updates(profile.tombstones),
+            updates=Updates(
+                profile.tombstones,
+                producers_expire=self.machines[0].settings.producer_expiration_ms is not None,
+            ),
             second_version=profile.second_version,
             safe_producers=profile.safe_producers,
         )
@@ -374,7 +377,7 @@ class Scenario:
                 for partition in self._partitions([topic])
             ]
         # A retry of a producer that has expired meanwhile would be appended twice, as in Kafka.
-        if self.machines[0].settings.producer_expiration_ms is None:
+        if not site.updates.producers_expire:
             for topic in self.compacted_topics:
                 self._add_producer(site, topic, ids)
         if world.chance(profile.groups):

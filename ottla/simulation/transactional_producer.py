@@ -18,6 +18,7 @@ from ottla.model.errors import (
     InvalidProducerEpochError,
     InvalidTransactionStateError,
     OttlaError,
+    OutOfOrderSequenceError,
     ProducerFencedError,
     TransactionAbortableError,
 )
@@ -100,6 +101,14 @@ class TransactionalProducer:
             await self._write(producer, transaction, group)
         except ABORTABLE:
             commit = False
+        except OutOfOrderSequenceError:
+            if self._second or self._updates is None or not self._updates.producers_expire:
+                raise
+            # The partition forgot the producer, then got a marker of it, and expects sequence 0.
+            # Kafka does the same, and its clients abort and continue with a new epoch.
+            transaction.fate, self._identity = Fate.ABORTED, None
+            await self.begin()
+            return False
         except FENCED as error:
             transaction.fate = Fate.ABORTED
             if not (self._second and isinstance(error, InvalidProducerEpochError)):

@@ -22,6 +22,8 @@ class Updates(NamedTuple):
 
     tombstones: float
     """The share of deletions."""
+    producers_expire: bool
+    """Whether the topic forgets a silent producer within seconds."""
 
     def append(self, builder: BatchBuilder, value: bytes, producer: Process) -> None:
         """Append the record that ``value`` identifies."""
