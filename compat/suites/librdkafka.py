@@ -37,8 +37,8 @@ from compat.token_provider import USER as TOKEN_USER
 
 TIME_LIMIT_S: Final = 300.0
 """Of all cases of one number."""
-_LONGER_LIMITS_S: Final = {"0113": 900.0}
-"""It goes through two dozen rebalances at the pace of the clock; it is started first."""
+_LONGER_LIMITS_S: Final = {"0098": 900.0, "0113": 900.0}
+"""0098 starts 32 JVMs, and 0113 waits for two dozen rebalances. They are started first."""
 ASSUMED_VERSION: Final = "4.0.0"
 """Of the broker: the tests for newer ones are of share groups."""
 

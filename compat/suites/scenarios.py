@@ -32,8 +32,8 @@ from compat.results import CaseResult, Outcome
 from compat.suites.suite import LAST_WORDS_MAX, Run, Suite, run_program
 
 CLIENTS: Final = ROOT / "compat" / "clients"
-TIME_LIMIT_S: Final = 420.0
-"""Of one scenario: every step waits 40 s at most for each of its conditions."""
+TIME_LIMIT_S: Final = 900.0
+"""Of one scenario. Kafka's tools start a JVM per command, which takes 15 s on a busy machine."""
 
 _BAD: Final = (Outcome.FAILED, Outcome.TIMED_OUT)
 _STEP: Final = re.compile(r"^(ok|not ok) (.*)$")
