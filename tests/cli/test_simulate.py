@@ -71,6 +71,7 @@ def test_profile_and_planted_fault_exclude_each_other(capsys):
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(300)
 def test_seeds_played_at_the_same_time_are_reported_in_order(
     capsys: pytest.CaptureFixture[str],
 ) -> None:

@@ -17,6 +17,7 @@ import pytest
 
 from ottla.cli.failure import CommandError
 from ottla.cli.server.supervisor import Child, Document, Supervisor
+from tests.pidfd import pidfd_open
 
 # What each test's children do is a few lines, after these.
 PRELUDE = """
@@ -254,7 +255,7 @@ async def test_what_is_no_ready_line_is_passed_over() -> None:
 # --- Who is left behind ---------------------------------------------------------------
 
 
-@pytest.mark.skipif(not hasattr(os, "pidfd_open"), reason="needs a handle of a stranger's process")
+@pytest.mark.skipif(sys.platform != "linux", reason="needs a handle of a stranger's process")
 def test_supervisor_that_is_killed_leaves_no_child_behind(tmp_path: Path) -> None:
     script = f"""
 import asyncio, sys
@@ -268,7 +269,7 @@ asyncio.run(supervisor.run(lambda ready: print(ready["child"]["pid"], flush=True
         assert process.stdout is not None
         child = int(process.stdout.readline())
         # Its death closes what it has inherited, and no process has to reap it here.
-        gone = os.pidfd_open(child)
+        gone = pidfd_open(child)
         process.kill()
 
     with os.fdopen(gone) as handle:

@@ -35,6 +35,7 @@ from ottla.v1 import (
     replication_pb2_grpc,
 )
 from tests.integration.group_members import wait_until
+from tests.pidfd import pidfd_open
 
 pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(60)]
 
@@ -371,7 +372,7 @@ def test_broker_that_stops_alone_leaves_the_data_of_all(tmp_path: Path) -> None:
 def test_brokers_end_when_the_command_is_killed(tmp_path: Path) -> None:
     with closing(Up(tmp_path / "log", "--json", before=("env", f"TMPDIR={tmp_path}"))) as up:
         brokers = json.loads(up.read_lines()[0])["brokers"]
-        ends = [os.pidfd_open(each["pid"]) for each in brokers]
+        ends = [pidfd_open(each["pid"]) for each in brokers]
 
         up.stop(signal.SIGKILL)
 
