@@ -9,8 +9,8 @@ therefore *waived* while all of this holds:
 * ``inter.broker.authentication.required`` is not set;
 * the cluster has other brokers.
 
-Any other start marks the directory, which ends the waiver for good. A broker must start on a full
-disk to free space, so it then logs an error and retries the mark until it is written.
+Any other start writes a mark into the data directory, which ends the waiver permanently. If the
+disk is full, the broker still starts so that it can free space, logs an error, and retries.
 
 A broker that needs other brokers and could not authenticate to them does not start. A sole voter
 starts, and rejects all calls between brokers.

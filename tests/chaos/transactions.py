@@ -4,7 +4,7 @@ Each transaction sets or deletes keys in the state partitions, and writes a rece
 other partitions. Receipts have partitions of their own because they keep their commit markers from
 being removed. A producer draws its keys from a window that moves on, so the final state shows the
 results of every round, not only of the last seconds. Each transaction also sets a key that a later
-one deletes for good, so no later write hides that a replica has missed the tombstone.
+one deletes permanently, so no later write hides that a replica has missed the tombstone.
 
 The clients block, so each runs in a thread. A producer that fails is replaced by one with the same
 transactional id, as when an application restarts.

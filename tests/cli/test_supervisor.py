@@ -255,7 +255,7 @@ async def test_what_is_no_ready_line_is_passed_over() -> None:
 # --- Who is left behind ---------------------------------------------------------------
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="needs a handle of a stranger's process")
+@pytest.mark.skipif(sys.platform != "linux", reason="needs Linux's pidfd_open")
 def test_supervisor_that_is_killed_leaves_no_child_behind(tmp_path: Path) -> None:
     script = f"""
 import asyncio, sys
