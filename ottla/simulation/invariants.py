@@ -100,6 +100,7 @@ class Invariants:
         ledger.opened(broker, log)
         if broker in ledger.lossy:
             ledger.lossy.discard(broker)
+            ledger.lost_below[broker] = ledger.committed_end
             ledger.durable[broker] = Offset(0)
         durable = ledger.durable.get(broker, Offset(0))
         if log.log_end_offset < durable:

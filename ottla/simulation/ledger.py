@@ -59,6 +59,8 @@ class Ledger:
         """What each replica is known to have on disk."""
         self.lossy: set[BrokerId] = set()
         """Who got an empty disk or lost what was not synced, and has not opened the log since."""
+        self.lost_below: dict[BrokerId, Offset] = {}
+        """What was committed when each replica last opened the log after such a loss."""
         self.committed_end = Offset(0)
         self.low_watermark = Offset(0)
         """The deletion of everything below was acknowledged."""
@@ -81,6 +83,20 @@ class Ledger:
         return image is not None and self.lossy.issuperset(
             (*image.in_sync_replicas, *image.eligible_leader_replicas)
         )
+
+    @property
+    def holders(self) -> set[BrokerId]:
+        """The replicas that the controller counts on and that really have what was committed.
+
+        A replica whose log was shortened stays eligible if no other replica can show the loss.
+        """
+        assert self.image is not None, self
+        counted = {*self.image.in_sync_replicas, *self.image.eligible_leader_replicas}
+        return {
+            broker
+            for broker in counted - self.lossy
+            if self.durable.get(broker, 0) >= self.lost_below.get(broker, 0)
+        }
 
     # --- Log matching ---
 

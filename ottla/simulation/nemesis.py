@@ -462,7 +462,7 @@ class Nemesis:
         for ledger in self._invariants.ledgers.values():
             image = ledger.image
             assert image is not None, ledger
-            holders = {*image.in_sync_replicas, *image.eligible_leader_replicas} - ledger.lossy
+            holders = ledger.holders
             if machine.id in image.replicas and ledger.lossy:
                 return False
             if machine.id in image.replicas and image.leader == NO_BROKER:

@@ -1,0 +1,30 @@
+"""Whom the simulation counts as a full copy, before it destroys another one."""
+
+from __future__ import annotations
+
+from ottla.model.ids import TopicPartition
+from ottla.model.image import PartitionImage
+from ottla.simulation.ledger import Ledger
+
+
+def ledger_with_shortened_replica(durable_end):
+    ledger = Ledger(TopicPartition("web", 0))
+    ledger.image = PartitionImage(
+        replicas=(0, 1, 2),
+        in_sync_replicas=(0,),
+        eligible_leader_replicas=(1,),
+        leader=0,
+        leader_epoch=2,
+        partition_epoch=4,
+    )
+    ledger.lost_below[1] = 5
+    ledger.durable.update({0: 5, 1: durable_end})
+    return ledger
+
+
+def test_eligible_replica_that_lost_committed_records_is_no_holder():
+    assert ledger_with_shortened_replica(durable_end=2).holders == {0}
+
+
+def test_replica_is_a_holder_again_after_it_has_copied_what_it_lost():
+    assert ledger_with_shortened_replica(durable_end=5).holders == {0, 1}
