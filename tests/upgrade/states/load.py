@@ -28,6 +28,8 @@ from ottla.testing.workload import Workload
 PER_SECOND = 50
 PARTITIONS = 4
 PATIENCE_S = 60.0
+NO_REBOOTSTRAP = {"metadata.recovery.strategy": "none"}
+"""librdkafka 2.16.0 can deadlock when it bootstraps again; see docs/kafka.md."""
 
 
 def produce(kafka: str, topic: str, stop: threading.Event, found: dict[str, Any]) -> None:
@@ -71,6 +73,7 @@ def consume(kafka: str, topic: str, group: str, reading: Reading) -> None:
     """Read as one of a group until all is read, or nothing comes for a minute after the end."""
     consumer = Consumer(
         {"bootstrap.servers": kafka, "group.id": group, "auto.offset.reset": "earliest"}
+        | NO_REBOOTSTRAP
     )
     consumer.subscribe([topic])
     heard_s = time.monotonic()
@@ -105,6 +108,10 @@ async def load(servers: str, kafka: str, name: str, level: int) -> dict[str, Any
             for _ in range(2)
         ]
         others = [asyncio.create_task(a.load(servers, name, stop)) for a in additions(level)]
+        # On brokers of 0.2.0, a consumer whose coordinator moves during its start never reads.
+        async with asyncio.timeout(PATIENCE_S):
+            while len(by_group.positions) < PARTITIONS:  # noqa: ASYNC110 - set by other threads
+                await asyncio.sleep(0.05)
         print("loaded", flush=True)
         await asyncio.to_thread(sys.stdin.read)
         stop.set()
