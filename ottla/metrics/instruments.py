@@ -80,9 +80,9 @@ class MetricsOfTopic:
 
     def appended(self, *, batches: int, records: int, size_bytes: int) -> None:
         """See :class:`TopicInstruments`."""
-        self._batches.inc(batches)
-        self._records.inc(records)
-        self._size.inc(size_bytes)
+        self._batches.value += batches
+        self._records.value += records
+        self._size.value += size_bytes
         self._all.produced += size_bytes
 
     def fetched(self, size_bytes: int) -> None:

@@ -24,6 +24,7 @@ from __future__ import annotations
 
 from enum import IntEnum
 from struct import Struct
+from struct import error as StructError  # noqa: N812 -- it is an exception
 from typing import Final, NamedTuple
 
 from ottla.model.errors import CorruptMessageError, UnsupportedCompressionError
@@ -62,6 +63,8 @@ _BASE_OFFSET: Final = Struct(">q")
 _LEADER_EPOCH: Final = Struct(">i")
 _LEADER_EPOCH_POSITION: Final = 12
 _CODECS: Final = tuple(sorted(Codec))
+_new_tuple: Final = tuple.__new__
+"""Makes a named tuple without its constructor, which is written in Python."""
 
 
 class TimestampType(IntEnum):
@@ -160,7 +163,7 @@ class RecordBatch:
     __slots__ = ("header", "view")
 
     def __init__(self, header: BatchHeader, view: memoryview) -> None:
-        assert BASE_BYTES + header.batch_length == len(view), (header, len(view))
+        assert BASE_BYTES + header.batch_length == view.nbytes, (header, view.nbytes)
         self.header = header
         self.view = view
 
@@ -173,12 +176,14 @@ class RecordBatch:
         """
         header = read_header(buffer, position)
         end = position + BASE_BYTES + header.batch_length
-        if end > len(buffer):
+        view = memoryview(buffer)
+        size_bytes = view.nbytes
+        if end > size_bytes:
             raise CorruptMessageError(
                 f"the batch at byte {position} is {header.size_bytes} bytes long, but only "
-                f"{len(buffer) - position} are there"
+                f"{size_bytes - position} are there"
             )
-        return cls(header, memoryview(buffer)[position:end])
+        return cls(header, view[position:end] if position or end < size_bytes else view)
 
     @property
     def records(self) -> memoryview:
@@ -205,12 +210,13 @@ def read_header(buffer: Buffer, position: int = 0) -> BatchHeader:
             too small for a header.
     """
     assert position >= 0, position
-    if len(buffer) - position < HEADER_BYTES:
+    try:
+        header = _new_tuple(BatchHeader, HEADER.unpack_from(buffer, position))
+    except StructError:
         raise CorruptMessageError(
             f"{max(0, len(buffer) - position)} bytes at byte {position} are too few for a batch "
             f"header of {HEADER_BYTES}"
-        )
-    header = BatchHeader._make(HEADER.unpack_from(buffer, position))
+        ) from None
     if header.magic != MAGIC:
         raise CorruptMessageError(
             f"the batch at byte {position} has magic {header.magic}; only {MAGIC} is supported"
@@ -236,7 +242,7 @@ def split_batches(buffer: Buffer) -> list[RecordBatch]:
     while position < size:
         batch = RecordBatch.at(view, position)
         batches.append(batch)
-        position += len(batch.view)
+        position += batch.view.nbytes
     return batches
 
 
@@ -247,7 +253,7 @@ def computed_crc(batch: RecordBatch) -> int:
 
 def crc_matches(batch: RecordBatch) -> bool:
     """Whether the checksum in the header is that of the bytes."""
-    return computed_crc(batch) == batch.header.crc
+    return crc32c(batch.view[CHECKED_FROM:]) == batch.header.crc
 
 
 def sound_prefix(

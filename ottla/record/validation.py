@@ -36,25 +36,28 @@ from ottla.model.errors import (
     InvalidRecordError,
     InvalidTimestampError,
     MessageTooLargeError,
+    OttlaError,
     RecordListTooLargeError,
 )
 from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.model.limits import BATCH_BYTES_MAX, RECORDS_BLAMED_MAX, RECORDS_PER_BATCH_MAX
 from ottla.record.batch import (
+    CHECKED_FROM,
     CODEC_MASK,
     HEADER_BYTES,
     BatchHeader,
     RecordBatch,
     TimestampType,
-    computed_crc,
 )
+from ottla.record.checksum import crc32c
 from ottla.record.compression import Codec
 from ottla.record.records import iterate_records
 from ottla.record.rewriting import with_max_timestamp
-from ottla.record.varint import VARINT_BYTES_MAX, read_varint
+from ottla.record.varint import read_varint
 
 _RECORD_BYTES_MIN: Final = 7
 """Length, attributes, two deltas, two lengths of null and a header count of zero."""
+_LOG_APPEND_TIME: Final = TimestampType.LOG_APPEND_TIME
 _FIRST_BYTES: Final = {
     Codec.GZIP: b"\x1f\x8b",
     Codec.LZ4: b"\x04\x22\x4d\x18",
@@ -92,35 +95,73 @@ def check_client_batch(batch: RecordBatch, rules: AppendRules) -> None:
         UnsupportedCompressionError: the codec does not exist.
         InvalidTimestampError: the client claims that the broker stamped the records.
     """
-    header = batch.header
-    if header.base_offset != 0:
+    # One pass without helper calls: this runs for every batch of every producer.
+    header, view = batch.header, batch.view
+    (
+        base_offset, _, _, _, claimed_crc, attributes, last_delta, _, _,
+        producer_id, epoch, sequence, count,
+    ) = header  # fmt: skip
+    if base_offset != 0:
         raise InvalidRecordError(
-            f"the batch has base offset {header.base_offset}; send 0, the broker assigns offsets"
+            f"the batch has base offset {base_offset}; send 0, the broker assigns offsets"
         )
-    _check_size(len(batch.view), rules)
-    crc = computed_crc(batch)
-    if crc != header.crc:
+    size_bytes = view.nbytes
+    if (
+        size_bytes > rules.max_message_bytes
+        or size_bytes > rules.copied_bytes_max
+        or size_bytes > rules.segment_bytes
+    ):
+        raise _too_large(size_bytes, rules)
+    crc = crc32c(view[CHECKED_FROM:])
+    if crc != claimed_crc:
         raise CorruptMessageError(
-            f"the batch has checksum {crc:#010x}, but its header says {header.crc:#010x}: it was "
+            f"the batch has checksum {crc:#010x}, but its header says {claimed_crc:#010x}: it was "
             f"damaged on the way; send it again"
         )
-    _check_counts(header)
-    if header.attributes & ~CODEC_MASK:
+    if not 0 < count <= RECORDS_PER_BATCH_MAX or last_delta != count - 1:
+        raise _wrong_count(header)
+    codec = header.codec if attributes & CODEC_MASK else None
+    records_bytes = size_bytes - HEADER_BYTES
+    if codec is None and count * _RECORD_BYTES_MIN > records_bytes:
+        raise InvalidRecordError(
+            f"the batch claims {count} records in {records_bytes} bytes; each takes at least "
+            f"{_RECORD_BYTES_MIN}"
+        )
+    if attributes & ~CODEC_MASK:
         _check_attributes(header)
-    _check_producer(header)
-    _check_first_bytes(batch)
+    if producer_id >= 0 and (sequence < 0 or epoch < 0):
+        raise InvalidRecordError(
+            f"the batch is of producer {producer_id} but has epoch {epoch} and base sequence "
+            f"{sequence}; neither may be negative"
+        )
+    # No consumer could get past records that do not begin as the header says.
+    if codec is not None:
+        _check_compressed_start(view, codec)
+        return
+    length, start = read_varint(view, HEADER_BYTES)
+    rest_bytes = size_bytes - start
+    if (count == 1 and length != rest_bytes) or not 0 < length <= rest_bytes:
+        raise InvalidRecordError(
+            f"the first of {count} records claims {length} bytes, and the batch has "
+            f"{rest_bytes} after its length"
+        )
 
 
 def need_records(header: BatchHeader, rules: AppendRules, *, now_ms: int) -> bool:
     """Whether a batch must go through :func:`checked_records`; see the module."""
-    if rules.timestamp_type is TimestampType.LOG_APPEND_TIME:
+    if rules.timestamp_type is _LOG_APPEND_TIME:
         return False
     first_ms, largest_ms = header.base_timestamp, header.max_timestamp
     if largest_ms != first_ms and (largest_ms < first_ms or header.record_count == 1):
         return True
-    if header.record_count > 1 and rules.timestamp_before_max_ms < now_ms:
+    before_max_ms, after_max_ms = rules.timestamp_before_max_ms, rules.timestamp_after_max_ms
+    if header.record_count > 1 and before_max_ms < now_ms:
         return True
-    return not (_is_allowed(first_ms, rules, now_ms) and _is_allowed(largest_ms, rules, now_ms))
+    for timestamp_ms in (first_ms, largest_ms):
+        age_ms = now_ms - timestamp_ms
+        if not -after_max_ms <= age_ms <= before_max_ms and timestamp_ms != NO_TIMESTAMP_MS:
+            return True
+    return False
 
 
 def checked_records(
@@ -183,42 +224,34 @@ def _refusal(
     )
 
 
-def _check_size(size_bytes: int, rules: AppendRules) -> None:
+def _too_large(size_bytes: int, rules: AppendRules) -> OttlaError:
     if size_bytes > rules.max_message_bytes:
-        raise MessageTooLargeError(
+        return MessageTooLargeError(
             f"a batch of {size_bytes} bytes is larger than the topic's max.message.bytes of "
             f"{rules.max_message_bytes}; send smaller batches, or raise that setting"
         )
     if size_bytes > rules.copied_bytes_max:
-        raise MessageTooLargeError(
+        return MessageTooLargeError(
             f"a batch of {size_bytes} bytes is larger than {rules.copied_bytes_max}, which "
             "is as much as brokers of an older version can copy; send smaller batches, or finish "
             "the upgrade of the cluster (`ottla cluster finish-upgrade`)"
         )
-    if size_bytes > rules.segment_bytes:
-        raise RecordListTooLargeError(
-            f"a batch of {size_bytes} bytes is larger than the topic's segment.bytes of "
-            f"{rules.segment_bytes}; send smaller batches, or raise that setting"
-        )
+    return RecordListTooLargeError(
+        f"a batch of {size_bytes} bytes is larger than the topic's segment.bytes of "
+        f"{rules.segment_bytes}; send smaller batches, or raise that setting"
+    )
 
 
-def _check_counts(header: BatchHeader) -> None:
+def _wrong_count(header: BatchHeader) -> InvalidRecordError:
     count = header.record_count
     if not 0 < count <= RECORDS_PER_BATCH_MAX:
-        raise InvalidRecordError(
+        return InvalidRecordError(
             f"the batch claims {count} records; send 1 to {RECORDS_PER_BATCH_MAX}"
         )
-    if header.last_offset_delta != count - 1:
-        raise InvalidRecordError(
-            f"the batch claims {count} records but a last offset delta of "
-            f"{header.last_offset_delta} instead of {count - 1}"
-        )
-    records_bytes = header.size_bytes - HEADER_BYTES
-    if header.codec is Codec.NONE and count * _RECORD_BYTES_MIN > records_bytes:
-        raise InvalidRecordError(
-            f"the batch claims {count} records in {records_bytes} bytes; each takes at least "
-            f"{_RECORD_BYTES_MIN}"
-        )
+    return InvalidRecordError(
+        f"the batch claims {count} records but a last offset delta of "
+        f"{header.last_offset_delta} instead of {count - 1}"
+    )
 
 
 def _check_attributes(header: BatchHeader) -> None:
@@ -234,50 +267,17 @@ def _check_attributes(header: BatchHeader) -> None:
         raise InvalidTimestampError(
             "the batch is marked as stamped by the broker (LogAppendTime); clients send CreateTime"
         )
-
-
-def _check_producer(header: BatchHeader) -> None:
-    if header.has_producer:
-        if header.base_sequence < 0 or header.producer_epoch < 0:
-            raise InvalidRecordError(
-                f"the batch is of producer {header.producer_id} but has epoch "
-                f"{header.producer_epoch} and base sequence {header.base_sequence}; neither may be "
-                f"negative"
-            )
-    elif header.is_transactional:
+    if header.is_transactional and not header.has_producer:
         raise InvalidRecordError(
             f"the batch is transactional but its producer id is {header.producer_id}; ask for one "
             f"first"
         )
 
 
-def _check_first_bytes(batch: RecordBatch) -> None:
-    """Refuse records that are not what the header says, as far as their beginning shows it.
-
-    No consumer could get past them.
-    """
-    header, records = batch.header, batch.records
-    codec = header.codec
-    if codec is not Codec.NONE:
-        expected = _FIRST_BYTES.get(codec, b"")
-        if records[: len(expected)] != expected:
-            raise InvalidRecordError(
-                f"the batch says that its records are compressed by {codec.name.lower()}, but they "
-                "do not begin as its output does"
-            )
-        return
-    length, start = read_varint(bytes(records[:VARINT_BYTES_MAX]), 0)
-    room_bytes = len(records) - start
-    if (header.record_count == 1 and length != room_bytes) or not 0 < length <= room_bytes:
+def _check_compressed_start(view: memoryview, codec: Codec) -> None:
+    expected = _FIRST_BYTES.get(codec, b"")
+    if view[HEADER_BYTES : HEADER_BYTES + len(expected)] != expected:
         raise InvalidRecordError(
-            f"the first of {header.record_count} records claims {length} bytes, and the batch has "
-            f"{room_bytes} after its length"
+            f"the batch says that its records are compressed by {codec.name.lower()}, but they "
+            "do not begin as its output does"
         )
-
-
-def _is_allowed(timestamp_ms: int, rules: AppendRules, now_ms: int) -> bool:
-    age_ms = now_ms - timestamp_ms
-    return (
-        -rules.timestamp_after_max_ms <= age_ms <= rules.timestamp_before_max_ms
-        or timestamp_ms == NO_TIMESTAMP_MS
-    )

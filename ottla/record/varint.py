@@ -54,7 +54,7 @@ def encoded_bytes(number: int) -> int:
     return max(1, (folded.bit_length() + 6) // 7)
 
 
-def read_varint(buffer: bytes, position: int) -> tuple[int, int]:
+def read_varint(buffer: bytes | memoryview, position: int) -> tuple[int, int]:
     """Read a number of 32 bits at ``position``; return it with the position after it.
 
     Raises:
@@ -82,7 +82,7 @@ def read_varlong(buffer: bytes, position: int) -> tuple[int, int]:
     return _read(buffer, position, VARLONG_BYTES_MAX, 64)
 
 
-def _read(buffer: bytes, position: int, bytes_max: int, bits: int) -> tuple[int, int]:
+def _read(buffer: bytes | memoryview, position: int, bytes_max: int, bits: int) -> tuple[int, int]:
     folded = 0
     for index in range(bytes_max):
         byte = buffer[position + index]

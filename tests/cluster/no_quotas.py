@@ -10,6 +10,7 @@ from ottla.cluster.api.services import ClientRate
 class NoQuotas:
     """Every client may send and be sent what it likes."""
 
+    has_quotas = False
     limits_time = False
 
     def producer_rate(self, user: str, client_id: str, topics: Iterable[str]) -> None:

@@ -19,6 +19,7 @@ from __future__ import annotations
 from collections.abc import (
     AsyncGenerator,
     AsyncIterator,
+    Awaitable,
     Callable,
     Iterable,
     Sequence,
@@ -86,7 +87,7 @@ class PartitionToAppend(Struct, frozen=True):
     """What the service knows of the transaction."""
 
 
-class PartitionAppended(Struct, frozen=True):
+class PartitionAppended(Struct, frozen=True, gc=False):
     """Where the records went."""
 
     base_offset: Offset
@@ -101,7 +102,7 @@ class PendingProduce(Protocol):
     def results(self) -> list[Result[PartitionAppended]] | None:
         """The results if they are known already, else ``None``. Never waits."""
 
-    async def wait(self) -> list[Result[PartitionAppended]]:
+    def wait(self) -> Awaitable[list[Result[PartitionAppended]]]:
         """Wait until every partition is acknowledged as asked, failed or timed out."""
 
 
@@ -524,6 +525,10 @@ class QuotasService(Protocol):
     A server asks for a client's rate, spends what a request brings or an answer carries, and keeps
     a client waiting that has to wait. ``user`` is without ``User:``; ``None``: there is no limit.
     """
+
+    @property
+    def has_quotas(self) -> bool:
+        """Whether any quota is set; if not, a hot path need not ask for rates."""
 
     @property
     def limits_time(self) -> bool:

@@ -26,6 +26,7 @@ from ottla.cluster.coordinator.open_transactions import (
     OvertakenRecords,
     values_of,
 )
+from ottla.cluster.partitions.commit_waiters import CommitWaiters
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.services.offsets import RemoveLater
 from ottla.cluster.services.transaction_markers import append_marker
@@ -47,7 +48,7 @@ from ottla.record.records import iterate_records, record_bytes
 from ottla.record.transaction_markers import read_marker
 from ottla.replication.leader import ACKS_ALL
 from ottla.runtime.clock import Clock
-from ottla.runtime.purgatory import Outcome, Purgatory
+from ottla.runtime.purgatory import Outcome
 from ottla.storage.segment.damage import DamagedLogError
 
 
@@ -63,7 +64,7 @@ class LogContents(Struct):
 class GroupLogContext(NamedTuple):
     """What the group logs of one broker have in common."""
 
-    commits: Purgatory[TopicPartition]
+    commits: CommitWaiters
     readers: Executor
     """For reads that wait for the disk, and for decoding."""
     clock: Clock
@@ -180,13 +181,12 @@ class GroupLog:
     ) -> None:
         """Call ``done`` when everything below ``end_offset`` is committed, or will not be in time.
 
-        Like :meth:`Purgatory.watch`, and raises as it does.
+        Raises :exc:`ThrottlingQuotaExceededError` if too many appends wait already.
         """
-        self._context.commits.watch(
-            ((self.topic_partition, end_offset),),
-            deadline_ms=self._context.clock.now_ms() + timeout_ms,
-            done=done,
-        )
+        commits = self._context.commits
+        commits.check_capacity(1)
+        deadline_ms = self._context.clock.now_ms() + timeout_ms
+        commits.watch(self.topic_partition, end_offset, deadline_ms, lambda _, why: done(why))
 
     async def wait_committed(self, *, end_offset: Offset, timeout_ms: int) -> None:
         """Wait until everything below ``end_offset`` is committed.
@@ -197,10 +197,10 @@ class GroupLog:
         """
         if self.committed_offset >= end_offset:
             return
-        outcome = await self._context.commits.wait(
-            ((self.topic_partition, end_offset),),
-            deadline_ms=self._context.clock.now_ms() + timeout_ms,
-        )
+        deadline_ms = self._context.clock.now_ms() + timeout_ms
+        outcome = await self._context.commits.outcome(self.topic_partition, end_offset, deadline_ms)
+        if isinstance(outcome, OttlaError):
+            raise outcome
         if outcome is Outcome.EXPIRED:
             raise CoordinatorNotAvailableError(
                 f"records in {self.topic_partition} were not committed within {timeout_ms} ms"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from ottla.cluster.partitions.commit_waiters import CommitWaiters
 from ottla.cluster.partitions.data_directory import DataDirectory
 from ottla.cluster.partitions.flusher import Flusher
 from ottla.cluster.partitions.log_starts import LogStarts
@@ -17,7 +18,7 @@ from ottla.storage.log.log import PartitionLog
 class Waiters(Struct, frozen=True):
     """Requests that wait for the watermarks of this broker's partitions."""
 
-    commits: Purgatory[TopicPartition]
+    commits: CommitWaiters
     """Producers: woken when everything below their threshold is committed."""
     reads: Purgatory[TopicPartition]
     """Consumers: likewise, one record past where they are."""
@@ -29,7 +30,7 @@ class Waiters(Struct, frozen=True):
     @classmethod
     def none_yet(cls, clock: Clock) -> Waiters:
         """Return empty ones."""
-        return cls(*(Purgatory(clock) for _ in cls.__struct_fields__))
+        return cls(CommitWaiters(clock), Purgatory(clock), Purgatory(clock), Purgatory(clock))
 
     def wake_readers(self, log: PartitionLog, high_watermark: Offset) -> None:
         """Wake the requests for what is committed by now."""

@@ -125,6 +125,10 @@ class BrokerQuotasService:
         self._connected = ClientRates(windows)
 
     @property
+    def has_quotas(self) -> bool:
+        return bool(self._metadata.image.client_quotas)
+
+    @property
     def limits_time(self) -> bool:
         return self._known_quotas().limit_time
 

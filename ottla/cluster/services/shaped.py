@@ -54,6 +54,8 @@ class ShapedProduceService:
     def begin_produce(
         self, partitions: Sequence[PartitionToAppend], *, acks: int, timeout_ms: int
     ) -> PendingProduce | None:
+        if not self._quotas.has_quotas:
+            return self._inner.begin_produce(partitions, acks=acks, timeout_ms=timeout_ms)
         began_s = time.perf_counter()
         pending = self._inner.begin_produce(partitions, acks=acks, timeout_ms=timeout_ms)
         return None if pending is None else self._shaped(partitions, pending, began_s)

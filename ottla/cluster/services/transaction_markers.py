@@ -27,9 +27,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Sequence
 from itertools import zip_longest
-from typing import Protocol
+from typing import Protocol, TypeAlias
 
 from ottla.cluster.api.transactions import Leadership, Outcome, TransactionMarker
+from ottla.cluster.partitions.commit_waiters import CommitWaiters
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.cluster.services.transaction_verification import TransactionVerifier
@@ -39,7 +40,7 @@ from ottla.model.errors import (
     RequestTimedOutError,
     TransactionCoordinatorFencedError,
 )
-from ottla.model.ids import Offset, TopicPartition
+from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import MARKER_COMMIT_TIMEOUT_MS
 from ottla.model.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
@@ -47,7 +48,8 @@ from ottla.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.replication.leader import ACKS_ALL
 from ottla.runtime import purgatory
 from ottla.runtime.clock import Clock
-from ottla.runtime.purgatory import Purgatory
+
+_Commit: TypeAlias = "asyncio.Future[purgatory.Outcome | OttlaError]"
 
 
 class GroupTransactions(Protocol):
@@ -72,7 +74,7 @@ class BrokerTransactionMarkersService:
         image: Callable[[], ClusterImage],
         groups: GroupTransactions,
         verifier: TransactionVerifier,
-        commits: Purgatory[TopicPartition],
+        commits: CommitWaiters,
         clock: Clock,
     ) -> None:
         self._partitions = partitions
@@ -85,25 +87,23 @@ class BrokerTransactionMarkersService:
     async def write_markers(self, markers: Sequence[TransactionMarker]) -> list[list[Outcome]]:
         """Append all, then wait for all: one sync covers them."""
         deadline_ms = self._clock.now_ms() + MARKER_COMMIT_TIMEOUT_MS
-        appended = [
+        pending = [
             [
-                self._append(marker, name, leadership)
+                (name, self._begin(marker, name, leadership, deadline_ms))
                 for name, leadership in zip_longest(marker.partitions, marker.leaderships)
             ]
             for marker in markers
         ]
-        return [
-            list(await asyncio.gather(*(self._committed(one, deadline_ms) for one in of_marker)))
-            for of_marker in appended
-        ]
+        return [[await _committed(*one) for one in of_marker] for of_marker in pending]
 
-    def _append(
+    def _begin(
         self,
         marker: TransactionMarker,
         topic_partition: TopicPartition,
         leadership: Leadership | None,
-    ) -> tuple[Partition, Offset] | OttlaError:
-        """Append a marker unless it is there; return up to where the log must be committed."""
+        deadline_ms: int,
+    ) -> _Commit | Outcome:
+        """Append a marker unless it is there; return its outcome, or the commit to wait for."""
         try:
             partition = self._partitions.led(topic_partition)
             self._check_sender(marker, partition, leadership)
@@ -115,9 +115,12 @@ class BrokerTransactionMarkersService:
                     self._groups.end_transaction(topic_partition.partition, marker)
                 else:
                     append_marker(partition, marker, now_ms=self._clock.wall_ms())
+            end_offset = partition.log.log_end_offset
+            if partition.high_watermark >= end_offset:
+                return None
+            return self._commits.outcome(topic_partition, end_offset, deadline_ms)
         except OttlaError as error:
             return error
-        return partition, partition.log.log_end_offset
 
     def _check_sender(
         self, marker: TransactionMarker, partition: Partition, leadership: Leadership | None
@@ -140,25 +143,17 @@ class BrokerTransactionMarkersService:
                 f"at leader epoch {state.leader_epoch}; its current leader writes the marker"
             )
 
-    async def _committed(
-        self, appended: tuple[Partition, Offset] | OttlaError, deadline_ms: int
-    ) -> Outcome:
-        if isinstance(appended, OttlaError):
-            return appended
-        partition, end_offset = appended
-        if partition.is_leader and partition.high_watermark >= end_offset:
-            return None
-        condition = partition.topic_partition, end_offset
-        try:
-            outcome = await self._commits.wait((condition,), deadline_ms=deadline_ms)
-        except OttlaError as error:
-            return error
-        if outcome is purgatory.Outcome.REACHED:
-            return None
-        return RequestTimedOutError(
-            f"a marker is in the log of {partition.topic_partition} but was not committed within "
-            f"{MARKER_COMMIT_TIMEOUT_MS} ms; write it again"
-        )
+
+async def _committed(topic_partition: TopicPartition, commit: _Commit | Outcome) -> Outcome:
+    outcome = await commit if isinstance(commit, asyncio.Future) else commit
+    if not isinstance(outcome, purgatory.Outcome):
+        return outcome
+    if outcome is purgatory.Outcome.REACHED:
+        return None
+    return RequestTimedOutError(
+        f"a marker is in the log of {topic_partition} but was not committed within "
+        f"{MARKER_COMMIT_TIMEOUT_MS} ms; write it again"
+    )
 
 
 def changes_state(partition: Partition, marker: TransactionMarker) -> bool:
