@@ -6,6 +6,7 @@ rely on: a commit of offsets is over before the member that sent it leaves. The 
 producing fast: a handler may return :class:`Begun`, at once or when it is awaited. That says that
 everything whose order matters has happened already and only the acknowledgement is outstanding;
 then the next request is begun meanwhile. Responses always go out in the order of the requests.
+A handler is called outside any task; only what it returns is awaited in one.
 
 Handlers raise no errors of the world: those have codes in the responses. What they cannot express
 is raised as :exc:`DisconnectError` and costs the connection, as in Kafka.
@@ -13,6 +14,7 @@ is raised as :exc:`DisconnectError` and costs the connection, as in Kafka.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
 
@@ -102,10 +104,28 @@ def throttled_by(response: M, results: Iterable[object]) -> M | Throttled[M]:
     return Throttled(response, wait_ms)
 
 
-class Begun(Struct, Generic[M], frozen=True):
-    """Everything whose order matters is done; ``response`` is outstanding."""
+def _unchanged(response: M) -> M:
+    return response
 
-    response: Awaitable[M | None]
+
+class Begun(Struct, Generic[M], frozen=True):
+    """Everything whose order matters is done; only the response is outstanding."""
+
+    outstanding: Awaitable[Any]
+    """A future is cheapest: anything else is awaited by a task of its own."""
+    respond: Callable[[Any], M | None] = _unchanged
+    """Makes the response from the result of ``outstanding``."""
+
+    @staticmethod
+    def ready(response: M | None) -> Begun[M]:
+        """Return a response that is known already, and only waits for its turn."""
+        known: asyncio.Future[M | None] = asyncio.get_running_loop().create_future()
+        known.set_result(response)
+        return Begun(known)
+
+    async def response(self) -> M | None:
+        """Wait for the response."""
+        return self.respond(await self.outstanding)
 
 
 Handler = Callable[

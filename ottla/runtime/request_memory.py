@@ -116,7 +116,7 @@ class Claim:
         """The buffer of a request is not needed any more."""
         self.held_bytes -= size
         self._memory.used_bytes -= size
-        if self.awaits_serving:
+        if self._unserved_bytes:
             self._unserved_bytes = max(0, self._unserved_bytes - size)
             if not self._unserved_bytes:
                 self._memory._exempt = None  # noqa: SLF001

@@ -45,7 +45,7 @@ def read_request(api_key: int, version: int, frame: memoryview, offset: int) -> 
         MalformedError: the bytes are not this request, or it has more elements than
             :data:`~ottla.model.limits.WIRE_REQUEST_ELEMENTS_MAX`.
     """
-    reader = _reader_of(request_class(api_key), version)
+    reader = _request_reader(api_key, version)
     # Something may stand behind it, as in Kafka: librdkafka asks for all topics in more bytes than
     # its request has.
     return _read(reader, frame, offset, WIRE_REQUEST_ELEMENTS_MAX)[0]
@@ -115,6 +115,11 @@ def _class_of(api_key: int, suffix: str) -> type[Message]:
     module = import_module(f"ottla.wire.messages.{api.module}")
     found: type[Message] = getattr(module, api.name + suffix)
     return found
+
+
+@cache
+def _request_reader(api_key: int, version: int) -> Reader:
+    return _reader_of(request_class(api_key), version)
 
 
 def _reader_of(kind: type[Message], version: int) -> Reader:

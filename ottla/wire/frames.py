@@ -11,10 +11,11 @@ Kafka's ``RequestHeader.json`` and ``ResponseHeader.json`` define the layouts.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from struct import Struct
 from struct import error as StructError  # noqa: N812 -- it is an exception
 from typing import Final
+
+import msgspec
 
 from ottla.model.errors import UnsupportedVersionError
 from ottla.model.limits import WIRE_REQUEST_ELEMENTS_MAX
@@ -30,10 +31,10 @@ _SIZE: Final = Struct(">i")
 _SIZE_AND_ID: Final = Struct(">ii")
 
 _HEADER_1_SIZE: Final = 10
+_API_VERSIONS: Final = int(ApiKey.API_VERSIONS)
 
 
-@dataclass(slots=True)
-class RequestHeader:
+class RequestHeader(msgspec.Struct, gc=False):
     """What stands before every request."""
 
     api_key: int
@@ -72,9 +73,9 @@ def read_request_header(frame: memoryview) -> tuple[RequestHeader, int]:
         client_id = ""
         if length > 0:
             position += length
-            if position > len(frame):
+            if position > frame.nbytes:
                 raise bad_length(length, len(frame) - _HEADER_1_SIZE)
-            client_id = str(frame[_HEADER_1_SIZE:position], "utf-8")
+            client_id = frame[_HEADER_1_SIZE:position].tobytes().decode()
         elif length < -1:
             raise bad_length(length, len(frame) - _HEADER_1_SIZE)
         header = RequestHeader(api_key, version, correlation_id, client_id)
@@ -114,10 +115,14 @@ def write_response_frame(
 
     Big records among them are those of the message, not copies.
     """
-    start = bytearray(_SIZE_AND_ID.pack(0, correlation_id))
-    if version >= APIS[api_key].version_flexible and api_key != ApiKey.API_VERSIONS:
-        start.append(0)
-    return _with_size(write_parts(response, version, start))
+    has_tags = version >= APIS[api_key].version_flexible and api_key != _API_VERSIONS
+    start = bytearray(_SIZE_AND_ID.size + has_tags)
+    parts = write_parts(response, version, start)
+    size = -_SIZE.size
+    for part in parts:
+        size += len(part)
+    _SIZE_AND_ID.pack_into(start, 0, size, correlation_id)
+    return parts
 
 
 def read_response_header(api_key: int, version: int, frame: memoryview) -> tuple[int, int]:
@@ -129,7 +134,7 @@ def read_response_header(api_key: int, version: int, frame: memoryview) -> tuple
     try:
         (correlation_id,) = _SIZE.unpack_from(frame, 0)
         position = _SIZE.size
-        if version >= APIS[api_key].version_flexible and api_key != ApiKey.API_VERSIONS:
+        if version >= APIS[api_key].version_flexible and api_key != _API_VERSIONS:
             position, _ = skip_tags(frame, position, len(frame), WIRE_REQUEST_ELEMENTS_MAX)
     except (IndexError, StructError) as error:
         raise MalformedError(f"the header of a response ends at byte {len(frame)}") from error

@@ -169,8 +169,13 @@ class _ReaderCompiler:
             source(f"{count} = b[p] - 1")
             source("p += 1")
             with source.block(f"if {count} > 126:"):
-                source(f"{count}, p = read_uvarint(b, p - 1)")
-                source(f"{count} -= 1")
+                # Two bytes, as the length of a small batch has, are worth not calling.
+                with source.block("if b[p] < 128:"):
+                    source(f"{count} += (b[p] << 7) - 128")
+                    source("p += 1")
+                with source.block("else:"):
+                    source(f"{count}, p = read_uvarint(b, p - 1)")
+                    source(f"{count} -= 1")
         else:
             source(f"{count}, = {source.unpacker(letter)}(b, p)")
             source(f"p += {SIZES[letter]}")
@@ -224,7 +229,7 @@ class _ReaderCompiler:
             source("p += 16")
             with source.block("if p > end:"):
                 source("raise bad_length(16, end - p + 16)")
-            source(f"{target} = make_uuid(bytes(b[p - 16 : p]))")
+            source(f"{target} = make_uuid(b[p - 16 : p].tobytes())")
         else:
             self._text_or_bytes(target, step)
 

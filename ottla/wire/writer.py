@@ -198,7 +198,7 @@ class _WriterCompiler:
         elif step.kind in FORMATS:
             source(f"o += {source.packer(FORMATS[step.kind])}({value})")
         elif step.kind == "uuid":
-            source(f"o += {value}.bytes")
+            source(f"o += {value}.int.to_bytes(16)")
         else:
             content = value
             if step.kind == "string":

@@ -31,7 +31,11 @@ NOT_CODE = {
 # Written in two halves, so that this file does not find itself.
 UNFINISHED = re.compile(r"\b(" + "TO" + "DO|FIX" + "ME|XX" + r"X)\b")
 
-MAY_CATCH_EVERYTHING = {PACKAGE / "runtime" / "tasks.py", PACKAGE / "simulation" / "threads.py"}
+MAY_CATCH_EVERYTHING = {
+    PACKAGE / "runtime" / "tasks.py",
+    PACKAGE / "simulation" / "threads.py",
+    PACKAGE / "kafka" / "network" / "pipeline.py",  # a handler's bug is logged as an incident
+}
 MAY_PRINT = PACKAGE / "cli"
 
 

@@ -15,7 +15,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from struct import Struct
-from typing import Final, NamedTuple
+from typing import Final
+
+import msgspec
 
 from ottla.kafka.handling import DisconnectError
 from ottla.model.limits import (
@@ -43,7 +45,7 @@ _OF_OTHER_PROTOCOLS: Final = (
 )
 
 
-class Frame(NamedTuple):
+class Frame(msgspec.Struct, frozen=True, gc=False):
     """One whole request, without its size."""
 
     api_key: int
@@ -121,7 +123,7 @@ class FrameReader:
             DisconnectError: what has come is no request that is served; receive no more.
         """
         if self._buffer is None:
-            return self._cut(self._shared[:count])
+            return self._cut(count)
         self._filled += count
         if self._filled == self._size:
             self._finish_large()
@@ -141,13 +143,13 @@ class FrameReader:
         self._start = b""
         self.frames = []
 
-    def _cut(self, view: memoryview) -> bool:
+    def _cut(self, end: int) -> bool:
         """Take whole requests out of the shared buffer, and begin the one that is not whole."""
-        position = 0
+        view, position = self._shared, 0
         if self._start:
-            view = memoryview(self._start + view)
+            view = memoryview(self._start + view[:end])
+            end = len(view)
             self._start = b""
-        end = len(view)
         while end - position >= START_BYTES:
             size, api_key, api_version = _START.unpack_from(view, position)
             if not _FRAME_BYTES_MIN <= size <= self._bytes_max:
@@ -155,12 +157,13 @@ class FrameReader:
             self._check_size(size, api_key, api_version)
             position += SIZE_BYTES
             if end - position < size:
-                return self._begin(size, (api_key, api_version), view[position:])
-            content = memoryview(bytes(view[position : position + size]))
+                return self._begin(size, (api_key, api_version), view[position:end])
+            content = memoryview(view[position : position + size].tobytes())
             position += size
             self._claim.add(size)
             self.frames.append(Frame(api_key, api_version, content, size))
-        self._start = bytes(view[position:])
+        if position < end:
+            self._start = bytes(view[position:end])
         return True
 
     def _begin(self, size: int, api: tuple[int, int], begun: memoryview) -> bool:

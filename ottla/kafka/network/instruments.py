@@ -64,7 +64,7 @@ class MetricsOfApi:
         if error_code:
             self.failed(error_name(error_code))
         else:
-            self._ok.inc()
+            self._ok.value += 1
         self._seconds.observe(seconds)
 
     def failed(self, error: str) -> None:

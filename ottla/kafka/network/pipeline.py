@@ -2,33 +2,33 @@
 
 ::
 
-    received ──► waiting ──worker──► handler ─────────────────► response
-                                        └─Begun─► begun ──responder──┘
+    received ──► waiting ──► handler ──awaitable──► worker task ──► response
+                                └──────Begun──────► in line ───────────┘
 
-One task, the worker, takes a request and awaits its handler before it takes the next. If a handler
-says that everything whose order matters is done (:class:`~ottla.kafka.handling.Begun`), the worker
-goes on, and another task, the responder, awaits the responses one after another; what is answered
-at once meanwhile stands in line. Neither task is made before it is needed, and no request needs
-one of its own.
+A handler is called as soon as its request is received, unless an earlier request is still being
+handled. If it returns :class:`~ottla.kafka.handling.Begun`, everything whose order matters is done:
+the request stands in line, the next one is begun, and a callback sends the response when its future
+is done. So an ordinary Produce needs no task. Anything else that a handler returns is awaited by a
+task, the worker, before the next request is begun.
 
 What may pile up is bounded: requests that wait, by not reading from the connection
 (:attr:`Pipeline.is_full`); those begun, and responses that the client does not take, by beginning
 no more.
 
 A handler that raises has found that the connection must be closed (``DisconnectError``), bytes that
-are no request, or a bug. All of these end the task, and the owner gets the reason; but first what
-was begun before is answered, unless it is a bug.
+are no request, or a bug. The owner gets the reason; but first what was begun before is
+answered, unless it is a bug.
 """
 
 from __future__ import annotations
 
 import asyncio
-import inspect
 import time
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextvars import copy_context
-from typing import Final, NamedTuple, Protocol
+from functools import partial
+from typing import Any, Final, Protocol
 
 from ottla.cluster.api.access import CALLER, Caller
 from ottla.kafka.handling import Begun, Connection, Message, Throttled
@@ -72,12 +72,8 @@ class Outlet(Protocol):
         """Nothing is handled any more, because of what came of this request."""
 
 
-class _Answer(NamedTuple):
-    """In line for the responder."""
-
-    request: Request
-    outstanding: Begun[Message] | None
-    response: Message | None = None
+_InLine = tuple[Request, asyncio.Future[Any], Callable[[Any], Message | None]]
+"""A begun request, what it waits for, and what makes its response from that."""
 
 
 class Pipeline:
@@ -92,20 +88,15 @@ class Pipeline:
         self._context.run(CALLER.set, Caller(connection.principal, connection.client.host))
         self._waiting: deque[Frame] = deque()
         self._waiting_bytes = 0
-        self._handled: Request | None = None
-        """What the worker is busy with."""
-        self._answered: Request | None = None
-        """What the responder is busy with."""
-        self._begun: deque[_Answer] = deque()
-        self._begun_bytes = 0
+        self._loop = asyncio.get_running_loop()
         self._worker: asyncio.Task[None] | None = None
-        self._responder: asyncio.Task[None] | None = None
-        self._worker_waits: asyncio.Future[None] | None = None
-        self._responder_waits: asyncio.Future[None] | None = None
-        self._turn_began_s = 0.0
+        self._line: deque[_InLine] = deque()
+        self._line_bytes = 0
+        self._will_look_again = False
         self._mute: asyncio.TimerHandle | None = None
         self._is_closing = False
-        self._last_words: OttlaError | None = None
+        self._is_cancelled = False
+        self._last_words: tuple[OttlaError, Request] | None = None
         """Why the connection is closed once everything before has been answered."""
         self.requests_begun = 0
         """Since the connection was opened."""
@@ -121,27 +112,23 @@ class Pipeline:
     @property
     def is_busy(self) -> bool:
         """Whether a request waits or is under way."""
-        return self._handled is not None or bool(self._begun) or bool(self._waiting)
+        return self._worker is not None or bool(self._line) or bool(self._waiting)
 
     def add(self, frames: Sequence[Frame]) -> None:
         """Handle these after those that came before."""
         if self._is_closing:
             return
-        self._waiting.extend(frames)
+        self._waiting += frames
         for frame in frames:
             self._waiting_bytes += frame.size
-        if self._worker is None:
-            self._worker = asyncio.get_running_loop().create_task(
-                self._work(), context=self._context
-            )
-            self._worker.add_done_callback(self._worker_ended)
-        else:
-            self.look_again()
+        if not self._will_look_again:
+            self._context.run(self._begin_waiting)
 
     def look_again(self) -> None:
-        """Begin the next request if that is possible now."""
-        if self._worker_waits is not None and not self._worker_waits.done():
-            self._worker_waits.set_result(None)
+        """Begin the next request in the next turn of the event loop, if that is possible then."""
+        if self._waiting and not self._will_look_again:
+            self._will_look_again = True
+            self._loop.call_soon(self._begin_waiting, context=self._context)
 
     def close(self) -> None:
         """Begin nothing more. What is under way goes on, and is answered."""
@@ -152,17 +139,18 @@ class Pipeline:
     def cancel(self) -> None:
         """Stop everything: the client is gone."""
         self.close()
-        for task in (self._worker, self._responder):
-            if task is not None:
-                task.cancel()
+        self._is_cancelled = True
+        if self._worker is not None:
+            # After its first step, so that the handler's coroutine runs and can clean up.
+            self._loop.call_soon(self._worker.cancel)
+            self._worker = None
         if self._mute is not None:
             self._mute.cancel()
-        for answer in self._begun:
-            answer.request.abandon()
-            if answer.outstanding is not None:
-                _close_unused(answer.outstanding)
-        self._begun.clear()
-        self._worker = self._responder = None
+        for request, outstanding, _ in self._line:
+            request.abandon()
+            outstanding.cancel()
+        self._line.clear()
+        self._last_words = None
 
     def left(self) -> None:
         """Stop everything but what the client, who has gone, still sent to be appended.
@@ -172,134 +160,136 @@ class Pipeline:
         """
         unheard = [frame for frame in self._waiting if frame.api_key == ApiKey.PRODUCE]
         self.cancel()
-        if unheard:
-            self._worker = asyncio.get_running_loop().create_task(
-                self._append(unheard), context=self._context
-            )
-            self._worker.add_done_callback(self._worker_ended)
+        self._append_unheard(deque(unheard))
 
-    async def _append(self, frames: Sequence[Frame]) -> None:
-        for frame in frames:
-            self._handled = request = self._dispatch.request(frame)
+    def _append_unheard(self, frames: deque[Frame]) -> None:
+        """Append the first, then the others, without responses."""
+        if not frames:
+            return
+        frame = frames.popleft()
+        request = self._dispatch.request(frame)
+
+        async def append() -> None:
             outcome = self._dispatch.begin(request, frame, self._connection)
             response = outcome if isinstance(outcome, Begun) else await outcome
             if isinstance(response, Begun):
-                _close_unused(response)
+                asyncio.ensure_future(response.outstanding).cancel()
             request.finished()
-        self._handled = None
+            self._append_unheard(frames)
 
-    # --- The worker ---
+        self._start_worker(request, append())
 
-    async def _work(self) -> None:
-        while True:
-            # Two calls, so that nothing of a request is kept while the next one is waited for: it
-            # was given back, and may be large.
-            await self._handle(await self._next())
+    # --- Beginning ---
 
-    async def _handle(self, frame: Frame) -> None:
-        self._handled = request = self._dispatch.request(frame)
-        self.requests_begun += 1
-        if self._connection.sasl is not None:
-            self._identify(self._connection.sasl.principal)
-        outcome = self._dispatch.begin(request, frame, self._connection)
-        if isinstance(outcome, Begun):
-            self._in_line(_Answer(request, outcome))
-        else:
+    def _begin_waiting(self) -> None:
+        """Begin as many requests as may be begun now. Runs in the connection's context."""
+        self._will_look_again = False
+        turn_began_s = 0.0
+        while (
+            self._waiting
+            and self._worker is None
+            and self._mute is None
+            and len(self._line) < KAFKA_REQUESTS_BEGUN_MAX
+            and self._line_bytes < KAFKA_BYTES_BEGUN_MAX
+            and self._outlet.may_begin()
+        ):
+            if turn_began_s and time.perf_counter() - turn_began_s > _TURN_S:
+                self.look_again()
+                return
+            frame = self._waiting.popleft()
+            self._waiting_bytes -= frame.size
+            self._outlet.began()
+            request = self._dispatch.request(frame)
+            turn_began_s = turn_began_s or request.started_s
+            self.requests_begun += 1
             try:
-                response = await outcome
-            except BaseException:
-                request.abandon()
-                raise
-            if isinstance(response, Begun):
-                self._in_line(_Answer(request, response))
-            elif self._begun:
-                self._in_line(_Answer(request, None, response))
+                if self._connection.sasl is not None:
+                    self._identify(self._connection.sasl.principal)
+                outcome = self._dispatch.begin(request, frame, self._connection)
+            except Exception as error:  # noqa: BLE001 -- it costs this connection, and is logged
+                self._failed(request, error)
+                return
+            if isinstance(outcome, Begun):
+                self._put_in_line(request, outcome)
             else:
-                self._answer(request, response)
-        self._handled = None
+                self._start_worker(request, self._work(request, outcome))
 
     def _identify(self, principal: str | None) -> None:
-        """Let requests be those of whom the client has proved to be."""
+        """Run later requests as the authenticated principal."""
         if principal is not None and principal != self._connection.principal:
             self._outlet.identified(principal)
             self._connection = replace(self._connection, principal=principal)
             CALLER.set(Caller(principal, self._connection.client.host))
 
-    async def _next(self) -> Frame:
-        while not (self._waiting and self._may_begin()):
-            self._worker_waits = asyncio.get_running_loop().create_future()
-            await self._worker_waits
-            self._turn_began_s = time.perf_counter()
-        if time.perf_counter() - self._turn_began_s > _TURN_S:
-            await asyncio.sleep(0)
-            self._turn_began_s = time.perf_counter()
-            if not self._waiting:
-                return await self._next()
-        frame = self._waiting.popleft()
-        self._waiting_bytes -= frame.size
-        self._outlet.began()
-        return frame
-
-    def _may_begin(self) -> bool:
-        return (
-            self._mute is None
-            and len(self._begun) < KAFKA_REQUESTS_BEGUN_MAX
-            and self._begun_bytes < KAFKA_BYTES_BEGUN_MAX
-            and self._outlet.may_begin()
-        )
-
-    def _worker_ended(self, task: asyncio.Task[None]) -> None:
-        error = _reason(task)
-        if error is None:
-            return
-        assert self._handled is not None
-        if self._begun and isinstance(error, OttlaError):
+    def _failed(self, request: Request, error: BaseException) -> None:
+        request.abandon()
+        if self._line and isinstance(error, OttlaError):
             self.close()
-            self._last_words = error
+            self._last_words = error, request
         else:
-            self._outlet.ended(error, self._handled)
+            self._outlet.ended(error, request)
 
-    # --- The responder ---
+    # --- The worker ---
 
-    def _in_line(self, answer: _Answer) -> None:
-        self._begun.append(answer)
-        self._begun_bytes += answer.request.size
-        if self._responder is None:
-            self._responder = asyncio.get_running_loop().create_task(
-                self._respond(), context=self._context
-            )
-            self._responder.add_done_callback(self._responder_ended)
-        elif self._responder_waits is not None and not self._responder_waits.done():
-            self._responder_waits.set_result(None)
+    def _start_worker(self, request: Request, work: Coroutine[Any, Any, None]) -> None:
+        self._worker = self._loop.create_task(work, context=self._context)
+        self._worker.add_done_callback(partial(self._worker_ended, request))
 
-    async def _respond(self) -> None:
-        while True:
-            while not self._begun:
-                self._responder_waits = asyncio.get_running_loop().create_future()
-                await self._responder_waits
-            await self._respond_to_first()
-
-    async def _respond_to_first(self) -> None:
-        request, outstanding, response = self._begun[0]
-        self._answered = request
-        if outstanding is not None:
-            response = await outstanding.response
-        self._begun.popleft()
-        self._begun_bytes -= request.size
-        self._answer(request, response)
-        if self._last_words is not None and not self._begun:
-            assert self._handled is not None
-            self._outlet.ended(self._last_words, self._handled)
+    async def _work(self, request: Request, outcome: Awaitable[Message | None]) -> None:
+        response = await outcome
+        if self._is_cancelled:
+            request.abandon()
+            return
+        if isinstance(response, Begun):
+            self._put_in_line(request, response)
+        elif self._line:
+            self._put_in_line(request, Begun.ready(response))
+        else:
+            self._send(request, response)
+        self._worker = None
         self.look_again()
 
-    def _responder_ended(self, task: asyncio.Task[None]) -> None:
-        error = _reason(task)
-        if error is not None:
-            assert self._answered is not None
-            self._outlet.ended(error, self._answered)
+    def _worker_ended(self, request: Request, task: asyncio.Task[None]) -> None:
+        if task is self._worker:
+            self._worker = None
+        if task.cancelled() and task.cancelling():
+            request.abandon()
+        elif task.cancelled():
+            self._failed(request, RuntimeError("a handler awaited what was cancelled"))
+        elif (error := task.exception()) is not None:
+            self._failed(request, error)
 
-    def _answer(self, request: Request, response: Message | None) -> None:
-        response = request.held_back(response)
+    # --- Responding ---
+
+    def _put_in_line(self, request: Request, begun: Begun[Message]) -> None:
+        outstanding = begun.outstanding
+        if not isinstance(outstanding, asyncio.Future):
+            outstanding = asyncio.ensure_future(outstanding)
+        self._line.append((request, outstanding, begun.respond))
+        self._line_bytes += request.size
+        outstanding.add_done_callback(self._respond, context=self._context)
+
+    def _respond(self, _done: object) -> None:
+        """Send the responses at the front of the line that are no longer outstanding."""
+        line = self._line
+        while line and line[0][1].done():
+            request, outstanding, respond = line.popleft()
+            self._line_bytes -= request.size
+            try:
+                self._send(request, respond(outstanding.result()))
+            except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 -- as above
+                request.abandon()
+                self._outlet.ended(error, request)
+                return
+        if self._last_words is not None and not line:
+            last_words, self._last_words = self._last_words, None
+            self._outlet.ended(*last_words)
+        elif self._waiting:
+            self.look_again()
+
+    def _send(self, request: Request, response: Message | None) -> None:
+        if request.time_rate is not None:
+            response = request.held_back(response)
         if isinstance(response, Throttled):
             self._keep_quiet(response.mute_ms / 1000)
             request.throttled(response.mute_ms / 1000)
@@ -312,29 +302,12 @@ class Pipeline:
 
     def _keep_quiet(self, seconds: float) -> None:
         """Mute the connection for so long, or until an earlier throttling ends."""
-        loop = asyncio.get_running_loop()
-        until = loop.time() + seconds
+        until = self._loop.time() + seconds
         if self._mute is not None:
             until = max(until, self._mute.when())
             self._mute.cancel()
-        self._mute = loop.call_at(until, self._unmute)
+        self._mute = self._loop.call_at(until, self._unmute)
 
     def _unmute(self) -> None:
         self._mute = None
         self.look_again()
-
-
-def _close_unused(outstanding: Begun[Message]) -> None:
-    """Close the coroutine of a response that was never awaited."""
-    awaitable = outstanding.response
-    if inspect.iscoroutine(awaitable) and inspect.getcoroutinestate(awaitable) == (
-        inspect.CORO_CREATED
-    ):
-        awaitable.close()
-
-
-def _reason(task: asyncio.Task[None]) -> BaseException | None:
-    """Return why a task ended; ``None``: it was cancelled."""
-    if not task.cancelled():
-        return task.exception()
-    return None if task.cancelling() else RuntimeError("a handler awaited what was cancelled")

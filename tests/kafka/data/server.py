@@ -166,7 +166,7 @@ class DataServer:
             ],
         )
         handled = self.produce_handler(context(version), arrived(request, version))
-        answer = handled.response if isinstance(handled, Begun) else handled
+        answer = handled.response() if isinstance(handled, Begun) else handled
         return _answered(answer, version)
 
     async def produced(
@@ -301,7 +301,7 @@ def received(response: M, version: int) -> M:
 async def _answered(answer: Awaitable[Any], version: int) -> Any:
     response = await answer
     if isinstance(response, Begun):
-        response = await response.response
+        response = await response.response()
     return received(response, version) if isinstance(response, ProduceResponse) else response
 
 

@@ -392,7 +392,7 @@ async def test_a_topic_that_recompresses_is_prepared_first(kafka_server: DataSer
     assert not isinstance(handled, Begun)
     begun = await handled
     assert isinstance(begun, Begun)
-    response = await begun.response
+    response = await begun.response()
 
     assert isinstance(response, ProduceResponse)
     assert response.responses[0].partition_responses[0].error_code == NONE
@@ -426,7 +426,7 @@ async def produced_looked_at(
     assert not isinstance(handled, Begun)
     begun = await handled
     assert isinstance(begun, Begun)
-    response = await begun.response
+    response = await begun.response()
     assert isinstance(response, ProduceResponse)
     answer = response.responses[0].partition_responses[0]
     assert isinstance(answer, PartitionProduceResponse)

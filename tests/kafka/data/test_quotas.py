@@ -54,7 +54,7 @@ async def produced(
 ) -> ProduceResponse | Throttled[Any] | None:
     handled = kafka_server.produce_handler(context(12), produce_request(**request))
     answer = handled if isinstance(handled, Begun) else await handled
-    return await answer.response if isinstance(answer, Begun) else answer
+    return await answer.response() if isinstance(answer, Begun) else answer
 
 
 async def fetched(
@@ -121,7 +121,7 @@ async def test_requests_over_the_quota_are_not_begun_ahead_of_each_other(
 
     assert isinstance(within, Begun)
     assert not isinstance(over, Begun)
-    await within.response
+    await within.response()
     await over
 
 

@@ -124,6 +124,30 @@ async def test_begun_requests_are_under_way_together_and_answered_in_order(
     assert await client.beaten() == 4
 
 
+async def test_responses_made_from_futures_are_sent_in_order_and_need_no_task(
+    make: MakeServer,
+) -> None:
+    futures: list[asyncio.Future[int]] = []
+
+    def produce(context: RequestContext, request: ProduceRequest) -> Begun[Any]:
+        del context, request
+        futures.append(asyncio.get_running_loop().create_future())
+        return Begun(futures[-1], lambda number: ProduceResponse(throttle_time_ms=number))
+
+    client = await (await make(produce=produce)).connect()
+    await client.versions()
+    tasks = asyncio.all_tasks()
+    client.produce()
+    client.produce()
+    await until(lambda: len(futures) == 2)
+    assert asyncio.all_tasks() <= tasks
+
+    futures[1].set_result(2)
+    futures[0].set_result(1)
+
+    assert [(await client.produced()).throttle_time_ms for _ in range(2)] == [1, 2]
+
+
 async def test_so_many_requests_are_begun_and_no_more(make: MakeServer) -> None:
     slow = Slow()
     client = await (await make(produce=slow.produce)).connect()
@@ -302,6 +326,28 @@ async def test_bug_in_a_handler_costs_its_connection_and_is_reported_loudly(
     assert "incident=" in record.getMessage()
     assert (await good.versions()).error_code == 0
     assert kafka_server.counted.failed["Heartbeat", "UNKNOWN_SERVER_ERROR"] == 1
+
+
+@pytest.mark.parametrize("fails_in", ["handler", "response"])
+async def test_bug_outside_any_task_costs_its_connection_and_is_reported_once(
+    make: MakeServer, caplog: pytest.LogCaptureFixture, fails_in: str
+) -> None:
+    def broken(*arguments: Any) -> Any:
+        raise ZeroDivisionError(len(arguments))
+
+    def begun(*_: Any) -> Begun[Any]:
+        return Begun(Begun.ready(None).outstanding, broken)
+
+    kafka_server = await make(produce=broken if fails_in == "handler" else begun)
+    good, bad = await kafka_server.connect(), await kafka_server.connect()
+    with caplog.at_level(logging.ERROR):
+        bad.produce()
+        bad.produce()
+        assert await bad.is_hung_up_on()
+
+    (record,) = caplog.records
+    assert "incident=" in record.getMessage()
+    assert (await good.versions()).error_code == 0
 
 
 async def test_bug_in_what_was_begun_costs_the_connection_as_well(
