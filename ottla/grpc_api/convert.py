@@ -41,7 +41,7 @@ def to_append(
     try:
         if not records.records:
             sent = split_batches(batches)
-            return PartitionToAppend(topic_partition, sent, transaction=transaction)
+            return PartitionToAppend(topic_partition, sent, None, transaction)
         if batches:
             raise InvalidRecordError(f"{topic_partition}: give either batches or records, not both")
         if transaction is not None:
@@ -55,34 +55,26 @@ def to_append(
         return PartitionToAppend(topic_partition, (), error)
 
 
-def appended(
-    requested: log_pb2.PartitionRecords, result: Result[PartitionAppended]
-) -> log_pb2.PartitionAppended:
-    """Answer for one partition of a produce request."""
-    if isinstance(result, OttlaError):
-        return log_pb2.PartitionAppended(
-            topic=requested.topic,
-            partition=requested.partition,
-            error=to_message(result),
-            base_offset=NO_OFFSET,
-            end_offset=NO_OFFSET,
-            log_append_time_ms=NO_TIMESTAMP_MS,
-            log_start_offset=NO_OFFSET,
-            refused_records=[
-                log_pb2.RefusedRecord(index=index, reason=reason)
-                for index, reason in result.records.items()
-            ]
-            if isinstance(result, RefusedBatchError)
-            else (),
-        )
-    return log_pb2.PartitionAppended(
-        topic=requested.topic,
-        partition=requested.partition,
-        base_offset=result.base_offset,
-        end_offset=result.end_offset,
-        log_append_time_ms=result.log_append_time_ms,
-        log_start_offset=result.log_start_offset,
-    )
+def add_appended(
+    response: log_pb2.ProduceResponse,
+    topic_partition: TopicPartition,
+    result: Result[PartitionAppended],
+) -> None:
+    """Add the result of one partition; in place, because a separate message would be copied."""
+    added = response.partitions.add()
+    added.topic, added.partition = topic_partition
+    if not isinstance(result, OttlaError):
+        added.base_offset = result.base_offset
+        added.end_offset = result.end_offset
+        added.log_append_time_ms = result.log_append_time_ms
+        added.log_start_offset = result.log_start_offset
+        return
+    added.error.CopyFrom(to_message(result))
+    added.base_offset = added.end_offset = added.log_start_offset = NO_OFFSET
+    added.log_append_time_ms = NO_TIMESTAMP_MS
+    if isinstance(result, RefusedBatchError):
+        for index, reason in result.records.items():
+            added.refused_records.add(index=index, reason=reason)
 
 
 # --- Fetch --------------------------------------------------------------------------

@@ -17,9 +17,10 @@ import asyncio
 import time
 from collections import deque
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 import grpc
+from msgspec import Struct
 
 from ottla.cluster.api.services import (
     PartitionToAppend,
@@ -30,9 +31,10 @@ from ottla.cluster.api.services import (
 from ottla.grpc_api import convert
 from ottla.grpc_api.admission import Reception
 from ottla.grpc_api.calls import StreamCall
-from ottla.grpc_api.structured import INLINE_BYTES_MAX, in_background
+from ottla.grpc_api.structured import in_background
 from ottla.grpc_common.streams import next_request
 from ottla.model.errors import RequestTimedOutError, ThrottlingQuotaExceededError
+from ottla.model.ids import TopicPartition
 from ottla.model.limits import (
     KAFKA_FRAME_BYTES_PER_S_MIN,
     KAFKA_FRAME_TIME_MIN_MS,
@@ -47,10 +49,12 @@ if TYPE_CHECKING:
     ProduceContext = grpc.aio.ServicerContext[log_pb2.ProduceRequest, log_pb2.ProduceResponse]
 
 
-class BegunProduce(NamedTuple):
+class BegunProduce(Struct, frozen=True):
     """A request whose batches were appended; its answer is outstanding."""
 
-    request: log_pb2.ProduceRequest
+    correlation_id: int
+    partitions: list[TopicPartition]
+    """Only the names, so that the memory of the request is freed."""
     pending: PendingProduce
     size_bytes: int
     arrived_s: float
@@ -60,10 +64,10 @@ class BegunProduce(NamedTuple):
         results = self.pending.results()
         if results is None:
             results = await self.pending.wait()
-        return log_pb2.ProduceResponse(
-            correlation_id=self.request.correlation_id,
-            partitions=map(convert.appended, self.request.partitions, results),
-        )
+        response = log_pb2.ProduceResponse(correlation_id=self.correlation_id)
+        for index, topic_partition in enumerate(self.partitions):
+            convert.add_appended(response, topic_partition, results[index])
+        return response
 
 
 async def begin_produce(
@@ -74,17 +78,22 @@ async def begin_produce(
     Waits only for what takes long to prepare, and then nothing is appended yet.
     """
     arrived_s = time.perf_counter()
-    structured_bytes = sum(
-        requested.ByteSize() for requested in request.partitions if requested.records
-    )
-    parts, size_bytes = await in_background(
-        structured_bytes, partial(_to_append, request, clock.wall_ms())
-    )
-    pending = await service.prepare_and_begin(
-        parts, acks=request.acks, timeout_ms=request.timeout_ms
-    )
+    structured_bytes = 0
+    for requested in request.partitions:
+        if requested.records:
+            structured_bytes += requested.ByteSize()
+    if structured_bytes:
+        translate = partial(_to_append, request, clock.wall_ms())
+        parts, size_bytes = await in_background(structured_bytes, translate)
+    else:
+        parts, size_bytes = _to_append(request, clock.wall_ms())
+    acks, timeout_ms = request.acks, request.timeout_ms
+    pending = service.begin_produce(parts, acks=acks, timeout_ms=timeout_ms)
+    if pending is None:
+        pending = await service.prepare_and_begin(parts, acks=acks, timeout_ms=timeout_ms)
+    partitions = [part.topic_partition for part in parts]
     size_bytes += structured_bytes
-    return BegunProduce(_without_records(request, size_bytes), pending, size_bytes, arrived_s)
+    return BegunProduce(request.correlation_id, partitions, pending, size_bytes, arrived_s)
 
 
 def _to_append(
@@ -103,20 +112,6 @@ def _to_append(
             convert.to_append(requested, batches, wall_ms=wall_ms, transaction=transaction)
         )
     return parts, size_bytes
-
-
-def _without_records(request: log_pb2.ProduceRequest, size_bytes: int) -> log_pb2.ProduceRequest:
-    """Let go of the bytes: only names are needed for the answer."""
-    if size_bytes > INLINE_BYTES_MAX:
-        # The memory of a message is freed as a whole.
-        names = log_pb2.ProduceRequest(correlation_id=request.correlation_id)
-        for requested in request.partitions:
-            names.partitions.add(topic=requested.topic, partition=requested.partition)
-        return names
-    for requested in request.partitions:
-        requested.ClearField("batches")
-        requested.ClearField("records")
-    return request
 
 
 def _cancel(task: asyncio.Task[None], _: object) -> None:
