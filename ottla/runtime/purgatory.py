@@ -1,7 +1,7 @@
 """Where requests wait: for an offset to be reached, or for their time to run out.
 
 An ``acks=all`` produce waits until the high watermark reaches the end of its batch; a long
-poll waits until one of its partitions holds more than it has read. Both are a *waiter*: some
+poll waits until one of its partitions has changed. Both are a *waiter*: some
 (key, threshold) pairs, of which one is enough, and a deadline.
 
     advance(key, 17)     wakes the waiters of ``key`` whose threshold is 17 or less
@@ -56,9 +56,12 @@ Done = Callable[[Outcome | OttlaError], None]
 class Waiter(Generic[K]):
     """Something that waits; for its owner a handle to cancel it by, and not to be changed."""
 
-    __slots__ = ("conditions", "deadline_ms", "done", "pending")
+    __slots__ = ("conditions", "deadline_ms", "done", "pending", "weight")
 
-    def __init__(self, conditions: Sequence[tuple[K, int]], deadline_ms: int, done: Done) -> None:
+    def __init__(
+        self, conditions: Sequence[tuple[K, int]], deadline_ms: int, done: Done, weight: int
+    ) -> None:
+        self.weight = weight
         self.conditions = conditions
         self.deadline_ms = deadline_ms
         self.done = done
@@ -101,19 +104,19 @@ class Purgatory(Generic[K]):
     # --- Waiting ------------------------------------------------------------------------
 
     def watch(
-        self, conditions: Iterable[tuple[K, int]], *, deadline_ms: int, done: Done
+        self, conditions: Iterable[tuple[K, int]], *, deadline_ms: int, done: Done, weight: int = 1
     ) -> Waiter[K]:
         """Call ``done`` when one of the conditions is reached or monotonic time has come.
 
         Each condition is a key and the least value that :meth:`advance` must report for it; no
-        two have the same key.
+        two have the same key. The waiter counts as ``weight`` waiters towards the limit.
         Raises :exc:`ThrottlingQuotaExceededError` if too many wait already.
         """
         if self._waiting >= self._waiters_max:
             raise ThrottlingQuotaExceededError(
                 f"{self._waiting} requests are waiting, as many as may; try again shortly"
             )
-        waiter = Waiter(tuple(conditions), deadline_ms, done)
+        waiter = Waiter(tuple(conditions), deadline_ms, done, weight)
         assert len(dict(waiter.conditions)) == len(waiter.conditions), f"a key twice in {waiter}"
         for key, threshold in waiter.conditions:
             queue = self._queues.get(key)
@@ -121,13 +124,15 @@ class Purgatory(Generic[K]):
                 queue = self._queues[key] = _Queue()
             self._entered += 1
             heappush(queue.heap, (threshold, self._entered, waiter))
-        self._waiting += 1
+        self._waiting += weight
         self._deadlines.setdefault(deadline_ms, {})[waiter] = None
         if self._timer is None or deadline_ms < self._timer_at_ms:
             self._set_timer()
         return waiter
 
-    async def wait(self, conditions: Iterable[tuple[K, int]], *, deadline_ms: int) -> Outcome:
+    async def wait(
+        self, conditions: Iterable[tuple[K, int]], *, deadline_ms: int, weight: int = 1
+    ) -> Outcome:
         """Wait until one of the conditions is reached, or until the deadline.
 
         Raises what :meth:`fail` was given, and what :meth:`watch` raises.
@@ -143,7 +148,7 @@ class Purgatory(Generic[K]):
             else:
                 future.set_result(outcome)
 
-        waiter = self.watch(conditions, deadline_ms=deadline_ms, done=wake)
+        waiter = self.watch(conditions, deadline_ms=deadline_ms, done=wake, weight=weight)
         try:
             return await future
         finally:
@@ -209,7 +214,7 @@ class Purgatory(Generic[K]):
     def _end(self, waiter: Waiter[K], *, woken_at: K | None) -> None:
         """Take a waiter out of everything but the heap of ``woken_at``."""
         waiter.pending = False
-        self._waiting -= 1
+        self._waiting -= waiter.weight
         same_time = self._deadlines[waiter.deadline_ms]
         del same_time[waiter]
         if not same_time:

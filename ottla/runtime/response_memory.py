@@ -112,15 +112,19 @@ class Reservation:
         """Whether other readers wait for the memory that this response holds."""
         return bool(self.held_bytes and self._pool.waiting)
 
-    def take(self, wanted_bytes: int) -> int:
-        """Reserve up to ``wanted_bytes`` more without waiting; return how many, possibly 0."""
+    def available(self, wanted_bytes: int) -> int:
+        """Return how many of ``wanted_bytes`` more may be reserved now, possibly 0."""
         pool = self._pool
         if pool.waiting:
             return 0
         free_bytes = (pool.bytes_max - pool.used_bytes) // self._copies + self.held_bytes
         share_bytes = free_bytes // _SHARES_OF_FREE_MEMORY - self.held_bytes
-        size_bytes = max(0, min(wanted_bytes, share_bytes))
-        self._add(size_bytes)
+        return min(wanted_bytes, share_bytes) if share_bytes > 0 and wanted_bytes > 0 else 0
+
+    def take(self, wanted_bytes: int) -> int:
+        """Reserve up to ``wanted_bytes`` more without waiting; return how many, possibly 0."""
+        size_bytes = self.available(wanted_bytes)
+        self.add(size_bytes)
         return size_bytes
 
     async def wait(self, size_bytes: int) -> None:
@@ -136,7 +140,7 @@ class Reservation:
 
         def grant() -> None:
             self._pool = pool
-            self._add(size_bytes)
+            self.add(size_bytes)
             granted.set()
 
         turn = (needed_bytes, grant)
@@ -161,7 +165,7 @@ class Reservation:
     def keep(self, size_bytes: int) -> None:
         """Hold exactly ``size_bytes``: what was reserved beyond that has not been needed."""
         pool = self._pool
-        self._add(size_bytes - self.held_bytes)
+        self.add(size_bytes - self.held_bytes)
         if not size_bytes:
             self._pool = self._memory.ordinary
         if pool.waiting:
@@ -181,6 +185,7 @@ class Reservation:
             self._memory.sending.pop(self, None)
             self.keep(0)
 
-    def _add(self, size_bytes: int) -> None:
+    def add(self, size_bytes: int) -> None:
+        """Reserve memory that :meth:`available` has allowed, with no ``await`` in between."""
         self.held_bytes += size_bytes
         self._pool.used_bytes += size_bytes * self._copies

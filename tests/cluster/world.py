@@ -276,7 +276,6 @@ class World:
         self.fetch = BrokerFetchService(
             self.replicas,
             reads=self.waiters.reads,
-            stable_reads=self.waiters.stable_reads,
             readers=self.readers,
             clock=self.clock,
             gate=self.gate,

@@ -216,6 +216,40 @@ class FetchStream(Protocol):
         """Stop; :meth:`responses` ends."""
 
 
+class FetchSession(Protocol):
+    """Partitions that are fetched again and again; a fetch costs nothing for the idle ones.
+
+    One fetch runs at a time, and only :meth:`close` may be called meanwhile.
+    """
+
+    def update(
+        self, partitions: Sequence[PartitionToFetch], forgotten: Sequence[TopicPartition] = ()
+    ) -> None:
+        """Add or move ``partitions``, then remove ``forgotten``. A fetch moves no position.
+
+        Raises :exc:`InvalidRequestError` if a size is negative.
+        """
+
+    async def fetch(
+        self,
+        *,
+        max_wait_ms: int,
+        min_bytes: int,
+        max_bytes: int,
+        response_bytes_max: int = ...,
+        waited: Callable[[float], None] = ...,
+        reservation: Reservation | None = None,
+    ) -> list[PartitionFetched | FetchFailed]:
+        """Like :meth:`FetchService.fetch`, but leaves out partitions with nothing new.
+
+        Those have no records and no error, and the offsets that the last result for them had.
+        Partitions that gave records are read last the next time, so that none starves.
+        """
+
+    def close(self) -> None:
+        """Forget all partitions; a fetch that waits returns."""
+
+
 class FetchService(Protocol):
     """Reads batches."""
 
@@ -241,6 +275,9 @@ class FetchService(Protocol):
             InvalidRequestError: too many partitions, one named twice, a number out of range.
             ThrottlingQuotaExceededError: too many requests are waiting, or no memory became free.
         """
+
+    def open_session(self) -> FetchSession:
+        """Open a session without partitions; the caller must close it."""
 
     def open_stream(
         self,

@@ -8,6 +8,7 @@ from ottla.cluster.partitions.commit_waiters import CommitWaiters
 from ottla.cluster.partitions.data_directory import DataDirectory
 from ottla.cluster.partitions.flusher import Flusher
 from ottla.cluster.partitions.log_starts import LogStarts
+from ottla.cluster.partitions.readers import Readers
 from ottla.model.errors import OttlaError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.runtime.clock import Clock
@@ -20,29 +21,25 @@ class Waiters(Struct, frozen=True):
 
     commits: CommitWaiters
     """Producers: woken when everything below their threshold is committed."""
-    reads: Purgatory[TopicPartition]
-    """Consumers: likewise, one record past where they are."""
-    stable_reads: Purgatory[TopicPartition]
-    """Consumers of committed records: likewise, by the last stable offset."""
+    reads: Readers
+    """Consumers: woken when one of their partitions changes."""
     deletions: Purgatory[TopicPartition]
     """Deletions of records: woken when everything below their threshold is gone for good."""
 
     @classmethod
     def none_yet(cls, clock: Clock) -> Waiters:
         """Return empty ones."""
-        return cls(CommitWaiters(clock), Purgatory(clock), Purgatory(clock), Purgatory(clock))
+        return cls(CommitWaiters(clock), Readers(clock), Purgatory(clock))
 
     def wake_readers(self, log: PartitionLog, high_watermark: Offset) -> None:
         """Wake the requests for what is committed by now."""
-        self.reads.advance(log.topic_partition, high_watermark)
-        if len(self.stable_reads):
-            stable_end = log.last_stable_offset(high_watermark)
-            self.stable_reads.advance(log.topic_partition, stable_end)
+        self.reads.committed(log, high_watermark)
 
     def fail_all_of(self, topic_partition: TopicPartition, reason: OttlaError) -> None:
         """Fail what waits for a partition that is not led here any more."""
-        for each in (self.commits, self.reads, self.stable_reads, self.deletions):
-            each.fail(topic_partition, reason)
+        self.commits.fail(topic_partition, reason)
+        self.deletions.fail(topic_partition, reason)
+        self.reads.changed(topic_partition)
 
     def fail_writers(self, reason: OttlaError) -> None:
         """Fail all requests that wait for a sync, because the disk is stalled."""
@@ -52,7 +49,6 @@ class Waiters(Struct, frozen=True):
     def refuse_readers(self, reason: OttlaError) -> None:
         """Fail all reads that wait, because the broker stops or is suspended."""
         self.reads.fail_all(reason)
-        self.stable_reads.fail_all(reason)
 
 
 class SharedParts(Struct, frozen=True, kw_only=True):

@@ -3,10 +3,10 @@
 Each partition of the stream has a *cursor*, which is in one of two places:
 
 * *ready*, a queue: something may be readable at its offset, or its partition has failed;
-* *idle*: everything committed was read. It waits in the purgatory for one record more and is
-  put back into the queue when that is committed.
+* *idle*: everything committed was read. It returns to the queue when its partition changes
+  (:mod:`ottla.cluster.partitions.readers`).
 
-A response takes from cursors in turn until it is full or credit is used up; a cursor that was read
+A response takes from cursors in turn until it is full or credit is used up; a cursor that has more
 goes to the end of the queue, so that a busy partition cannot starve the others. Waking costs
 nothing for partitions where nothing happens, however many the stream has.
 
@@ -20,50 +20,23 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import AsyncIterator, Sequence
-from contextlib import suppress
-from functools import partial
-from typing import Final
 
 from ottla.cluster.api.gate import Gate
 from ottla.cluster.api.services import FetchFailed, PartitionFetched, PartitionToFetch
+from ottla.cluster.partitions.readers import Readers, Watchlist
 from ottla.cluster.services.produce import check_partitions
-from ottla.cluster.services.reading import (
-    ConsumerReader,
-    FetchLimits,
-    ReadLimits,
-    partition_max_bytes,
-)
+from ottla.cluster.services.reading import ConsumerReader, Cursor, FetchLimits
 from ottla.model.errors import InvalidRequestError, OttlaError, ThrottlingQuotaExceededError
-from ottla.model.ids import Offset, TopicPartition
-from ottla.model.limits import FETCH_CREDIT_BYTES_MAX, PARTITIONS_PER_REQUEST_MAX
+from ottla.model.ids import TopicPartition
+from ottla.model.limits import (
+    FETCH_CREDIT_BYTES_MAX,
+    FETCH_WAIT_MAX_MS,
+    PARTITIONS_PER_REQUEST_MAX,
+)
 from ottla.runtime.clock import Clock
-from ottla.runtime.purgatory import Outcome, Purgatory, Waiter
 from ottla.runtime.response_memory import Reservation
 
-IDLE_CHECK_MS: Final = 60_000
-"""An idle cursor looks at its partition this often, in any case."""
-
 Fetched = PartitionFetched | FetchFailed
-
-
-class _Cursor:
-    """Where the stream is in one partition."""
-
-    __slots__ = ("is_ready", "is_removed", "max_bytes", "offset", "requested", "waiter")
-
-    def __init__(self, requested: PartitionToFetch) -> None:
-        self.requested = requested
-        self.offset = requested.offset
-        self.max_bytes = partition_max_bytes(requested.max_bytes)
-        self.is_ready = False
-        self.is_removed = False
-        self.waiter: Waiter[TopicPartition] | None = None
-
-    def end_of(self, fetched: PartitionFetched) -> Offset:
-        """Return up to where the cursor may read."""
-        if self.requested.read_committed:
-            return fetched.last_stable_offset
-        return fetched.high_watermark
 
 
 class BrokerFetchStream:
@@ -74,8 +47,7 @@ class BrokerFetchStream:
         reader: ConsumerReader,
         limits: FetchLimits,
         *,
-        reads: Purgatory[TopicPartition],
-        stable_reads: Purgatory[TopicPartition],
+        reads: Readers,
         clock: Clock,
         gate: Gate,
         reservation: Reservation | None = None,
@@ -84,16 +56,14 @@ class BrokerFetchStream:
         self._reservation = reservation
         self._reader = reader
         self._limits = limits
-        self._reads = reads
-        self._stable_reads = stable_reads
+        self._watchlist: Watchlist[Cursor] = Watchlist(reads)
         self._clock = clock
         self._gate = gate
-        self._cursors: dict[TopicPartition, _Cursor] = {}
-        self._ready: deque[_Cursor] = deque()
+        self._cursors: dict[TopicPartition, Cursor] = {}
+        self._ready: deque[Cursor] = deque()
         self._credit_bytes = 0
         self._credit_has_ended = False
         self._closed = False
-        self._changed = asyncio.Event()
 
     def __repr__(self) -> str:
         return (
@@ -115,11 +85,11 @@ class BrokerFetchStream:
             raise InvalidRequestError(
                 f"a stream reads at most {PARTITIONS_PER_REQUEST_MAX} partitions; open another"
             )
-        cursors = [_Cursor(requested) for requested in partitions]
+        cursors = [Cursor(requested, self._watchlist) for requested in partitions]
         self.remove(named)
         for cursor in cursors:
-            self._cursors[cursor.requested.topic_partition] = cursor
-            self._make_ready(cursor)
+            self._cursors[cursor.topic_partition] = cursor
+            self._watchlist.due[cursor] = None
 
     def remove(self, partitions: Sequence[TopicPartition]) -> None:
         """Stop reading these; unknown ones are ignored."""
@@ -127,6 +97,7 @@ class BrokerFetchStream:
             cursor = self._cursors.get(topic_partition)
             if cursor is not None:
                 self._drop(cursor)
+        self._watchlist.wake()
 
     def grant(self, credit_bytes: int) -> None:
         """Allow that many more bytes.
@@ -141,18 +112,17 @@ class BrokerFetchStream:
                 f"grant 0 or more, and at most {FETCH_CREDIT_BYTES_MAX} in all"
             )
         self._credit_bytes = total
-        self._changed.set()
+        self._watchlist.wake()
 
     def end_of_credit(self) -> None:
         """No more is granted: :meth:`responses` ends when what there is has been used up."""
         self._credit_has_ended = True
-        self._changed.set()
+        self._watchlist.wake()
 
     def close(self) -> None:
         """Stop; :meth:`responses` ends."""
         self._closed = True
         self.remove(list(self._cursors))
-        self._changed.set()
 
     # --- Reading ---
 
@@ -168,7 +138,7 @@ class BrokerFetchStream:
             ThrottlingQuotaExceededError: too many requests are waiting, or no memory became free.
         """
         stopping = asyncio.ensure_future(self._gate.wait_closing())
-        stopping.add_done_callback(lambda _: self._changed.set())
+        stopping.add_done_callback(lambda _: self._watchlist.wake())
         try:
             while not self._closed:
                 collected = await self._collect()
@@ -188,7 +158,6 @@ class BrokerFetchStream:
         size_bytes = 0
         deadline_ms: int | None = None
         while not (self._closed or self._gate.is_closing or self._is_used_up):
-            self._changed.clear()
             size_bytes += await self._fill(collected, size_bytes)
             if collected:
                 if deadline_ms is None:
@@ -209,93 +178,84 @@ class BrokerFetchStream:
         )
 
     async def _wait_change(self, deadline_ms: int | None) -> None:
-        wait_s = None if deadline_ms is None else (deadline_ms - self._clock.now_ms()) / 1000
-        with suppress(TimeoutError):
-            async with asyncio.timeout(wait_s):
-                await self._changed.wait()
+        if deadline_ms is None:
+            deadline_ms = self._clock.now_ms() + FETCH_WAIT_MAX_MS
+        # Each idle cursor counts as a waiting request, which bounds the memory of all streams.
+        idle = max(0, len(self._cursors) - len(self._ready))
+        await self._watchlist.wait(deadline_ms=deadline_ms, weight=idle)
 
     async def _fill(self, collected: list[Fetched], size_bytes: int) -> int:
         """Read once from each ready cursor, in turn; return how many bytes that gave."""
-        before = size_bytes
-        for _ in range(len(self._ready)):
-            if self._credit_bytes <= 0 or size_bytes >= self._limits.max_bytes or not self._ready:
+        if self._credit_bytes <= 0:
+            self._watchlist.is_woken = False  # Its watches stay due, and cost nothing meanwhile.
+            return 0
+        before, ready = size_bytes, self._ready
+        self._queue_due()
+        for _ in range(len(ready)):
+            if self._credit_bytes <= 0 or size_bytes >= self._limits.max_bytes:
                 break
-            cursor = self._ready.popleft()
+            cursor = ready.popleft()
             cursor.is_ready = False
             if cursor.is_removed:
                 continue
-            room_bytes = min(
-                cursor.max_bytes, self._limits.max_bytes - size_bytes, self._credit_bytes
-            )
-            limits = ReadLimits(room_bytes, size_bytes == 0, self._reservation)
-            fetched = await self._read(cursor, limits)
+            fetched = await self._read(cursor, size_bytes)
             if fetched is None:
                 if self._reservation is not None and not size_bytes:
                     self._reservation.release()
-                continue
-            if isinstance(fetched, FetchFailed) or fetched.records:
+            elif isinstance(fetched, FetchFailed):
                 collected.append(fetched)
-                size_bytes += self._account(cursor, fetched)
-                continue
-            # There may have been records of aborted transactions only.
-            cursor.offset = fetched.next_offset
-            if cursor.end_of(fetched) > cursor.offset:
-                # Its next batch is larger than the room left, so it comes first next time.
-                cursor.is_ready = True
-                self._ready.appendleft(cursor)
-                break
-            self._make_idle(cursor)
+            else:
+                if fetched.records:
+                    collected.append(fetched)
+                    size_bytes += len(fetched.records)
+                if not self._move(cursor, fetched):
+                    break
         return size_bytes - before
 
-    def _account(self, cursor: _Cursor, fetched: Fetched) -> int:
-        """Move the cursor past what was read, and pay for it with credit."""
-        if isinstance(fetched, FetchFailed):
-            return 0
-        size_bytes = len(fetched.records)
-        self._credit_bytes -= size_bytes
-        cursor.offset = fetched.next_offset
-        self._make_ready(cursor)
-        return size_bytes
+    def _queue_due(self) -> None:
+        for cursor in self._watchlist.take():
+            if not cursor.is_ready:
+                cursor.is_ready = True
+                self._ready.append(cursor)
 
-    async def _read(self, cursor: _Cursor, limits: ReadLimits) -> Fetched | None:
-        """Read at the cursor; ``None`` if the client moved or removed it meanwhile."""
+    def _move(self, cursor: Cursor, fetched: PartitionFetched) -> bool:
+        """Move the cursor past a read and pay for it; return whether the response has room left."""
+        self._credit_bytes -= len(fetched.records)
+        # Also without records: there may have been records of aborted transactions only.
+        cursor.offset = fetched.next_offset
+        end = fetched.last_stable_offset if cursor.read_committed else fetched.high_watermark
+        if end <= cursor.offset:
+            return True
+        cursor.is_ready = True
+        if not fetched.records:
+            # Its next batch is larger than the room left, so it comes first next time.
+            self._ready.appendleft(cursor)
+            return False
+        self._ready.append(cursor)
+        self._watchlist.is_woken = True
+        return True
+
+    async def _read(self, cursor: Cursor, size_bytes: int) -> Fetched | None:
+        """Read for a response of ``size_bytes``; ``None`` if the cursor was removed meanwhile."""
         try:
-            fetched = await self._reader.read(cursor.requested, cursor.offset, limits)
+            read = self._reader.read(
+                cursor.requested,
+                cursor.offset,
+                min(cursor.max_bytes, self._limits.max_bytes - size_bytes, self._credit_bytes),
+                minimum_one=size_bytes == 0,
+                reservation=self._reservation,
+            )
+            fetched = read if isinstance(read, PartitionFetched) else await read
         except ThrottlingQuotaExceededError:
             raise
         except OttlaError as error:
             if cursor.is_removed:
                 return None
             self._drop(cursor)
-            return FetchFailed(cursor.requested.topic_partition, error)
+            return FetchFailed(cursor.topic_partition, error)
         return None if cursor.is_removed else fetched
 
-    # --- Cursors ---
-
-    def _make_ready(self, cursor: _Cursor) -> None:
-        if not cursor.is_ready and not cursor.is_removed:
-            cursor.is_ready = True
-            self._ready.append(cursor)
-            self._changed.set()
-
-    def _make_idle(self, cursor: _Cursor) -> None:
-        cursor.waiter = self._waiters_of(cursor).watch(
-            ((cursor.requested.topic_partition, cursor.offset + 1),),
-            deadline_ms=self._clock.now_ms() + IDLE_CHECK_MS,
-            done=partial(self._woken, cursor),
-        )
-
-    def _waiters_of(self, cursor: _Cursor) -> Purgatory[TopicPartition]:
-        return self._stable_reads if cursor.requested.read_committed else self._reads
-
-    def _woken(self, cursor: _Cursor, outcome: Outcome | OttlaError) -> None:
-        del outcome  # whatever it is, reading shows it
-        cursor.waiter = None
-        self._make_ready(cursor)
-
-    def _drop(self, cursor: _Cursor) -> None:
+    def _drop(self, cursor: Cursor) -> None:
         cursor.is_removed = True
-        del self._cursors[cursor.requested.topic_partition]
-        if cursor.waiter is not None:
-            self._waiters_of(cursor).cancel(cursor.waiter)
-            cursor.waiter = None
+        del self._cursors[cursor.topic_partition]
+        self._watchlist.remove((cursor,))

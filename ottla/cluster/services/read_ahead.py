@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
+from collections.abc import Container
 from concurrent.futures import Executor
 from contextlib import suppress
 from typing import TypeAlias
@@ -46,6 +47,8 @@ class ReadAhead:
     ) -> None:
         self._kept_ms = kept_ms
         self._wanted: dict[_Place, _Wanted] = {}
+        self.places: Container[_Place] = self._wanted
+        """The partitions and offsets that are being read ahead, or have been."""
         self._unread: deque[_Place] = deque()
         self.room_bytes = bytes_max
 

@@ -4,6 +4,9 @@ What is in the page cache is read on the event loop, which takes microseconds. W
 stall all clients for as long as the disk takes, so the log says "would wait" and the same read is
 done again on a thread. A consumer that reads old data is slow; those who read the newest are not.
 
+The usual read, of a few batches from memory, is a plain function call. Only a read that needs more
+(the disk, memory for a large batch, reading ahead, skipping batches) continues as a coroutine.
+
 A consumer that allows it may read from a follower (KIP-392), up to the high watermark that the
 follower knows of. That comes a little later than the leader's, and it is the only difference:
 
@@ -19,7 +22,7 @@ beyond the end of the log  OFFSET_NOT_AVAILABLE: the follower is behind the repl
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import Executor
 from functools import partial
 from typing import Final, Self, TypeVar
@@ -29,6 +32,7 @@ from msgspec import Struct
 from ottla.cluster.api.services import PartitionFetched, PartitionToFetch
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.partitions.readers import Watch, Watchlist
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.cluster.replication.divergence import divergence
 from ottla.cluster.services.aborted_records import without_aborted
@@ -36,18 +40,19 @@ from ottla.cluster.services.read_ahead import ReadAhead
 from ottla.model.errors import (
     FencedLeaderEpochError,
     InvalidRequestError,
-    NotLeaderOrFollowerError,
     OffsetNotAvailableError,
     UnknownLeaderEpochError,
     UnknownTopicIdError,
 )
 from ottla.model.ids import BrokerId, LeaderEpoch, Offset
+from ottla.model.image import ClusterImage
 from ottla.model.limits import (
     FETCH_EMPTY_READS_MAX,
     FETCH_PARTITION_BYTES_DEFAULT,
     FETCH_RESPONSE_BYTES_DEFAULT,
     FETCH_RESPONSE_BYTES_MAX,
     FETCH_WAIT_MAX_MS,
+    READ_AHEAD_BYTES_MIN,
 )
 from ottla.model.replacing import replace
 from ottla.record.batch import HEADER_BYTES, without_inner_empty_batches
@@ -71,6 +76,40 @@ class ReadLimits(Struct, frozen=True):
     """The memory of the response, which may allow less, or make its first batch wait."""
 
 
+class _Position(Struct, frozen=True):
+    """A partition that may be read, and what is known before the log is read."""
+
+    partition: Partition
+    empty: PartitionFetched
+    """The result if nothing is read."""
+    end_offset: Offset
+    """Up to where the consumer may read."""
+    is_readable: bool
+    """Whether the log has to be read, be it only for the error of an offset outside of it."""
+
+    def fetched(
+        self, read: LogRead, size_bytes: int, aborted: Sequence[AbortedTransaction]
+    ) -> PartitionFetched:
+        """Count the ``size_bytes`` of a read, and return its result."""
+        empty = self.empty
+        if size_bytes:
+            self.partition.instruments.fetched(size_bytes)
+        return PartitionFetched(
+            empty.topic_partition,
+            empty.offset,
+            read.records,
+            Offset(read.next_offset) if read.next_offset > empty.offset else empty.offset,
+            empty.high_watermark,
+            empty.last_stable_offset,
+            empty.log_start_offset,
+            empty.timestamp_type,
+            empty.preferred_read_replica,
+            None,
+            aborted,
+            read.has_empty_batches,
+        )
+
+
 class ConsumerReader:
     """Reads from the partitions that this broker leads, or follows."""
 
@@ -86,22 +125,37 @@ class ConsumerReader:
         ``replicas`` says where else a reader might read; ``None``: nowhere.
         """
         self._partitions = partitions
+        self._hosted = partitions.partitions
         self._readers = readers
         self._ahead = ReadAhead()
         self._replicas = replicas
 
-    def committed_end(self, requested: PartitionToFetch) -> Offset:
-        """Return up to where consumers may read; raises what :meth:`read` raises."""
-        partition = self._find(requested)
-        end = partition.served_high_watermark if partition.is_leader else partition.high_watermark
-        return partition.log.last_stable_offset(end) if requested.read_committed else end
+    @property
+    def placement(self) -> ClusterImage | None:
+        """The metadata by which readers are sent to other replicas."""
+        return None if self._replicas is None else self._replicas.image
 
-    async def read(
-        self, requested: PartitionToFetch, offset: Offset, limits: ReadLimits
-    ) -> PartitionFetched:
-        """Read committed batches from ``offset``; does not wait if they are in memory.
+    def may_redirect(self, requested: PartitionToFetch) -> bool:
+        """Whether the progress of a follower alone can make it the reader's preferred replica."""
+        partition = self._hosted.get(requested.topic_partition)
+        if self._replicas is None or partition is None or not partition.is_leader:
+            return False
+        return bool(self._replicas.nearby(partition, requested.rack))
 
-        Nothing committed at ``offset`` yet gives an empty result.
+    def read(
+        self,
+        requested: PartitionToFetch,
+        offset: Offset,
+        max_bytes: int,
+        *,
+        minimum_one: bool,
+        reservation: Reservation | None = None,
+    ) -> PartitionFetched | Awaitable[PartitionFetched]:
+        """Read committed batches from ``offset``; the limits are those of :class:`ReadLimits`.
+
+        ``max_bytes`` below 1 means that there is no room. Returns the result, or an awaitable for
+        it that the caller must await at once. Nothing committed at ``offset`` yet gives an empty
+        result.
 
         Raises:
             UnknownTopicOrPartitionError, UnknownTopicIdError, NotLeaderOrFollowerError: not here.
@@ -115,83 +169,124 @@ class ConsumerReader:
         Where the reader's records differ from the log, or another replica is preferred and the
         reader goes there, the result has that and is empty.
         """
-        read = await self._read_now(requested, offset, limits)
-        if isinstance(read, PartitionFetched):
-            return read
-        reservation = limits.reservation
-        assert reservation is not None
-        try:
-            while isinstance(read, LogRead):
-                await reservation.wait(read.oversized_bytes)
-                # With all checks again: the leader may have changed meanwhile.
-                read = await self._read_now(requested, Offset(read.next_offset), limits)
-        finally:
-            if isinstance(read, LogRead) or not read.records:
-                reservation.release()
-        return replace(read, offset=offset)
+        position = self._position(requested, offset, has_room=minimum_one or max_bytes > 0)
+        if not position.is_readable:
+            return position.empty
+        partition = position.partition
+        read = None
+        has_grant = reservation is not None and minimum_one and reservation.held_bytes
+        if not has_grant and (partition, offset) not in self._ahead.places:
+            try:
+                read = partition.log.read(
+                    offset,
+                    max_bytes=reservation.available(max_bytes) if reservation else max_bytes,
+                    minimum_one=minimum_one and reservation is None,
+                    end_offset=position.end_offset,
+                    cached_only=True,
+                )
+            except DamagedLogError as error:
+                partition.damage_found(error)
+                raise
+        if (
+            read is not None
+            and not read.has_empty_batches
+            and 0 < (size_bytes := len(read.records)) < READ_AHEAD_BYTES_MIN
+        ):
+            aborted: Sequence[AbortedTransaction] | None = ()
+            if requested.read_committed:
+                aborted = partition.log.cached_aborted_transactions(
+                    start_offset=offset, end_offset=Offset(read.next_offset)
+                )
+            if aborted is not None and not (aborted and requested.without_aborted):
+                if reservation is not None:
+                    reservation.add(_allocated_bytes(read.records))
+                return position.fetched(read, size_bytes, aborted)
+        limits = ReadLimits(max_bytes, minimum_one, reservation)
+        return self._continue_read(requested, position, limits, read)
 
-    async def _read_now(
-        self, requested: PartitionToFetch, offset: Offset, limits: ReadLimits
-    ) -> PartitionFetched | LogRead:
-        """Read, or return the empty read of a first batch for which no memory is reserved yet."""
-        partition = self._find(requested)
+    def _position(
+        self, requested: PartitionToFetch, offset: Offset, *, has_room: bool
+    ) -> _Position:
+        """Make all checks of :meth:`read`."""
+        partition = self._hosted.get(requested.topic_partition)
+        is_leader = partition is not None and partition.is_leader
+        if partition is None or not is_leader:
+            partition = self._followed(requested)
+        # As numbers, for a UUID is compared in Python.
+        if requested.topic_id is not None and partition.topic_id.int != requested.topic_id.int:
+            raise _created_again(requested, partition)
         preferred: BrokerId | None = None
-        if partition.is_leader:
-            partition.check_leader_epoch(requested.leader_epoch)
-            high_watermark = partition.served_high_watermark
-            if self._replicas is not None and requested.rack:
+        if is_leader:
+            leader = partition.leader
+            if requested.leader_epoch is not None and requested.leader_epoch != leader.leader_epoch:
+                partition.check_leader_epoch(requested.leader_epoch)
+            high_watermark = leader.served_high_watermark
+            if high_watermark is None:
+                high_watermark = partition.served_high_watermark  # raises the reason
+            if requested.rack and self._replicas is not None:
                 preferred = self._replicas.preferred(partition, rack=requested.rack, offset=offset)
         else:
             _check_follower(partition, requested.leader_epoch, offset)
             high_watermark = partition.high_watermark
         log = partition.log
         last_stable_offset = log.last_stable_offset(high_watermark)
+        log_start_offset = log.log_start_offset
         diverging: EpochEnd | None = None
         if requested.last_fetched_epoch is not None and offset == requested.offset:
             diverging = divergence(
                 log, fetch_offset=offset, last_fetched_epoch=requested.last_fetched_epoch
             )
-        records: Buffer = b""
-        has_empty_batches = False
-        next_offset = offset
-        aborted: Sequence[AbortedTransaction] = ()
-        end_offset = last_stable_offset if requested.read_committed else high_watermark
-        stays = preferred is None or not requested.goes_to_preferred
-        if diverging is None and stays and not _gets_nothing(partition, offset, limits, end_offset):
-            read, aborted = await self._read_reserved(
-                partition, offset, limits, end_offset, requested
-            )
-            if read.oversized_bytes and limits.minimum_one and limits.reservation is not None:
-                return read
-            records, has_empty_batches = read.records, read.has_empty_batches
-            # Past what was asked for, even if a batch in the middle of which it lies is the last.
-            next_offset = Offset(max(offset, read.next_offset))
-        if records:
-            partition.instruments.fetched(len(records))
-        return PartitionFetched(
+        empty = PartitionFetched(
             partition.topic_partition,
             offset,
-            records,
-            next_offset,
+            b"",
+            offset,
             high_watermark,
             last_stable_offset,
-            log.log_start_offset,
+            log_start_offset,
             partition.settings.log.timestamp_type,
             preferred,
             diverging,
-            aborted,
-            has_empty_batches,
         )
+        end = last_stable_offset if requested.read_committed else high_watermark
+        stays = preferred is None or not requested.goes_to_preferred
+        gets_nothing = log_start_offset <= offset <= end and (offset == end or not has_room)
+        return _Position(partition, empty, end, diverging is None and stays and not gets_nothing)
+
+    async def _continue_read(
+        self,
+        requested: PartitionToFetch,
+        position: _Position,
+        limits: ReadLimits,
+        first: LogRead | None,
+    ) -> PartitionFetched:
+        """Finish a read that may have to wait; ``first`` is what the log gave without waiting."""
+        offset, reservation = position.empty.offset, limits.reservation
+        read, aborted = await self._read_reserved(requested, position, limits, first)
+        if not (read.oversized_bytes and limits.minimum_one and reservation is not None):
+            return position.fetched(read, len(read.records), aborted)
+        try:
+            while read.oversized_bytes:
+                await reservation.wait(read.oversized_bytes)
+                # With all checks again: the leader may have changed meanwhile.
+                position = self._position(requested, Offset(read.next_offset), has_room=True)
+                if not position.is_readable:
+                    return replace(position.empty, offset=offset)
+                read, aborted = await self._read_reserved(requested, position, limits, None)
+        finally:
+            if not read.records:
+                reservation.release()
+        return replace(position.fetched(read, len(read.records), aborted), offset=offset)
 
     async def _read_reserved(
         self,
-        partition: Partition,
-        offset: Offset,
-        limits: ReadLimits,
-        end_offset: Offset,
         requested: PartitionToFetch,
+        position: _Position,
+        limits: ReadLimits,
+        first: LogRead | None,
     ) -> tuple[LogRead, Sequence[AbortedTransaction]]:
         """Read as much as there is memory for without waiting, and reserve what was read."""
+        partition, offset = position.partition, position.empty.offset
         reservation, held_bytes = limits.reservation, 0
         if reservation is not None:
             # What a response without records holds has been granted for its first batch.
@@ -202,11 +297,9 @@ class ConsumerReader:
         aborted: Sequence[AbortedTransaction] = ()
         try:
             if requested.read_committed:
-                read, aborted = await self._read_committed(
-                    partition, offset, limits, end_offset, requested
-                )
+                read, aborted = await self._read_committed(requested, position, limits, first)
             else:
-                read = await self._read_log(partition, offset, limits, end_offset)
+                read = await self._read_log(partition, offset, limits, position.end_offset, first)
             held_bytes += _allocated_bytes(read.records)
         except DamagedLogError as error:
             partition.damage_found(error)
@@ -218,19 +311,19 @@ class ConsumerReader:
 
     async def _read_committed(
         self,
-        partition: Partition,
-        offset: Offset,
-        limits: ReadLimits,
-        end_offset: Offset,
         requested: PartitionToFetch,
+        position: _Position,
+        limits: ReadLimits,
+        first: LogRead | None,
     ) -> tuple[LogRead, Sequence[AbortedTransaction]]:
         """Read below the last stable offset, and find the aborted transactions in it.
 
         If they are to be left out and nothing else is there, read on.
         """
+        partition, offset = position.partition, position.empty.offset
         log = partition.log
         while True:
-            read = await self._read_log(partition, offset, limits, end_offset)
+            read = await self._read_log(partition, offset, limits, position.end_offset, first)
             if not read.records:
                 return read, ()
             end = Offset(read.next_offset)
@@ -245,14 +338,19 @@ class ConsumerReader:
             records = without_aborted(read.records, aborted)
             if records:
                 return replace(read, records=records), ()
-            offset = Offset(read.next_offset)
+            offset, first = Offset(read.next_offset), None
             await asyncio.sleep(0)
 
     async def _read_log(
-        self, partition: Partition, offset: Offset, limits: ReadLimits, end_offset: Offset
+        self,
+        partition: Partition,
+        offset: Offset,
+        limits: ReadLimits,
+        end_offset: Offset,
+        first: LogRead | None,
     ) -> LogRead:
         """Read past what compaction has emptied: kafka-go does not advance by empty batches."""
-        read = await self._read_segment(partition, offset, limits, end_offset)
+        read = await self._read_segment(partition, offset, limits, end_offset, first)
         reads = 1
         while (
             read.has_empty_batches
@@ -261,7 +359,7 @@ class ConsumerReader:
             and len(without_inner_empty_batches(read.records)) == HEADER_BYTES
         ):
             later = await self._read_segment(
-                partition, Offset(read.next_offset), limits, end_offset
+                partition, Offset(read.next_offset), limits, end_offset, None
             )
             if not later.records:
                 break
@@ -269,7 +367,12 @@ class ConsumerReader:
         return read
 
     async def _read_segment(
-        self, partition: Partition, offset: Offset, limits: ReadLimits, end_offset: Offset
+        self,
+        partition: Partition,
+        offset: Offset,
+        limits: ReadLimits,
+        end_offset: Offset,
+        first: LogRead | None,
     ) -> LogRead:
         read_log = partial(
             partition.log.read,
@@ -286,7 +389,7 @@ class ConsumerReader:
                     asyncio.create_task(asyncio.wait((reading,)))
                 )
         read = self._ahead.take(partition, offset, max_bytes=limits.max_bytes, end=end_offset)
-        read = read or read_log(cached_only=True)
+        read = first or read or read_log(cached_only=True)
         if read is None:
             threads = self._readers
             read = await self._on_reader_thread(partition, read_log)
@@ -300,39 +403,26 @@ class ConsumerReader:
         reading = asyncio.get_running_loop().run_in_executor(self._readers, read)
         return await partition.directory.unless_stalled(reading)
 
-    def _find(self, requested: PartitionToFetch) -> Partition:
-        partition = self._find_by_name(requested)
-        # As numbers, for a UUID is compared in Python.
-        if requested.topic_id is not None and partition.topic_id.int != requested.topic_id.int:
-            raise UnknownTopicIdError(
-                f"no topic has the id {requested.topic_id}; "
-                f"{requested.topic_partition.topic!r}, which had it, was created again and is "
-                f"{partition.topic_id} now; ask for metadata again"
-            )
-        return partition
-
-    def _find_by_name(self, requested: PartitionToFetch) -> Partition:
-        try:
-            return self._partitions.led(requested.topic_partition)
-        except NotLeaderOrFollowerError:
-            partition = self._partitions.partitions.get(requested.topic_partition)
-            if not requested.from_follower or partition is None or not partition.is_follower:
-                raise
-            assert partition.following is not None, partition
+    def _followed(self, requested: PartitionToFetch) -> Partition:
+        """Return a partition that is not led here, if the consumer may read from this follower."""
+        partition = self._hosted.get(requested.topic_partition)
+        if requested.from_follower and partition is not None and partition.following is not None:
             partition.following.is_read = True
             return partition
+        return self._partitions.led(requested.topic_partition)  # raises the reason
+
+
+def _created_again(requested: PartitionToFetch, partition: Partition) -> UnknownTopicIdError:
+    return UnknownTopicIdError(
+        f"no topic has the id {requested.topic_id}; "
+        f"{requested.topic_partition.topic!r}, which had it, was created again and is "
+        f"{partition.topic_id} now; ask for metadata again"
+    )
 
 
 def _allocated_bytes(records: Buffer) -> int:
     """Return the memory that records take: a view keeps all of what was read."""
-    return memoryview(records.obj).nbytes if isinstance(records, memoryview) else len(records)
-
-
-def _gets_nothing(partition: Partition, offset: Offset, limits: ReadLimits, end: Offset) -> bool:
-    """Whether there is nothing new, or no room: so it is with most of thousands of partitions."""
-    return partition.log.log_start_offset <= offset <= end and (
-        offset == end or not (limits.max_bytes or limits.minimum_one)
-    )
+    return memoryview(records.obj).nbytes if type(records) is memoryview else len(records)
 
 
 def _check_follower(partition: Partition, leader_epoch: LeaderEpoch | None, offset: Offset) -> None:
@@ -400,14 +490,33 @@ class FetchLimits(Struct, frozen=True, kw_only=True):
         )
 
 
-def partition_max_bytes(max_bytes: int) -> int:
-    """Return how much of one partition a response may hold; :exc:`InvalidRequestError` if < 0."""
-    if max_bytes < 0:
-        raise InvalidRequestError(
-            f"a partition's max_bytes is {max_bytes}; use 0 (which means "
-            f"{FETCH_PARTITION_BYTES_DEFAULT}) or more"
-        )
-    return max_bytes or FETCH_PARTITION_BYTES_DEFAULT
+class Cursor(Watch):
+    """Where a fetch or a stream is in one partition."""
+
+    __slots__ = ("end_offset", "is_ready", "is_removed", "max_bytes", "requested", "room_bytes")
+
+    def __init__(self, requested: PartitionToFetch, watchlist: Watchlist[Cursor]) -> None:
+        """Raises :exc:`InvalidRequestError` if the partition's ``max_bytes`` is negative."""
+        if requested.max_bytes < 0:
+            raise InvalidRequestError(
+                f"a partition's max_bytes is {requested.max_bytes}; use 0 (which means "
+                f"{FETCH_PARTITION_BYTES_DEFAULT}) or more"
+            )
+        self.watchlist = watchlist
+        self.requested = requested
+        self.topic_partition = requested.topic_partition
+        self.read_committed = requested.read_committed
+        self.offset = requested.offset
+        self.has_news = True
+        self.max_bytes = requested.max_bytes or FETCH_PARTITION_BYTES_DEFAULT
+        self.room_bytes = 0
+        """In a fetch: how much more the response may hold of this partition."""
+        self.end_offset = requested.offset
+        """In a fetch: up to where the partition was readable at the last read."""
+        self.is_ready = False
+        """In a stream: whether the cursor is queued to be read."""
+        self.is_removed = False
+        """In a stream: whether the partition has failed, or the client has moved or removed it."""
 
 
 class ReadReplicas:
@@ -423,15 +532,18 @@ class ReadReplicas:
         self._metadata = metadata
         self._broker_id = broker_id
 
-    def preferred(self, partition: Partition, *, rack: str, offset: Offset) -> BrokerId | None:
-        """Return where a reader in ``rack`` is to read from ``offset`` on; ``None``: here."""
-        if not rack:
-            return None
+    @property
+    def image(self) -> ClusterImage:
+        """The metadata that decisions are based on."""
+        return self._metadata.image
+
+    def nearby(self, partition: Partition, rack: str) -> list[BrokerId]:
+        """Return the serving in-sync followers in ``rack``; none if this broker is in it, too."""
         brokers = self._metadata.image.brokers
         me = brokers.get(self._broker_id)
-        if me is None or me.rack == rack:
-            return None
-        nearby = [
+        if not rack or me is None or me.rack == rack:
+            return []
+        return [
             broker_id
             for broker_id in sorted(partition.leader.isr - {self._broker_id})
             if broker_id in brokers
@@ -439,6 +551,10 @@ class ReadReplicas:
             and not brokers[broker_id].fenced
             and not brokers[broker_id].shutting_down
         ]
+
+    def preferred(self, partition: Partition, *, rack: str, offset: Offset) -> BrokerId | None:
+        """Return where a reader in ``rack`` is to read from ``offset`` on; ``None``: here."""
+        nearby = self.nearby(partition, rack)
         if not nearby:
             return None
         ends = partition.leader.statistics().follower_end_offsets

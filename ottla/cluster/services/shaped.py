@@ -18,6 +18,7 @@ from ottla.cluster.api.services import (
     ClientRate,
     FetchFailed,
     FetchService,
+    FetchSession,
     FetchStream,
     PartitionAppended,
     PartitionFetched,
@@ -149,6 +150,10 @@ class ShapedFetchService:
             await asyncio.sleep(wait_ms / 1000)
             waited(wait_ms / 1000)
         return results
+
+    def open_session(self) -> FetchSession:
+        """Only Kafka's protocol has sessions, and it throttles its clients itself."""
+        return self._inner.open_session()
 
     def open_stream(
         self,

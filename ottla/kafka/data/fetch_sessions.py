@@ -8,25 +8,26 @@
 
 The broker keeps what the reader requested and what it was last sent. A partition has changed if
 there are records or an error, or if its high watermark or log start differs from what was sent.
-Those that gave records go behind the others, so that a full answer does not always hold the same
-ones.
+The service reads only the partitions that may have changed, so a request costs nothing for others.
 
-A session belongs to the principal that began it. It ends when its reader ends it (epoch -1, or a
-full fetch that names it), when nothing is left in it, or when another needs its place and it was
-not used for a while. A reader whose session is gone gets an error and begins another, so losing one
-costs a round trip and nothing else; that is also what happens after a restart.
+A session belongs to the principal that began it, and serves one request at a time. It ends when its
+reader ends it (epoch -1, or a full fetch that names it), when nothing is left in it, when it grows
+beyond the limit of all sessions, or when another needs its place and it was not used for a while.
+A reader whose session is gone gets an error and begins another, so losing one costs a round trip
+and nothing else; that is also what happens after a restart.
 
 This machine touches nothing: time and the numbers of sessions come from its user.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Final, TypeAlias
-from uuid import UUID
+from collections.abc import Callable, Iterable, Mapping
+from typing import Final
 
 from msgspec import Struct
 
+from ottla.cluster.api.services import FetchFailed, PartitionFetched
+from ottla.kafka.data.fetch_partitions import Forgotten, Named, SessionReader, TopicKey
 from ottla.model.errors import (
     FetchSessionIdNotFoundError,
     FetchSessionTopicIdError,
@@ -38,10 +39,8 @@ from ottla.model.limits import (
     FETCH_SESSION_PARTITIONS_MAX,
     FETCH_SESSIONS_MAX,
 )
-from ottla.wire.messages.fetch import FetchPartition, PartitionData
-
-PartitionKey: TypeAlias = tuple[str | UUID, int]
-"""A topic's name, or its id from version 13 on, and a partition."""
+from ottla.model.replacing import replace
+from ottla.wire.messages.fetch import FetchPartition
 
 NO_SESSION: Final = 0
 FIRST_EPOCH: Final = 0
@@ -49,8 +48,6 @@ FIRST_EPOCH: Final = 0
 LAST_EPOCH: Final = -1
 """Ends one, and asks for none."""
 _EPOCH_MAX: Final = 2**31 - 1
-
-Answers: TypeAlias = Sequence[tuple[PartitionKey, PartitionData]]
 
 
 class SessionRequest(Struct, frozen=True, kw_only=True):
@@ -60,8 +57,8 @@ class SessionRequest(Struct, frozen=True, kw_only=True):
     epoch: int
     principal: str
     by_topic_id: bool
-    partitions: Mapping[PartitionKey, FetchPartition]
-    forgotten: Iterable[PartitionKey] = ()
+    partitions: Named
+    forgotten: Forgotten = ()
 
 
 class _Cached:
@@ -74,38 +71,41 @@ class _Cached:
         self.high_watermark = -1
         self.log_start_offset = -1
 
-    def has_updates(self, answer: PartitionData) -> bool:
-        """Compare an answer with the last one, and take note of it."""
-        changes = (
-            bool(answer.records)
-            or answer.error_code != 0
-            or answer.high_watermark != self.high_watermark
-            or answer.log_start_offset != self.log_start_offset
-            or answer.preferred_read_replica >= 0
-            or answer.diverging_epoch is not None
-        )
-        # After an error everything counts as changed.
-        self.high_watermark = -1 if answer.error_code else answer.high_watermark
-        self.log_start_offset = answer.log_start_offset
-        return changes
 
+class Session:
+    """One session. Its id is :data:`NO_SESSION` until its first response is complete."""
 
-class _Session:
-    __slots__ = ("by_topic_id", "epoch", "partitions", "principal", "session_id", "used_ms")
-
-    def __init__(self, session_id: int, request: SessionRequest, now_ms: int) -> None:
-        self.session_id = session_id
+    def __init__(self, request: SessionRequest) -> None:
+        self.session_id = NO_SESSION
         self.principal = request.principal
         self.by_topic_id = request.by_topic_id
-        self.epoch = FIRST_EPOCH + 1
-        self.used_ms = now_ms
-        self.partitions = {key: _Cached(requested) for key, requested in request.partitions.items()}
+        self.epoch = FIRST_EPOCH
+        self.used_ms = 0
+        self.is_busy = False
+        self.topics: dict[TopicKey, dict[int, _Cached]] = {}
+        self.partition_count = 0
+        self.reader: SessionReader | None = None
+        """Set by the handler; closed when the session ends."""
+
+    @property
+    def partitions(self) -> Named:
+        """All partitions, as they were last requested."""
+        return [
+            (key, [cached.requested for cached in partitions.values()])
+            for key, partitions in self.topics.items()
+        ]
 
     def check(self, request: SessionRequest) -> None:
+        """Raise unless the request is the next one of this session."""
         if request.epoch != self.epoch:
             raise InvalidFetchSessionEpochError(
                 f"fetch session {self.session_id} goes on at epoch {self.epoch}, and the request "
                 f"is of epoch {request.epoch}; begin another"
+            )
+        if self.is_busy:
+            raise InvalidFetchSessionEpochError(
+                f"fetch session {self.session_id} has not responded to its last request yet; wait "
+                "for the response, or begin another"
             )
         if request.by_topic_id != self.by_topic_id:
             raise FetchSessionTopicIdError(
@@ -114,51 +114,59 @@ class _Session:
             )
 
     def update(self, request: SessionRequest) -> None:
-        for key, requested in request.partitions.items():
-            cached = self.partitions.get(key)
-            if cached is None:
-                self.partitions[key] = _Cached(requested)
-            else:
-                cached.requested = requested
-        for key in request.forgotten:
-            self.partitions.pop(key, None)
+        """Add, move and forget partitions, and go on to the next epoch."""
+        for key, named in request.partitions:
+            if not named:
+                continue
+            partitions = self.topics.setdefault(key, {})
+            for requested in named:
+                if requested.partition in partitions:
+                    partitions[requested.partition].requested = requested
+                else:
+                    partitions[requested.partition] = _Cached(requested)
+                    self.partition_count += 1
+        for key, numbers in request.forgotten:
+            partitions = self.topics.get(key, {})
+            self.partition_count -= sum(partitions.pop(each, None) is not None for each in numbers)
+            if not partitions:
+                self.topics.pop(key, None)
         self.epoch = self.epoch + 1 if self.epoch < _EPOCH_MAX else 1
 
-    def changes(self, answers: Answers) -> list[tuple[PartitionKey, PartitionData]]:
-        changes = []
-        for key, answer in answers:
-            cached = self.partitions.get(key)
-            if cached is None:
-                continue  # forgotten by another request meanwhile
-            if cached.has_updates(answer):
-                changes.append((key, answer))
-            if answer.records:
-                self.partitions[key] = self.partitions.pop(key)
+    def changes(
+        self, results: Iterable[PartitionFetched | FetchFailed], keys: Mapping[str, TopicKey]
+    ) -> list[PartitionFetched | FetchFailed]:
+        """Return the results that the reader must get, and remember them as sent.
+
+        ``keys`` has the key of each topic by its name.
+        """
+        changes: list[PartitionFetched | FetchFailed] = []
+        by_name: dict[str, dict[int, _Cached]] = {}
+        for result in results:
+            name, number = result.topic_partition
+            if name not in by_name:
+                by_name[name] = self.topics[keys[name]]
+            cached = by_name[name][number]
+            if isinstance(result, FetchFailed):
+                cached.high_watermark = -1  # After an error everything counts as changed.
+            elif (
+                result.records
+                or result.high_watermark != cached.high_watermark
+                or result.log_start_offset != cached.log_start_offset
+                or result.preferred_read_replica is not None
+                or result.diverging is not None
+            ):
+                cached.high_watermark = result.high_watermark
+                cached.log_start_offset = result.log_start_offset
+            else:
+                continue
+            changes.append(result)
         return changes
 
-
-class SessionFetch:
-    """One fetch within a session, or without one."""
-
-    __slots__ = ("_finish", "partitions", "session_id")
-
-    def __init__(
-        self,
-        partitions: Mapping[PartitionKey, FetchPartition],
-        finish: Callable[[Answers, int], tuple[int, Answers]],
-        *,
-        session_id: int = NO_SESSION,
-    ) -> None:
-        self.partitions = partitions
-        """What to read, in this order."""
-        self.session_id = session_id
-        """For an answer without partitions. A reader that begins a session must get all
-        of them, so such an answer begins none."""
-        self._finish = finish
-
-    def finish(self, answers: Answers, now_ms: int) -> tuple[int, Answers]:
-        """Take the answer for each partition; return the session's id and what the reader gets."""
-        return self._finish(answers, now_ms)
+    def close_reader(self) -> None:
+        """Stop watching the partitions."""
+        if self.reader is not None:
+            self.reader.session.close()
+            self.reader = None
 
 
 class FetchSessions:
@@ -175,7 +183,7 @@ class FetchSessions:
         self._new_id = new_id
         self._sessions_max = sessions_max
         self._partitions_max = partitions_max
-        self._sessions: dict[int, _Session] = {}
+        self._sessions: dict[int, Session] = {}
         self._partition_count = 0
 
     def __len__(self) -> int:
@@ -186,12 +194,12 @@ class FetchSessions:
         """How many partitions all sessions have together."""
         return self._partition_count
 
-    def begin(self, request: SessionRequest, now_ms: int) -> SessionFetch:
-        """Find out what a fetch reads.
+    def begin(self, request: SessionRequest, now_ms: int) -> Session | None:
+        """Apply a request to its session, if it has or wants one; :meth:`release` must follow.
 
         Raises:
             FetchSessionIdNotFoundError: there is no such session of this principal.
-            InvalidFetchSessionEpochError: the session goes on at another epoch.
+            InvalidFetchSessionEpochError: the session goes on at another epoch, or is in use.
             FetchSessionTopicIdError: the session names topics in another way.
         """
         session = self._of(request)
@@ -199,51 +207,52 @@ class FetchSessions:
             if session is not None:
                 self._remove(session)
             if request.epoch == LAST_EPOCH:
-                return SessionFetch(request.partitions, _without_session)
-            return SessionFetch(
-                request.partitions, lambda answers, now_ms: self._create(request, answers, now_ms)
-            )
+                return None
+            session = Session(request)
+            session.update(replace(request, forgotten=()))
+            return session
         if session is None:
             raise _not_found(request.session_id)
         session.check(request)
-        before = len(session.partitions)
+        self._partition_count -= session.partition_count
         session.update(request)
-        self._partition_count += len(session.partitions) - before
-        if not session.partitions:
-            self._remove(session)
-            return SessionFetch({}, _without_session)
-        session.used_ms = now_ms
+        self._partition_count += session.partition_count
+        session.used_ms, session.is_busy = now_ms, True
         self._sessions[session.session_id] = self._sessions.pop(session.session_id)
-        return SessionFetch(
-            {key: cached.requested for key, cached in session.partitions.items()},
-            lambda answers, _: (session.session_id, session.changes(answers)),
-            session_id=session.session_id,
-        )
+        if not self._make_room(0, 0, now_ms):
+            self._remove(session)
+            raise _not_found(request.session_id)
+        if not session.topics:
+            self._remove(session)
+            session.session_id = NO_SESSION
+        return session
 
-    def _of(self, request: SessionRequest) -> _Session | None:
+    def finish(self, session: Session, now_ms: int) -> int:
+        """Return the id for a response with results. A new session gets one if there is room."""
+        is_new = session.session_id == NO_SESSION and session.topics
+        if is_new and self._make_room(1, session.partition_count, now_ms):
+            while session.session_id == NO_SESSION or session.session_id in self._sessions:
+                session.session_id = self._new_id()
+            session.used_ms = now_ms
+            self._sessions[session.session_id] = session
+            self._partition_count += session.partition_count
+        return session.session_id
+
+    def release(self, session: Session) -> None:
+        """End the request of :meth:`begin`, however it went."""
+        session.is_busy = False
+        if self._sessions.get(session.session_id) is not session:
+            session.close_reader()
+
+    def _of(self, request: SessionRequest) -> Session | None:
         session = self._sessions.get(request.session_id)
         if session is not None and session.principal != request.principal:
             return None
         return session
 
-    def _create(
-        self, request: SessionRequest, answers: Answers, now_ms: int
-    ) -> tuple[int, Answers]:
-        """Begin a session if there is room for it; return everything in any case."""
-        if not request.partitions or not self._make_room(len(request.partitions), now_ms):
-            return NO_SESSION, answers
-        session_id = self._new_id()
-        while session_id in self._sessions:
-            session_id = self._new_id()
-        session = _Session(session_id, request, now_ms)
-        session.changes(answers)
-        self._sessions[session_id] = session
-        self._partition_count += len(session.partitions)
-        return session_id, answers
-
-    def _make_room(self, partitions: int, now_ms: int) -> bool:
+    def _make_room(self, sessions: int, partitions: int, now_ms: int) -> bool:
         while (
-            len(self._sessions) >= self._sessions_max
+            len(self._sessions) + sessions > self._sessions_max
             or self._partition_count + partitions > self._partitions_max
         ):
             oldest = next(iter(self._sessions.values()), None)
@@ -252,14 +261,10 @@ class FetchSessions:
             self._remove(oldest)
         return True
 
-    def _remove(self, session: _Session) -> None:
+    def _remove(self, session: Session) -> None:
         del self._sessions[session.session_id]
-        self._partition_count -= len(session.partitions)
-
-
-def _without_session(answers: Answers, now_ms: int) -> tuple[int, Answers]:
-    del now_ms
-    return NO_SESSION, answers
+        self._partition_count -= session.partition_count
+        session.close_reader()
 
 
 def _not_found(session_id: int) -> OttlaError:

@@ -4,7 +4,7 @@ import pytest
 
 from ottla.cluster.api.services import PartitionToFetch
 from ottla.cluster.services.read_ahead import ReadAhead
-from ottla.cluster.services.reading import ConsumerReader, ReadLimits
+from ottla.cluster.services.reading import ConsumerReader
 from tests.cluster.replication.following import turns
 from tests.cluster.world import batch, until
 
@@ -103,6 +103,6 @@ async def test_consumer_stays_with_the_threads_once_it_has_waited_for_the_disk(
     if is_cold:
         world.disk.make_cold(partition.log.directory / f"{0:020d}.log")
     for offset in (0, 1):
-        await reader.read(requested, offset, ReadLimits(ROOM // 2, minimum_one=True))
+        await reader.read(requested, offset, ROOM // 2, minimum_one=True)
 
     assert (reader._ahead.on_thread(partition, 2) is not None) == is_cold

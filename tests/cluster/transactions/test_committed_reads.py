@@ -67,7 +67,7 @@ async def test_waiting_reader_is_woken_by_the_end_of_a_transaction(
 ) -> None:
     await world.written(b"a")
     reading = asyncio.create_task(read(world, max_wait_ms=60_000))
-    await until(lambda: len(world.waiters.stable_reads))
+    await until(lambda: len(world.waiters.reads))
 
     await world.end()
 
@@ -79,11 +79,11 @@ async def test_waiting_reader_sleeps_while_others_write_behind_an_open_transacti
 ) -> None:
     await world.written(b"a")
     reading = asyncio.create_task(read(world, max_wait_ms=60_000))
-    await until(lambda: len(world.waiters.stable_reads))
+    await until(lambda: len(world.waiters.reads))
 
     await world.appended(batch(b"plain"))
 
-    assert len(world.waiters.stable_reads) == 1
+    assert len(world.waiters.reads) == 1
     await world.end()
     await reading
 
@@ -155,7 +155,7 @@ async def test_stream_of_committed_records_goes_on_after_each_transaction(
     responses = stream.responses()
     await world.written(b"a")
     first = asyncio.ensure_future(anext(responses))
-    await until(lambda: len(world.waiters.stable_reads))
+    await until(lambda: len(world.waiters.reads))
 
     await world.end()
 

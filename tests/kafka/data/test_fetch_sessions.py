@@ -6,32 +6,36 @@ from collections.abc import Mapping
 
 import pytest
 
-from ottla.kafka.data.fetch_sessions import FetchSessions, PartitionKey, SessionRequest
+from ottla.cluster.api.services import FetchFailed, PartitionFetched
+from ottla.kafka.data.fetch_sessions import FetchSessions, SessionRequest
 from ottla.model.errors import (
     FetchSessionIdNotFoundError,
     FetchSessionTopicIdError,
     InvalidFetchSessionEpochError,
+    NotLeaderOrFollowerError,
 )
+from ottla.model.ids import TopicPartition
 from ottla.model.limits import FETCH_SESSION_EVICTED_AFTER_MS
-from ottla.wire.messages.fetch import EpochEndOffset, FetchPartition, PartitionData
+from ottla.model.replacing import replace
+from ottla.storage.log.leader_epochs import EpochEnd
+from ottla.wire.messages.fetch import FetchPartition
 from tests.cluster.world import batch
 from tests.kafka.data.server import DataServer
 
-A, B, C = ("web", 0), ("web", 1), ("logs", 0)
+A, B, C = TopicPartition("web", 0), TopicPartition("web", 1), TopicPartition("logs", 0)
 SESSION_NOT_FOUND, INVALID_EPOCH, TOPIC_ID_ERROR = 70, 71, 106
 NEVER_USED_SINCE_MS = FETCH_SESSION_EVICTED_AFTER_MS + 1
 
 
-def requested(*keys: PartitionKey, offset: int = 0) -> dict[PartitionKey, FetchPartition]:
+def requested(*keys: TopicPartition, offset: int = 0) -> dict[TopicPartition, FetchPartition]:
     return {key: FetchPartition(partition=key[1], fetch_offset=offset) for key in keys}
 
 
-def answer(high_watermark: int = 5, **fields: object) -> PartitionData:
-    return PartitionData(
-        high_watermark=high_watermark,
-        log_start_offset=0,
-        **fields,  # type: ignore[arg-type]
-    )
+def answer(**fields) -> PartitionFetched:
+    return replace(PartitionFetched(B, 5, b"", 5, 5, 5, 0), **fields)
+
+
+FAILED = FetchFailed(B, NotLeaderOrFollowerError("moved"))
 
 
 class Broker:
@@ -50,42 +54,38 @@ class Broker:
         self,
         session_id: int = 0,
         epoch: int = 0,
-        partitions: Mapping[PartitionKey, FetchPartition] | None = None,
+        partitions: Mapping[TopicPartition, FetchPartition] | None = None,
         *,
-        answers: Mapping[PartitionKey, PartitionData] | None = None,
-        forgotten: tuple[PartitionKey, ...] = (),
+        answers: Mapping[TopicPartition, PartitionFetched | FetchFailed] | None = None,
+        forgotten: tuple[TopicPartition, ...] = (),
         principal: str = "User:a",
         by_topic_id: bool = False,
-    ) -> tuple[int, list[PartitionKey]]:
+    ) -> tuple[int, list[TopicPartition]]:
         """Fetch, and return the session's id and the partitions that had changed."""
-        fetch = self.sessions.begin(
+        partitions = requested(A, B) if partitions is None else partitions
+        session = self.sessions.begin(
             SessionRequest(
                 session_id=session_id,
                 epoch=epoch,
                 principal=principal,
                 by_topic_id=by_topic_id,
-                partitions=requested(A, B) if partitions is None else partitions,
-                forgotten=forgotten,
+                partitions=[(key.topic, [each]) for key, each in partitions.items()],
+                forgotten=[(topic, [number]) for topic, number in forgotten],
             ),
             self.now_ms,
         )
-        results = [(key, (answers or {}).get(key) or answer()) for key in fetch.partitions]
-        told_id, told = fetch.finish(results, self.now_ms)
-        return told_id, [key for key, _ in told]
-
-    def reads(self, session_id: int, epoch: int) -> list[PartitionKey]:
-        """Return what the next fetch of a session reads, in its order."""
-        fetch = self.sessions.begin(
-            SessionRequest(
-                session_id=session_id,
-                epoch=epoch,
-                principal="User:a",
-                by_topic_id=False,
-                partitions={},
-            ),
-            self.now_ms,
-        )
-        return list(fetch.partitions)
+        if session is None:
+            return 0, list(partitions)
+        self.offsets = {
+            TopicPartition(topic, each.partition): each.fetch_offset
+            for topic, named in session.partitions
+            for each in named
+        }
+        results = [(answers or {}).get(key) or answer(topic_partition=key) for key in self.offsets]
+        changes = session.changes(results, {topic: topic for topic in session.topics})
+        session_id = self.sessions.finish(session, self.now_ms)
+        self.sessions.release(session)
+        return session_id, [each.topic_partition for each in changes]
 
 
 @pytest.fixture
@@ -197,14 +197,14 @@ def test_what_is_as_it_was_is_not_reported_again(broker: Broker) -> None:
     [
         answer(high_watermark=6),
         answer(records=b"batch"),
-        answer(error_code=6),
+        FAILED,
         answer(preferred_read_replica=2),
-        answer(diverging_epoch=EpochEndOffset(epoch=1, end_offset=3)),
-        PartitionData(high_watermark=5, log_start_offset=2),
+        answer(diverging=EpochEnd(1, 3)),
+        answer(log_start_offset=2),
     ],
     ids=["high watermark", "records", "error", "replica", "epoch", "log start"],
 )
-def test_what_changed_is_reported(broker: Broker, changed: PartitionData) -> None:
+def test_what_changed_is_reported(broker: Broker, changed) -> None:
     session_id, _ = broker.fetch()
 
     assert broker.fetch(session_id, 1, {}, answers={B: changed}) == (session_id, [B])
@@ -212,7 +212,7 @@ def test_what_changed_is_reported(broker: Broker, changed: PartitionData) -> Non
 
 def test_what_comes_after_an_error_is_reported(broker: Broker) -> None:
     session_id, _ = broker.fetch()
-    broker.fetch(session_id, 1, {}, answers={B: answer(high_watermark=-1, error_code=6)})
+    broker.fetch(session_id, 1, {}, answers={B: FAILED})
 
     assert broker.fetch(session_id, 2, {}) == (session_id, [B])
 
@@ -220,34 +220,17 @@ def test_what_comes_after_an_error_is_reported(broker: Broker) -> None:
 def test_a_reader_moves_on_in_the_partitions_that_it_names(broker: Broker) -> None:
     session_id, _ = broker.fetch()
 
-    fetch = broker.sessions.begin(
-        SessionRequest(
-            session_id=session_id,
-            epoch=1,
-            principal="User:a",
-            by_topic_id=False,
-            partitions=requested(B, offset=5),
-        ),
-        0,
-    )
+    broker.fetch(session_id, 1, requested(B, offset=5))
 
-    assert [(key, part.fetch_offset) for key, part in fetch.partitions.items()] == [(A, 0), (B, 5)]
+    assert broker.offsets == {A: 0, B: 5}
 
 
 def test_partitions_come_and_go(broker: Broker) -> None:
     session_id, _ = broker.fetch()
 
     assert broker.fetch(session_id, 1, requested(C), forgotten=(A,)) == (session_id, [C])
-    assert broker.reads(session_id, 2) == [B, C]
+    assert list(broker.offsets) == [B, C]
     assert broker.sessions.partition_count == 2
-
-
-def test_what_gave_records_goes_behind_the_others(broker: Broker) -> None:
-    session_id, _ = broker.fetch(partitions=requested(A, B, C))
-
-    broker.fetch(session_id, 1, {}, answers={A: answer(records=b"batch")})
-
-    assert broker.reads(session_id, 2) == [B, C, A]
 
 
 # --- Bounds -----------------------------------------------------------------------------------
@@ -291,6 +274,15 @@ def test_sessions_are_bounded_by_their_partitions_too() -> None:
     broker.fetch()
 
     assert broker.fetch()[0] == 0
+
+
+def test_a_session_that_grows_beyond_the_limit_ends() -> None:
+    broker = Broker(partitions_max=2)
+    session_id, _ = broker.fetch()
+
+    with pytest.raises(FetchSessionIdNotFoundError):
+        broker.fetch(session_id, 1, requested(C))
+    assert (len(broker.sessions), broker.sessions.partition_count) == (0, 0)
 
 
 # --- Through the handler ------------------------------------------------------------------------

@@ -1,0 +1,142 @@
+"""Tells consumers' requests which of their partitions have changed.
+
+A fetch, a fetch session or a stream has a :class:`Watchlist`, with a :class:`Watch` for each of its
+partitions. A watch is *armed*, *due*, or both::
+
+    armed ── the partition changes ──► due ── Watchlist.take ──► armed, and the reader reads
+
+A reader reads only the partitions that are due, so an idle partition costs nothing. Watches are
+armed before they are read, so no change is missed while a read waits for the disk. A change disarms
+them, so a reader that is slow or gone costs a partition one notification, not one per round.
+
+The first change wakes the reader. It runs after the round that made the change, and finds all
+partitions of that round due.
+
+Everything that changes the result of a read must be reported here: a new high watermark to
+:meth:`Readers.committed`; another role, another log start or a truncation to
+:meth:`Readers.changed`. The last stable offset changes only together with one of these.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any, Generic, TypeVar
+
+from ottla.model.errors import OttlaError, ThrottlingQuotaExceededError
+from ottla.model.ids import Offset, TopicPartition
+from ottla.runtime.clock import Clock
+from ottla.runtime.purgatory import Purgatory
+from ottla.storage.log.log import PartitionLog
+
+
+class Watch:
+    """One reader's position in one partition. Subclasses set all attributes."""
+
+    __slots__ = ("has_news", "offset", "read_committed", "topic_partition", "watchlist")
+
+    watchlist: Watchlist[Any]
+    topic_partition: TopicPartition
+    read_committed: bool
+    offset: Offset
+    """Where the next read starts."""
+    has_news: bool
+    """Set by every change of the partition, and cleared by :meth:`Watchlist.take`."""
+
+
+W = TypeVar("W", bound=Watch)
+
+
+class Readers(Purgatory["Watchlist[Any]"]):
+    """The readers of one broker: their armed watches, and the requests that wait for one."""
+
+    def __init__(self, clock: Clock) -> None:
+        super().__init__(clock)
+        self.armed: dict[TopicPartition, dict[Watch, None]] = {}
+        """Only this module changes it."""
+
+    def committed(self, log: PartitionLog, high_watermark: Offset) -> None:
+        """Report a new high watermark.
+
+        A ``read_committed`` reader sleeps on until the last stable offset passes its position.
+        """
+        topic_partition = log.topic_partition
+        if topic_partition not in self.armed:
+            return
+        stable_end: Offset | None = None
+        for watch in self.armed.pop(topic_partition):
+            watchlist = watch.watchlist
+            watch.has_news = True
+            watchlist.due[watch] = None
+            if watchlist.is_woken:
+                continue
+            if watch.read_committed:
+                if stable_end is None:
+                    stable_end = log.last_stable_offset(high_watermark)
+                if stable_end <= watch.offset:
+                    self.armed.setdefault(topic_partition, {})[watch] = None
+                    continue
+            watchlist.wake()
+
+    def changed(self, topic_partition: TopicPartition) -> None:
+        """Report any other change that a read of the partition would show."""
+        for watch in self.armed.pop(topic_partition, ()):
+            watch.has_news = True
+            watch.watchlist.due[watch] = None
+            watch.watchlist.wake()
+
+
+class Watchlist(Generic[W]):
+    """The watches of one reader. A watch joins the list by being put into :attr:`due`."""
+
+    __slots__ = ("_readers", "due", "is_woken")
+
+    def __init__(self, readers: Readers) -> None:
+        self._readers = readers
+        self.due: dict[W, None] = {}
+        """The watches whose partitions are to be read, in this order."""
+        self.is_woken = False
+        """Whether :meth:`wake` was called since the last :meth:`take`."""
+
+    def take(self) -> Iterable[W]:
+        """Arm the watches that are due and return them; the caller must read their partitions."""
+        taken, self.due = self.due, {}
+        self.is_woken = False
+        armed = self._readers.armed
+        for watch in taken:
+            watch.has_news = False
+            if watch.topic_partition in armed:
+                armed[watch.topic_partition][watch] = None
+            else:
+                armed[watch.topic_partition] = {watch: None}
+        return taken
+
+    def remove(self, watches: Iterable[W]) -> None:
+        """Stop watching these partitions."""
+        armed, due = self._readers.armed, self.due
+        for watch in watches:
+            if watch in due:
+                del due[watch]
+            if watch.topic_partition in armed and watch in (others := armed[watch.topic_partition]):
+                del others[watch]
+                if not others:
+                    del armed[watch.topic_partition]
+
+    def wake(self) -> None:
+        """End the current :meth:`wait`, or else the next one."""
+        self.is_woken = True
+        self._readers.advance(self, 1)
+
+    async def wait(self, *, deadline_ms: int, weight: int = 1) -> None:
+        """Wait until woken, until the deadline, or until the broker stops serving.
+
+        Raises :exc:`ThrottlingQuotaExceededError` if too many wait already. This reader counts as
+        ``weight`` of them.
+        """
+        if self.is_woken:
+            return
+        try:
+            await self._readers.wait(((self, 1),), deadline_ms=deadline_ms, weight=weight)
+        except ThrottlingQuotaExceededError:
+            raise
+        except OttlaError:
+            pass  # The caller finds the gate closed.

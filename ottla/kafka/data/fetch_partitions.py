@@ -1,0 +1,129 @@
+"""The partitions of a ``Fetch``, translated from Kafka's messages to the service's values.
+
+The service knows topics by name, and requests from version 13 on name them by id. A session keeps
+its translation, and its session of the service, until an id changes its meaning or the reader
+changes an option that applies to all partitions.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Container, Sequence
+from typing import NamedTuple, TypeAlias
+from uuid import UUID
+
+from ottla.cluster.api.services import FetchService, PartitionToFetch
+from ottla.model.ids import LeaderEpoch, Offset, TopicId, TopicPartition
+from ottla.model.image import ClusterImage
+from ottla.wire.messages.fetch import FetchPartition
+
+TopicKey: TypeAlias = str | UUID
+"""A topic's name, or its id from version 13 on."""
+Named: TypeAlias = Sequence[tuple[TopicKey, Collection[FetchPartition]]]
+Forgotten: TypeAlias = Sequence[tuple[TopicKey, Sequence[int]]]
+
+
+class ReadOptions(NamedTuple):
+    """The fields of a request that apply to all its partitions."""
+
+    read_committed: bool
+    from_follower: bool
+    rack: str
+
+
+def name_of(key: TopicKey, image: ClusterImage) -> str | None:
+    """Return the name of a topic; ``None`` for an unknown id."""
+    return image.topic_names.get(TopicId(key)) if isinstance(key, UUID) else key
+
+
+class Translation:
+    """The topics of one request or one session."""
+
+    __slots__ = ("_image", "keys", "names", "options", "unknown")
+
+    def __init__(self, options: ReadOptions, image: ClusterImage) -> None:
+        self.options = options
+        self._image = image
+        self.names: dict[TopicKey, str | None] = {}
+        """In the order of the request."""
+        self.keys: dict[str, TopicKey] = {}
+        """The reverse of :attr:`names`."""
+        self.unknown: dict[TopicKey, dict[int, None]] = {}
+        """The partitions of topics whose ids are unknown; the service is not asked for them."""
+
+    def advance(self, image: ClusterImage) -> bool:
+        """Translate by ``image`` from now on, unless it changes a name; return whether not."""
+        if image.topic_names is not self._image.topic_names and any(
+            name_of(key, image) != name for key, name in self.names.items()
+        ):
+            return False
+        self._image = image
+        return True
+
+    def add(self, named: Named) -> list[PartitionToFetch]:
+        """Translate partitions; of one that is named twice, the last entry counts."""
+        read_committed, from_follower, rack = self.options
+        wanted: dict[TopicPartition, PartitionToFetch] = {}
+        for given, partitions in named:
+            if not partitions:
+                continue
+            name = self.names[given] = name_of(given, self._image)
+            if name is None:
+                numbers = self.unknown.setdefault(given, {})
+                numbers.update({each.partition: None for each in partitions})
+                continue
+            key = self.keys.setdefault(name, given)  # always one object, which compares quickly
+            topic_id = TopicId(key) if isinstance(key, UUID) else None
+            for each in partitions:
+                topic_partition = TopicPartition(name, each.partition)
+                epoch, last_epoch = each.current_leader_epoch, each.last_fetched_epoch
+                wanted[topic_partition] = PartitionToFetch(
+                    topic_partition,
+                    Offset(each.fetch_offset),
+                    each.partition_max_bytes if each.partition_max_bytes > 0 else 1,
+                    None if epoch < 0 else LeaderEpoch(epoch),
+                    from_follower,
+                    rack,
+                    goes_to_preferred=True,
+                    read_committed=read_committed,
+                    last_fetched_epoch=None if last_epoch < 0 else LeaderEpoch(last_epoch),
+                    topic_id=topic_id,
+                )
+        return list(wanted.values())
+
+    def forget(self, forgotten: Forgotten, remaining: Container[TopicKey]) -> list[TopicPartition]:
+        """Translate partitions that leave a session, which keeps the topics ``remaining``."""
+        gone: list[TopicPartition] = []
+        for key, numbers in forgotten:
+            if (name := self.names.get(key)) is not None:
+                gone += [TopicPartition(name, number) for number in numbers]
+            elif key in self.unknown:
+                for number in numbers:
+                    self.unknown[key].pop(number, None)
+        for key, _ in forgotten:
+            if key not in remaining:
+                self.unknown.pop(key, None)
+                if (name := self.names.pop(key, None)) is not None:
+                    del self.keys[name]
+        return gone
+
+
+class SessionReader:
+    """The session of the service that stands behind one of Kafka's."""
+
+    __slots__ = ("session", "translation")
+
+    def __init__(
+        self, service: FetchService, partitions: Named, options: ReadOptions, image: ClusterImage
+    ) -> None:
+        self.translation = Translation(options, image)
+        self.session = service.open_session()
+        self.session.update(self.translation.add(partitions))
+
+    def is_current(self, options: ReadOptions, image: ClusterImage) -> bool:
+        """Whether the partitions were translated as they would be now."""
+        return options == self.translation.options and self.translation.advance(image)
+
+    def update(self, named: Named, forgotten: Forgotten, remaining: Container[TopicKey]) -> None:
+        """Apply an incremental request, after which the session has the topics ``remaining``."""
+        translation = self.translation
+        self.session.update(translation.add(named), translation.forget(forgotten, remaining))
