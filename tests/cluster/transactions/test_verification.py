@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -49,6 +50,16 @@ async def test_coordinator_is_asked_once_in_a_transaction(world: TransactionalWo
         await world.written(sequence=sequence)
 
     assert world.coordinator.requested == 1
+
+
+async def test_first_batch_of_a_transaction_needs_no_thread(world: TransactionalWorld) -> None:
+    unusable = ThreadPoolExecutor(1)
+    unusable.shutdown()
+    asyncio.get_running_loop().set_default_executor(unusable)
+
+    await world.written()
+
+    assert world.log_end() == 1
 
 
 async def test_no_coordinator_is_asked_about_batches_outside_of_transactions(
