@@ -54,6 +54,7 @@ class Forks:
         self._root = root
         self._failures = []
         self._functions = defaultdict(list)
+        gc.unfreeze()  # the collector does not list what was frozen after the collection of tests
         for function in gc.get_objects():
             if type(function) is FunctionType:
                 code = function.__code__
