@@ -13,6 +13,7 @@ from ottla.model.errors import (
     BrokerNotAvailableError,
     InvalidRequestError,
     NotLeaderOrFollowerError,
+    ThrottlingQuotaExceededError,
     UnknownTopicOrPartitionError,
 )
 from ottla.model.ids import Offset, TopicPartition
@@ -286,6 +287,37 @@ async def test_more_partitions_than_a_request_may_name_are_refused(reader: Reade
         reader.stream.add(some("b"))
 
 
+async def test_idle_partitions_count_towards_the_limit_of_waiting_requests(
+    world: World, reader: Reader
+) -> None:
+    world.waiters.reads._waiters_max = 2
+    reader.stream.grant(PLENTY)
+    reader.stream.add([PartitionToFetch(tp, Offset(0)) for tp in (WEB_0, WEB_1)])
+    assert await reader.is_silent()
+    another = Reader(world)
+    another.stream.grant(PLENTY)
+    another.read_from(0)
+
+    with pytest.raises(ThrottlingQuotaExceededError):
+        await another.next()
+
+
+async def test_what_is_committed_while_there_is_no_credit_comes_with_the_next(
+    world: World, reader: Reader
+) -> None:
+    reader.stream.grant(len(batch()))
+    reader.read_from(0)
+    await world.appended()
+    await reader.next()
+    for _ in range(2):
+        assert await reader.is_silent()
+        await world.appended()
+
+    reader.stream.grant(PLENTY)
+
+    assert await reader.offsets() == {"web-0": [1, 2]}
+
+
 # --- Collecting -----------------------------------------------------------------------------
 
 
@@ -356,7 +388,7 @@ async def test_closed_stream_leaves_nothing_behind(world: World, reader: Reader)
 
     reader.stream.close()
 
-    assert (waiting, len(world.waiters.reads)) == (2, 0)
+    assert (waiting, len(world.waiters.reads), world.waiters.reads.armed) == (2, 0, {})
     with pytest.raises(StopAsyncIteration):
         await reader.next()
 

@@ -17,6 +17,7 @@ from ottla.model.ids import Offset, TopicPartition
 from ottla.model.limits import MIB
 from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
+from ottla.replication.follower import LeaderDiverged
 from ottla.runtime.response_memory import ResponseMemory
 from ottla.storage.format import segment_file
 from ottla.storage.log.log import PartitionLog
@@ -26,7 +27,7 @@ from tests.cluster.world import DIRECTORY, ME, OTHER, BusyReaders, NoPartitionFe
 from tests.kafka.data.server import FETCH_NEWEST, DataServer, begun, context
 
 NOT_LEADER, NOT_AUTHORIZED, INVALID_EPOCH, FENCED_EPOCH = 6, 29, 71, 74
-UNKNOWN_TOPIC_ID = 100
+OFFSET_NOT_AVAILABLE, UNKNOWN_TOPIC_ID = 78, 100
 
 
 class Consumer:
@@ -111,7 +112,10 @@ async def enforce(server, *rules):
 
 
 class Copier(NoPartitionFetcher):
-    """Leaves the files of removed segments where they are."""
+    """Leaves the files of removed segments where they are, and never finishes a truncation."""
+
+    def cut(self, cut):
+        pass
 
     def remove_later(self, removed, delay_ms):
         pass
@@ -359,6 +363,17 @@ async def test_a_followers_records_and_log_start_are_noticed(racks):
     )
 
     assert (await consumer.fetch())[0].log_start_offset == 1
+
+
+async def test_a_followers_truncation_is_noticed(racks):
+    await racks.world.follow()
+    racks.world.receive(b"a", high_watermark=0)
+    consumer = await Consumer(racks, "orders").idle_at({0: 0})
+
+    following = racks.world.partition("orders").following
+    following.step(LeaderDiverged(generation=following.next_generation - 1, epoch=1, end_offset=0))
+
+    assert (await consumer.fetch())[0].error_code == OFFSET_NOT_AVAILABLE
 
 
 async def test_a_followers_new_epoch_is_noticed(racks):
