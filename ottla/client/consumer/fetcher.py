@@ -29,7 +29,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import random
-from collections import deque
+from collections import OrderedDict
 from collections.abc import Coroutine
 from typing import Any, Final
 
@@ -103,7 +103,8 @@ class Fetcher:
         self._settings = settings
         self._streams: dict[int, FetchStream] = {}
         self._stream_of: dict[PartitionReader, FetchStream] = {}
-        self._turns: deque[PartitionReader] = deque()
+        self._turns: OrderedDict[PartitionReader, None] = OrderedDict()
+        # Only those that may have records to hand out, so that idle partitions cost nothing.
         self._blocked: set[PartitionReader] = set()
         self._failures: dict[PartitionReader, int] = {}
         self._damaged: dict[PartitionReader, int] = {}
@@ -147,15 +148,13 @@ class Fetcher:
     def add(self, partition: TopicPartition, *, begin: int | None = None) -> PartitionReader:
         """Read a partition, from ``begin`` (earliest or latest) or else by the policy."""
         reader = self.readers[partition] = PartitionReader(partition, self._settings)
-        self._turns.append(reader)
         self.positions.find(reader, begin=begin)
         return reader
 
     def withhold(self, reader: PartitionReader) -> None:
         """Hand out nothing of a partition, whatever the application says, and fetch no more."""
-        if not reader.is_withheld:
-            reader.is_withheld = True
-            self._turns.remove(reader)
+        reader.is_withheld = True
+        self._turns.pop(reader, None)
         reader.drop_buffer()
         self.route(reader)
 
@@ -163,15 +162,13 @@ class Fetcher:
         """Hand out a partition that was withheld, if it is still read."""
         if self.readers.get(reader.topic_partition) is reader:
             reader.is_withheld = False
-            self._turns.append(reader)
             self.route(reader)
             self._tell()
 
     def remove(self, partition: TopicPartition) -> None:
         """Read a partition no more."""
         reader = self.readers.pop(partition)
-        if not reader.is_withheld:
-            self._turns.remove(reader)
+        self._turns.pop(reader, None)
         self.positions.forget(reader)
         self._blocked.discard(reader)
         self._failures.pop(reader, None)
@@ -201,7 +198,8 @@ class Fetcher:
     def pause(self, reader: PartitionReader) -> None:
         """Hand out nothing of a partition, and fetch no more of it."""
         reader.is_paused = True
-        paused_bytes = sum(each.buffered_bytes for each in self._turns if each.is_paused)
+        self._turns.pop(reader, None)
+        paused_bytes = sum(each.buffered_bytes for each in self.readers.values() if each.is_paused)
         if paused_bytes > self._settings.prefetch_bytes // 2:
             reader.drop_buffer()
         self.route(reader)
@@ -209,6 +207,7 @@ class Fetcher:
     def resume(self, reader: PartitionReader) -> None:
         """Go on where the pause began."""
         reader.is_paused = False
+        self._give_turn(reader)
         self.route(reader)
         self._tell()
 
@@ -221,9 +220,9 @@ class Fetcher:
         taken: dict[TopicPartition, list[ConsumerRecord]] = {}
         left = records_max
         for _ in range(len(self._turns)):
-            reader = self._turns[0]
-            self._turns.rotate(-1)
+            reader = next(iter(self._turns))
             records = self._take_from(reader, left)
+            self._end_turn(reader)
             if records:
                 taken[reader.topic_partition] = records
                 left -= len(records)
@@ -235,12 +234,12 @@ class Fetcher:
     def take_one(self) -> ConsumerRecord | None:
         """Return one record that is in memory; a partition keeps its turn for a whole batch."""
         for _ in range(len(self._turns)):
-            reader = self._turns[0]
-            if not reader.is_paused and (record := reader.take_next()) is not None:
+            reader = next(iter(self._turns))
+            if (record := reader.take_next()) is not None:
                 return record
             records = self._take_from(reader, 1)
             if self._has_freed or not records:
-                self._turns.rotate(-1)
+                self._end_turn(reader)
             self._replenish_if_freed()
             if records:
                 return records[0]
@@ -256,7 +255,7 @@ class Fetcher:
         if not self._blocked:
             return
         stuck = [each for each in self._blocked if not each.has_buffered and not each.is_silent]
-        is_all = len(stuck) == sum(not each.is_paused for each in self._turns)
+        is_all = len(stuck) == sum(not each.is_silent for each in self.readers.values())
         for reader in stuck:
             if is_all or not reader.is_error_raised:
                 reader.is_error_raised = True
@@ -267,9 +266,16 @@ class Fetcher:
         """Wait until there may be records, positions or errors that were not there before."""
         await self._updates.wait()
 
+    def _give_turn(self, reader: PartitionReader) -> None:
+        """Let a partition take turns if it has something to hand out; it keeps a place it has."""
+        if reader.has_buffered and not reader.is_silent:
+            self._turns[reader] = None
+
+    def _end_turn(self, reader: PartitionReader) -> None:
+        self._turns.pop(reader, None)
+        self._give_turn(reader)
+
     def _take_from(self, reader: PartitionReader, records_max: int) -> list[ConsumerRecord]:
-        if reader.is_paused:
-            return []
         buffered_bytes = reader.buffered_bytes
         records = reader.take(records_max)
         self._has_freed |= reader.buffered_bytes != buffered_bytes
@@ -319,7 +325,7 @@ class Fetcher:
 
     def metadata_updated(self) -> None:
         """Leaders may have moved."""
-        for reader in list(self._turns):
+        for reader in [each for each in self.readers.values() if not each.is_withheld]:
             if reader in self._timers and self._has_newer_leader(reader):
                 self._timers.pop(reader).cancel()
             self.route(reader)
@@ -346,7 +352,7 @@ class Fetcher:
 
     def _position_found(self, reader: PartitionReader) -> None:
         failures = self._failures.get(reader, 0)
-        if failures > 1:
+        if failures > 1 and reader.blocked_by is None:
             # Found before, and still the broker refused to read there.
             self._back_off(reader, failures - 1)
         else:
@@ -448,6 +454,7 @@ class Fetcher:
             else:
                 stream.replenish(self._share_bytes())
             self._take_name(reader, fetched)
+        self._give_turn(reader)
         self._tell()
 
     def _received_damaged(
@@ -580,7 +587,7 @@ class Fetcher:
     def _tell(self) -> None:
         """Wake the waiters for changes."""
         self._updates.set()
-        self._updates = asyncio.Event()
+        self._updates.clear()
 
     def _task_ended(self, task: asyncio.Task[Any]) -> None:
         self._tasks.discard(task)

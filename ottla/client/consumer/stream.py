@@ -109,9 +109,12 @@ class FetchStream:
         Not before a quarter is missing: otherwise every batch taken would cost a message. A debt
         is paid on top, because the batch that made it is counted where it is held.
         """
-        held_bytes = sum(reader.buffered_bytes for reader in self.readers.values())
-        room_bytes = share_bytes - held_bytes - max(0, self.credit_bytes)
-        if room_bytes >= max(1, share_bytes // 4):
+        grant_bytes_min = max(1, share_bytes // 4)
+        room_bytes = share_bytes - max(0, self.credit_bytes)
+        if room_bytes < grant_bytes_min:
+            return  # the usual case, decided without a look at every partition
+        room_bytes -= sum(reader.buffered_bytes for reader in self.readers.values())
+        if room_bytes >= grant_bytes_min:
             granted_bytes = room_bytes - min(0, self.credit_bytes)
             self.credit_bytes += granted_bytes
             self._new_credit_bytes += granted_bytes
