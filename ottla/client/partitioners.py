@@ -15,7 +15,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Sequence
 from functools import lru_cache
-from struct import unpack_from
+from struct import Struct
 
 Partitioner = Callable[[bytes | None, Sequence[int], Sequence[int]], int]
 """``partitioner(key, all_partitions, available_partitions) -> partition``, as in kafka-python and
@@ -33,6 +33,12 @@ _MULTIPLIER = 0x5BD1E995
 _MASK = 0xFFFFFFFF
 
 
+@lru_cache(maxsize=KEY_BYTES_REMEMBERED_MAX)
+def _words(count: int) -> Struct:
+    """Return the format of so many 32-bit words; looking it up is cheaper than spelling it."""
+    return Struct(f"<{count}I")
+
+
 def murmur2(data: bytes) -> int:
     """Return the 32-bit MurmurHash2 of ``data``, unsigned, with the seed the Java client uses.
 
@@ -42,13 +48,11 @@ def murmur2(data: bytes) -> int:
     length = len(data)
     words = length >> 2
     h = _SEED ^ length
-    for word in unpack_from(f"<{words}I", data):
+    for word in _words(words).unpack_from(data):
         k = (word * _MULTIPLIER) & _MASK
-        k = ((k ^ (k >> 24)) * _MULTIPLIER) & _MASK
-        h = ((h * _MULTIPLIER) & _MASK) ^ k
-    tail = data[words << 2 :]
-    if tail:
-        h = ((h ^ int.from_bytes(tail, "little")) * _MULTIPLIER) & _MASK
+        h = ((h * _MULTIPLIER) ^ ((k ^ (k >> 24)) * _MULTIPLIER)) & _MASK
+    if length & 3:
+        h = ((h ^ int.from_bytes(data[words << 2 :], "little")) * _MULTIPLIER) & _MASK
     h = ((h ^ (h >> 13)) * _MULTIPLIER) & _MASK
     return h ^ (h >> 15)
 

@@ -235,8 +235,8 @@ class ProducerSettings(ConnectionSettings):
     """``gzip``, ``snappy``, ``lz4`` or ``zstd``; ``None`` or ``none``: as they are."""
 
     linger_ms: float = 5
-    """How long a batch that is not full waits for more records. Kafka's default since 4.0;
-    ``send_and_wait`` does not wait for it."""
+    """How long a batch that is not full waits for more records; newer batches are sent with it.
+    Kafka's default since 4.0; ``send_and_wait`` does not wait for it."""
 
     batch_size: int = 64 * KIB
     """A batch is sent once it holds about so many bytes before compression; a larger record

@@ -394,6 +394,7 @@ class FakeLogService(log_pb2_grpc.LogServicer):
     ) -> None:
         async for request in requests:
             await self.broker.intake.wait()
+            self.cluster.calls["ProduceRequest"] += 1
             self.cluster.acks_asked.add(request.acks)
             self.cluster.patience_asked_ms.add(request.timeout_ms)
             response = log_pb2.ProduceResponse(correlation_id=request.correlation_id)

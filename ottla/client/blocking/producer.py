@@ -80,7 +80,7 @@ class DeliveryHandle(RecordHandle):
             forks.check_usable()
             thread = LoopThread.acquire()
             try:
-                thread.call(wait_for_outcome(self.batch), timeout_s=timeout_s)
+                thread.call(wait_for_outcome(self), timeout_s=timeout_s)
             finally:
                 thread.release()
 

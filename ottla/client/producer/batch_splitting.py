@@ -88,6 +88,7 @@ def _part(
     part.parts = parts
     part.first_index = batch.first_index + begin
     part.record_count = len(records)
+    part.size_bytes = builder.size_bytes
     # What is behind it has to wait, as behind any batch that is sent again.
     part.failures = 1
     if batch.producer_id >= 0:

@@ -16,6 +16,7 @@ from __future__ import annotations
 import asyncio
 from bisect import bisect_right
 from collections.abc import Callable, Generator
+from contextlib import suppress
 from typing import NamedTuple, Self
 
 from ottla.model.errors import OttlaError, RefusedBatchError
@@ -81,6 +82,7 @@ class ProducerBatch:
         "first_index",
         "is_abandoned",
         "is_due",
+        "is_urgent",
         "listeners",
         "may_be_appended",
         "outcome",
@@ -91,7 +93,9 @@ class ProducerBatch:
         "record_count",
         "reserved_bytes",
         "serial",
+        "size_bytes",
         "topic_partition",
+        "waiters",
         "was_sent",
     )
 
@@ -115,6 +119,8 @@ class ProducerBatch:
         """What it counts against ``buffer_memory``."""
         self.record_count = 0
         """Set when the batch is closed."""
+        self.size_bytes = 0
+        """Before compression; set when the batch is closed."""
         self.payload: bytes | None = None
         """From sealing on: what is sent, and sent again."""
         self.producer_id = -1
@@ -124,6 +130,8 @@ class ProducerBatch:
         """How often sending it did not end with an answer that settles it."""
         self.is_due = False
         """Whether it is to be sent although it is not full."""
+        self.is_urgent = False
+        """Whether it is due and must not wait for the response to an earlier request."""
         self.was_sent = False
         """Whether a broker may have it, under its present sequence number."""
         self.is_abandoned = False
@@ -137,6 +145,8 @@ class ProducerBatch:
         self.outcome: Outcome | None = None
         self.listeners: list[Callable[[], object]] = []
         """Called once when there is an outcome."""
+        self.waiters: list[asyncio.Future[None]] = []
+        """One for each task that waits for the outcome, so that each can be cancelled alone."""
 
     def number(self, *, producer_id: int, producer_epoch: int, base_sequence: int) -> None:
         """Give the batch the numbers by which a broker recognises it."""
@@ -159,15 +169,19 @@ class ProducerBatch:
         return self.payload
 
     def complete(self, outcome: Outcome) -> None:
-        """Settle the batch; the callbacks are called."""
+        """Settle the batch: call the listeners, then wake the waiting tasks."""
         assert self.outcome is None, "a batch has one outcome"
         self.outcome = outcome
         # Who keeps the handles of a million records should not keep the records.
         self.builder = None
         self.payload = None
-        listeners, self.listeners = self.listeners, []
-        for listener in listeners:
+        for listener in self.listeners:
             listener()
+        self.listeners.clear()
+        for waiter in self.waiters:
+            if not waiter.done():
+                waiter.set_result(None)
+        self.waiters.clear()
 
     def __repr__(self) -> str:
         state = "open" if self.builder and not self.record_count else "closed"
@@ -222,8 +236,15 @@ class RecordHandle:
         self._timestamp_ms = timestamp_ms
 
     def __await__(self) -> Generator[object, None, RecordMetadata]:
-        if self.batch.outcome is None:
-            yield from wait_for_outcome(self.batch).__await__()
+        batch = self.batch
+        if batch.outcome is None:
+            waiter = asyncio.get_running_loop().create_future()
+            batch.waiters.append(waiter)
+            try:
+                yield from waiter
+            finally:
+                if batch.outcome is None:
+                    batch.waiters.remove(waiter)
         return self.result()
 
     @property
@@ -240,18 +261,18 @@ class RecordHandle:
 
         Raises :exc:`asyncio.InvalidStateError` while neither has happened.
         """
-        first_index, outcome = self._outcome()
-        if isinstance(outcome, OttlaError):
-            # Raised for every record of the batch: without this, each adds to one traceback.
-            raise outcome.with_traceback(None)
+        first_index, outcome = 0, self.batch.outcome
+        if not isinstance(outcome, Appended):
+            first_index, outcome = self._outcome()
+            if isinstance(outcome, OttlaError):
+                # Raised for every record of the batch: without this, each adds to one traceback.
+                raise outcome.with_traceback(None)
         base_offset, log_append_time_ms = outcome
         topic, partition = self.batch.topic_partition
-        return RecordMetadata(
-            topic,
-            partition,
-            base_offset + self._index - first_index if base_offset >= 0 else -1,
-            log_append_time_ms if log_append_time_ms >= 0 else self._timestamp_ms,
-        )
+        offset = base_offset + self._index - first_index if base_offset >= 0 else -1
+        timestamp_ms = log_append_time_ms if log_append_time_ms >= 0 else self._timestamp_ms
+        # Half the cost of calling the class.
+        return tuple.__new__(RecordMetadata, (topic, partition, offset, timestamp_ms))
 
     def exception(self) -> OttlaError | None:
         """Return what the delivery failed with, ``None`` if it succeeded.
@@ -289,19 +310,7 @@ class RecordHandle:
         return f"<{type(self).__name__} {self._index} of {self.batch!r}>"
 
 
-async def wait_for_outcome(batch: ProducerBatch) -> None:
-    """Wait until the batch has an outcome."""
-    if batch.outcome is not None:
-        return  # since another thread looked
-    waiter = asyncio.get_running_loop().create_future()
-
-    def wake() -> None:
-        if not waiter.done():
-            waiter.set_result(None)
-
-    batch.listeners.append(wake)
-    try:
-        await waiter
-    finally:
-        if batch.outcome is None:
-            batch.listeners.remove(wake)
+async def wait_for_outcome(handle: RecordHandle) -> None:
+    """Wait until the record is settled, whether it was acknowledged or has failed."""
+    with suppress(OttlaError):
+        await handle

@@ -153,8 +153,10 @@ class Producer:
         session = self._usable()
         accumulator = session.accumulator
         queues = accumulator.topic(topic) or await session.load_topic(topic)
-        key = to_bytes("key", key, self._key_serializer)
-        value = to_bytes("value", value, self._value_serializer)
+        if type(key) is not bytes or self._key_serializer is not None:
+            key = to_bytes("key", key, self._key_serializer)
+        if type(value) is not bytes or self._value_serializer is not None:
+            value = to_bytes("value", value, self._value_serializer)
         if headers:
             headers = checked_headers(headers)
         if timestamp_ms is None:
@@ -258,7 +260,7 @@ class Producer:
         """Send a record and wait until it is acknowledged; return its place in the log.
 
         Its batch does not linger: it goes as soon as the tasks that are ready have run, so that
-        what they send goes with it.
+        what they send goes with it. If a request to its broker is under way, it goes with the next.
 
         Raises what :meth:`send` raises, and what awaiting the handle raises:
             DeliveryTimeoutError: not acknowledged within ``delivery_timeout_ms``.
@@ -272,7 +274,7 @@ class Producer:
             partition=partition,
             timestamp_ms=timestamp_ms,
         )
-        if self._session is not None:
+        if self._session is not None and not handle.batch.is_due:
             self._session.send_soon(handle)
         return await handle
 

@@ -23,6 +23,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import random
+import threading
 from collections.abc import Coroutine
 from typing import Any, Final
 
@@ -31,6 +32,7 @@ from ottla.client.connections import Connections
 from ottla.client.errors import AccessDeniedError, error_of_task
 from ottla.client.metadata import MetadataCache
 from ottla.client.producer.accumulator import Accumulator
+from ottla.client.producer.delivery import ProducerBatch
 from ottla.client.producer.partition_queue import PartitionQueue
 from ottla.client.producer.stream import ProduceStream
 from ottla.client.settings import ProducerSettings
@@ -76,8 +78,10 @@ class Sender:
         self._leaving: set[PartitionQueue] = set()
         self._tasks: set[asyncio.Task[Any]] = set()
         self._timer: asyncio.TimerHandle | None = None
+        self._timer_ms = 0.0
         self._random = random.SystemRandom()
         self._loop = asyncio.get_running_loop()
+        self._loop_thread_id = threading.get_ident()
         self._is_woken = False
 
     def spawn(self, work: Coroutine[Any, Any, object], *, name: str) -> None:
@@ -88,9 +92,20 @@ class Sender:
 
     def wake(self) -> None:
         """Have :meth:`step` run soon. May be called on any thread."""
-        if not self._is_woken:
-            self._is_woken = True
+        if self._is_woken:
+            return
+        self._is_woken = True
+        if threading.get_ident() == self._loop_thread_id:
+            self._loop.call_soon(self.step)  # saves three system calls
+        else:
             self._loop.call_soon_threadsafe(self.step)
+
+    def send_soon(self, batch: ProducerBatch) -> None:
+        """End the lingering of a batch: it goes with the next request to its leader."""
+        with self._accumulator.lock:
+            queue = self._accumulator.make_due_now(batch)
+            if queue is not None:
+                self._route(queue)
 
     def step(self) -> None:
         """Do what has become possible or necessary."""
@@ -155,9 +170,14 @@ class Sender:
 
     def _route(self, queue: PartitionQueue) -> None:
         """Offer a queue to the stream of its leader, unless something must happen before."""
-        if queue.is_offered or not queue.can_send():
+        if not queue.can_send():
             return
-        if queue.retry_at_ms > self._loop.time() * 1000:
+        if queue.is_offered:
+            assert queue.leader is not None, "it was offered to its leader's stream"
+            if queue.is_urgent():
+                self._streams[queue.leader.broker_id].hurry()
+            return
+        if queue.retry_at_ms and queue.retry_at_ms > self._loop.time() * 1000:
             return
         leader = self._metadata.snapshot.leader_of(queue.topic_partition)
         if leader is None:
@@ -313,11 +333,19 @@ class Sender:
                 self._route_now(queue)
 
     def _set_timer(self, next_ms: float | None) -> None:
+        """Have :meth:`step` run at ``next_ms`` or earlier: an early step sets the timer again."""
+        if next_ms is None:
+            return
         if self._timer is not None:
+            if self._timer_ms <= next_ms:
+                return
             self._timer.cancel()
-            self._timer = None
-        if next_ms is not None:
-            self._timer = self._loop.call_at(next_ms / 1000, self.step)
+        self._timer_ms = next_ms
+        self._timer = self._loop.call_at(next_ms / 1000, self._timer_expired)
+
+    def _timer_expired(self) -> None:
+        self._timer = None
+        self.step()
 
     def _task_ended(self, task: asyncio.Task[Any]) -> None:
         self._tasks.discard(task)

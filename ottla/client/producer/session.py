@@ -184,9 +184,7 @@ class ProducerSession(Generic[Handle]):
 
     def send_soon(self, handle: RecordHandle) -> None:
         """Do not let the batch of a record linger."""
-        with self.accumulator.lock:
-            self.accumulator.make_due_now(handle.batch)
-        self._sender.wake()
+        self._sender.send_soon(handle.batch)
 
     async def flush(self) -> None:
         """Wait until everything appended so far is settled."""

@@ -6,8 +6,11 @@ thing that goes wrong with it as a whole; what was not answered then is of unkno
 sender opens another stream. A partition that has another leader by then can be taken back before:
 whatever this broker still answers for it does not count any more.
 
-Nothing is written ahead: a request is put together from what is ready at the moment when the
-stream can take one. So batches keep filling while the broker, or the network, is busy.
+The stream works in *rounds*. A request is put together from what is ready at the moment when it can
+be written, and an idle stream writes at once. While a request is unanswered, batches that are not
+full keep filling, and go together when the response arrives, or after ``ROUND_WAIT_MAX_MS``: a
+message costs client and broker far more than a record. Urgent batches (full, retried or flushed)
+do not wait, so bulk data is pipelined.
 """
 
 from __future__ import annotations
@@ -44,17 +47,22 @@ SLOW_ANSWER_MS: Final = 500
 """An answer that takes longer may never come: time to ask another broker who leads now. Disks that
 take so long to sync are rare, and asking is cheap."""
 
+ROUND_WAIT_MAX_MS: Final = 100
+"""How long an unanswered request holds back the next one. Longer than the round trip to a busy
+broker, which more requests would only slow down; it bounds the delay that a distant broker, or one
+stalled partition, adds to other records."""
+
 _ENTRY_BYTES: Final = 32
 """Tags and lengths of one partition in a request, at most; its name comes on top."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class SentRequest:
     """A request that has no answer yet."""
 
     correlation_id: int
     sent_ms: float
-    batches: tuple[tuple[PartitionQueue, ProducerBatch], ...]
+    batches: list[tuple[PartitionQueue, ProducerBatch]]
     taken_back: set[PartitionQueue] = field(default_factory=set)
     """Partitions whose answer does not count."""
 
@@ -98,16 +106,27 @@ class ProduceStream:
         self._lock = lock
         self._answered = answered
         self._doubted = doubted
-        self._wake = asyncio.Event()
+        self._loop = asyncio.get_running_loop()
+        self._idle_writer: asyncio.Future[None] | None = None
+        self._round_timer: asyncio.TimerHandle | None = None
+        self._is_hurried = False
+        self._acks = settings.required_acks
+        self._patience_ms = max(1, int(settings.request_timeout_ms * BROKER_PATIENCE))
         self._correlation_id = 0
         self._tasks = StreamTasks(connection.address)
 
     def offer(self, queue: PartitionQueue) -> None:
-        """Send what the queue has, as soon as possible."""
+        """Send what the queue has with the next request."""
         assert not queue.is_offered
         queue.is_offered = True
         self.offered.append(queue)
-        self._wake.set()
+        self._is_hurried |= queue.is_urgent()
+        self._wake_writer()
+
+    def hurry(self) -> None:
+        """Write the next request without waiting for a response: an offered queue is urgent."""
+        self._is_hurried = True
+        self._wake_writer()
 
     def withdraw(self, queue: PartitionQueue) -> None:
         """Send nothing more of a queue; what is in flight stays."""
@@ -137,7 +156,11 @@ class ProduceStream:
         async def write_requests() -> None:
             await self._write(call)
 
-        return await self._tasks.run(call, self._receive, (write_requests, self._watch))
+        try:
+            return await self._tasks.run(call, self._receive, (write_requests, self._watch))
+        finally:
+            if self._round_timer is not None:
+                self._round_timer.cancel()
 
     # --- Out ------------------------------------------------------------------------
 
@@ -145,8 +168,8 @@ class ProduceStream:
         while True:
             request = self._next_request()
             if request is None:
-                self._wake.clear()
-                await self._wake.wait()
+                self._idle_writer = self._loop.create_future()
+                await self._idle_writer
                 continue
             size_bytes = request.ByteSize()
             if size_bytes >= ANNOUNCED_REQUEST_BYTES_MIN:
@@ -154,8 +177,37 @@ class ProduceStream:
             if not await write(call, request):
                 return
 
+    def _wake_writer(self) -> None:
+        """Resume the writer if it is idle and a request may be written."""
+        writer = self._idle_writer
+        if writer is not None and not writer.done() and self._may_write():
+            self._idle_writer = None
+            writer.set_result(None)
+
+    def _may_write(self) -> bool:
+        """Whether a request may be written now; sets a timer if only time is missing for that."""
+        if not self.offered:
+            return False
+        if not self.unanswered:
+            return True
+        if self.cautious_requests:
+            return False
+        if self._is_hurried:
+            return True
+        # A timer of an earlier round is kept: it expires too early, and is then set again.
+        if self._round_timer is None:
+            left_ms = self.unanswered[-1].sent_ms + ROUND_WAIT_MAX_MS - self._loop.time() * 1000
+            if left_ms <= 0:
+                return True
+            self._round_timer = self._loop.call_later(left_ms / 1000, self._round_timer_expired)
+        return False
+
+    def _round_timer_expired(self) -> None:
+        self._round_timer = None
+        self._wake_writer()
+
     def _next_request(self) -> log_pb2.ProduceRequest | None:
-        if self.cautious_requests and self.unanswered:
+        if not self._may_write():
             return None
         with self._lock:
             batches = self._collect()
@@ -163,25 +215,21 @@ class ProduceStream:
             return None
         self._correlation_id += 1
         request = log_pb2.ProduceRequest(
-            acks=self._settings.required_acks,
-            timeout_ms=max(1, int(self._settings.request_timeout_ms * BROKER_PATIENCE)),
+            acks=self._acks,
+            timeout_ms=self._patience_ms,
             correlation_id=self._correlation_id,
-            transactional_id=self._settings.transactional_id or "",
+            transactional_id=self._settings.transactional_id,
         )
+        add = request.partitions.add
         for queue, batch in batches:
             topic, partition = queue.topic_partition
-            request.partitions.add(topic=topic, partition=partition, batches=batch.seal())
-        self.unanswered.append(
-            SentRequest(
-                self._correlation_id, asyncio.get_running_loop().time() * 1000, tuple(batches)
-            )
-        )
+            add(topic=topic, partition=partition, batches=batch.seal())
+        self.unanswered.append(SentRequest(self._correlation_id, self._loop.time() * 1000, batches))
         return request
 
     def _collect(self) -> list[tuple[PartitionQueue, ProducerBatch]]:
         """Take one batch from each queue, in turn, until the request is full."""
         batches: list[tuple[PartitionQueue, ProducerBatch]] = []
-        again: list[PartitionQueue] = []
         room_bytes = self._settings.max_request_size
         batches_max = 1 if self.cautious_requests else PARTITIONS_PER_REQUEST_MAX
         while self.offered and len(batches) < batches_max:
@@ -193,30 +241,31 @@ class ProduceStream:
             batch = queue.next_to_send()
             if batch is not None:
                 batches.append((queue, batch))
-                room_bytes -= batch.reserved_bytes + _ENTRY_BYTES + len(queue.topic_partition.topic)
-                # A request names a partition once.
-                again.append(queue)
-        for queue in again:
+                room_bytes -= batch.size_bytes + _ENTRY_BYTES + len(queue.topic_partition.topic)
+        # What did not fit follows at once.
+        self._is_hurried = bool(self.offered)
+        # A request names a partition once.
+        for queue, _ in batches:
             if queue.can_send():
-                queue.is_offered = True
-                self.offered.append(queue)
+                self.offer(queue)
         return batches
 
     # --- In -------------------------------------------------------------------------
 
     def _receive(self, response: log_pb2.ProduceResponse) -> None:
-        if not response.correlation_id and not response.partitions:
+        correlation_id, results = response.correlation_id, response.partitions[:]
+        if not correlation_id and not results:
             return  # an old broker answers the announcement of a large request
-        if not self.unanswered or not _answers(response, self.unanswered[0]):
+        if not self.unanswered or not _answers(correlation_id, results, self.unanswered[0]):
             self._tasks.end(self._unavailable("answered a request that was not the next one"))
             return
-        sent = self.unanswered.popleft()
+        sent = self.unanswered[0]
         self.answered_count += 1
         with self._lock:
-            for (queue, batch), result in zip(sent.batches, response.partitions, strict=True):
+            for (queue, batch), result in zip(sent.batches, results, strict=True):
                 if queue in sent.taken_back:
                     continue
-                if result.error.code:
+                if result.HasField("error") and result.error.code:
                     error = error_from_message(result.error)
                     if isinstance(error, RefusedBatchError):
                         error.records = {each.index: each.reason for each in result.refused_records}
@@ -229,16 +278,18 @@ class ProduceStream:
                     self._answered(queue, None)
         if self.cautious_requests:
             self.cautious_requests -= 1
-            self._wake.set()
+        # Last, so that the tasks that waited for these records run before the writer does: what
+        # they send next is part of the next request.
+        self.unanswered.popleft()
+        self._wake_writer()
 
     # --- Time -----------------------------------------------------------------------
 
     async def _watch(self) -> None:
         """End the stream if the oldest request waits for longer than the request time-out."""
-        loop = asyncio.get_running_loop()
         timeout_ms = self._settings.request_timeout_ms
         while True:
-            now_ms = loop.time() * 1000
+            now_ms = self._loop.time() * 1000
             oldest_ms = self.unanswered[0].sent_ms if self.unanswered else now_ms
             if oldest_ms + timeout_ms <= now_ms:
                 self._tasks.end(
@@ -257,10 +308,13 @@ class ProduceStream:
         return BrokerUnavailableError(f"the broker at {self._connection.address} {what}")
 
 
-def _answers(response: log_pb2.ProduceResponse, sent: SentRequest) -> bool:
-    """Whether this is the answer to that: the same number, the same partitions in order."""
-    if response.correlation_id != sent.correlation_id:
+def _answers(
+    correlation_id: int, results: list[log_pb2.PartitionAppended], sent: SentRequest
+) -> bool:
+    """Whether a response belongs to a request: the same number, the same partitions in order."""
+    if correlation_id != sent.correlation_id or len(results) != len(sent.batches):
         return False
-    return [(each.topic, each.partition) for each in response.partitions] == [
-        queue.topic_partition for queue, _ in sent.batches
-    ]
+    for result, (queue, _) in zip(results, sent.batches, strict=True):
+        if (result.topic, result.partition) != queue.topic_partition:
+            return False
+    return True

@@ -91,6 +91,26 @@ def test_open_batch_lingers() -> None:
     assert len(desk.send()) == 1
 
 
+def test_open_batches_become_due_together_with_the_oldest() -> None:
+    desk = Desk(linger_ms=20, partitions=2)
+    desk.add(partition=0)
+    desk.add(partition=1).batch.created_ms += 10
+
+    desk.accumulator.make_due(desk.now_ms() + 20)
+
+    assert [len(desk.send(partition)) for partition in range(2)] == [1, 1]
+
+
+def test_batch_that_was_closed_does_not_end_the_lingering_of_later_ones() -> None:
+    desk = Desk(linger_ms=20)
+    desk.add(bytes(900))
+    desk.add(bytes(900)).batch.created_ms += 10
+
+    desk.accumulator.make_due(desk.now_ms() + 20)
+
+    assert len(desk.send()) == 1
+
+
 def test_lingering_batch_shows_when_it_will_be_due() -> None:
     desk = Desk(linger_ms=20)
     desk.add()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from ottla.client.producer.delivery import Appended, ProducerBatch, wait_for_outcome
+from ottla.client.producer.delivery import Appended, ProducerBatch, RecordHandle, wait_for_outcome
 from ottla.model.ids import TopicPartition
 from ottla.record.builder import BatchBuilder
 
@@ -16,4 +16,18 @@ async def test_settled_batch_is_not_waited_for() -> None:
     batch.complete(Appended(7, -1))
 
     async with asyncio.timeout(20):
-        await wait_for_outcome(batch)
+        await wait_for_outcome(RecordHandle(batch, 0, 5))
+
+
+async def test_task_that_stops_waiting_leaves_nothing_in_the_batch() -> None:
+    batch = ProducerBatch(
+        TopicPartition("web", 0), BatchBuilder(), serial=0, created_ms=0, reserved_bytes=0
+    )
+    waiting = asyncio.ensure_future(wait_for_outcome(RecordHandle(batch, 0, 5)))
+    await asyncio.sleep(0)
+    assert len(batch.waiters) == 1
+
+    waiting.cancel()
+    await asyncio.wait((waiting,))
+
+    assert batch.waiters == []
