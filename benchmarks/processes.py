@@ -29,6 +29,18 @@ def proportional_mb(pid: int) -> float:
     return next(int(line.split()[1]) for line in lines if line.startswith("Pss:")) * 1024 / 1e6
 
 
+def reset_peaks(pids: Iterable[int]) -> None:
+    """Restart the measurement of :func:`peak_mb`."""
+    for pid in pids:
+        Path(f"/proc/{pid}/clear_refs").write_text("5")
+
+
+def peak_mb(pid: int) -> float:
+    """The highest resident memory since the start, or since :func:`reset_peaks`."""
+    lines = Path(f"/proc/{pid}/status").read_text().splitlines()
+    return next(int(line.split()[1]) for line in lines if line.startswith("VmHWM:")) * 1024 / 1e6
+
+
 def compiling_s(pids: Iterable[int]) -> float:
     """Processor time of the just-in-time compilers of those that are Java virtual machines."""
     total_ns = 0

@@ -1,6 +1,8 @@
 """Ottla beside Apache Kafka and NATS JetStream; run it alone, on Linux.
 
 make bench-peers                        # everything
+make bench-peers ONLY=ordinary          # many clients with default settings; also curve, wide, bulk
+make bench-peers ONLY=lone,commit       # single works of it
 make bench-peers ONLY=secure ROUNDS=5   # some scenarios again; the results of the others stay
 make bench-peers SYSTEMS=ottla,kafka    # some of ottla, kafka, nats, limit
 make bench-peers WARM=90 SCALE=3        # a longer warm-up at most, in seconds; longer rounds
@@ -8,8 +10,9 @@ make bench-peers ROUNDS=0 DOCS=1        # install, measure nothing; kept results
 make bench-peers QUICK=1                # whether it works, with Ottla; the figures mean nothing
 
 The status is 1 if a measurement or an installation failed, whatever the figures are. Otherwise it
-is 77 if a system is not available here; the others are measured. DOCS=1 takes only rounds that
-were all measured at one commit, in an unmodified checkout.
+is 77 if a system or a load is not available here; the rest is measured. DOCS=1 writes the parts
+(ordinary, curve, wide, bulk) that ONLY touches, each only if all its rounds were measured at one
+commit, in an unmodified checkout.
 """
 
 from __future__ import annotations
@@ -19,23 +22,37 @@ import signal
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
 from benchmarks.load.tool import BenchmarkError
-from benchmarks.peers import authorization, failover, latency, page, plots, start, throughput
+from benchmarks.peers import (
+    authorization,
+    curve,
+    failover,
+    latency,
+    ordinary,
+    page,
+    plots,
+    start,
+    throughput,
+)
 from benchmarks.peers.bench import Bench, install, say
-from benchmarks.peers.results import Results
+from benchmarks.peers.results import Results, Round
 from benchmarks.systems.apache_kafka import ApacheKafka
 from benchmarks.systems.bare_brokers import BareBrokers
 from benchmarks.systems.jetstream import JetStream
+from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
 from benchmarks.systems.ottla_brokers import Ottla
 from compat.checkout import NoCommitError, clean_commit
 from compat.installation import ROOT
 from compat.verdict import NotAvailableError, SetupFailedError, conclude, status_of
 
 SCENARIOS: Final = {
+    **ordinary.WORKS,
+    "curve": curve.measure,
+    "wide": ordinary.wide,
     "secure": throughput.secured,
     "authorization": authorization.measure,
     "one": throughput.one_broker,
@@ -47,6 +64,16 @@ SCENARIOS: Final = {
 KINDS: Final = {"ottla": Ottla, "kafka": ApacheKafka, "nats": JetStream, "limit": BareBrokers}
 MANUAL: Final = ROOT / "docs" / "benchmarks.md"
 
+_GROUPS: Final = {
+    "ordinary": list(ordinary.WORKS),
+    "bulk": ["secure", "authorization", "one", "three", "latency", "failover", "start"],
+}
+_PART_OF: Final = {
+    **dict.fromkeys(ordinary.WORKS, page.ORDINARY),
+    "curve": page.CURVE,
+    "wide": page.WIDE,
+}
+"""The scenarios that need Kafka's protocol; the others are in the part with the bulk figures."""
 _BUILD: Final = ROOT / "build"
 _FULL: Final = {"rounds": 3, "scale": 1.0, "warm": 40.0, "systems": list(KINDS)}
 _QUICK: Final = {"rounds": 1, "scale": 0.08, "warm": 0.0, "systems": ["ottla", "limit"]}
@@ -59,27 +86,54 @@ def main() -> int:
     if options.docs and options.rounds:
         clean_commit(ROOT)  # fail now, not after the measurements
     failures, not_run = _measure(options, results)
-    if rounds := results.read():
-        text = page.report(rounds, plots.draw(rounds, options.out), with_goals=True)
-        (options.out / "report.md").write_text(text)
-        print(page.report(rounds, {}, with_goals=True))
-        say(f"rounds, report and plots are in {options.out}")
+    rounds = results.read()
+    asked = {_PART_OF.get(scenario, page.BULK).heading for scenario in options.only}
+    parts = [part for part in page.PARTS if part.heading in asked and part.select(rounds)]
+    if rounds:
+        _report(rounds, parts, options.out)
     if options.docs and (failures or not_run):
         say(f"{MANUAL.name} is unchanged; ROUNDS=0 DOCS=1 writes what was measured")
-    elif options.docs and (reason := page.why_not_publishable(rounds)):
-        failures.append(f"{MANUAL.name} is unchanged: {reason}")
     elif options.docs:
-        text = page.report(rounds, plots.draw(rounds, MANUAL.parent), with_goals=False)
-        MANUAL.write_text(page.with_report(MANUAL.read_text(), text))
+        failures += _publish(rounds, parts)
     for failure in failures:
         say(f"FAILED {failure}")
     return conclude(has_failed=bool(failures), not_run=not_run)
+
+
+def _report(rounds: Sequence[Round], parts: Sequence[page.Part], directory: Path) -> None:
+    """Write all that is kept into a file, and print the parts that were asked for."""
+    texts = []
+    for part in page.PARTS:
+        if own := part.select(rounds):
+            text = page.report(part, own, plots.draw(own, directory), with_goals=True)
+            texts.append(f"## {part.heading}\n\n{text}")
+            if part in parts:
+                print(page.report(part, own, {}, with_goals=True))
+    (directory / "report.md").write_text("\n".join(texts))
+    say(f"rounds, report and plots are in {directory}")
+
+
+def _publish(rounds: Sequence[Round], parts: Sequence[page.Part]) -> list[str]:
+    """Write parts into the manual; return the reason for each that may not go there."""
+    failures = [] if parts else [f"{MANUAL.name} is unchanged: nothing was measured"]
+    for part in parts:
+        own = part.select(rounds)
+        if reason := page.why_not_publishable(own):
+            failures.append(f'"{part.heading}" in {MANUAL.name} is unchanged: {reason}')
+        else:
+            text = page.report(part, own, plots.draw(own, MANUAL.parent), with_goals=False)
+            MANUAL.write_text(page.with_report(MANUAL.read_text(), part, text))
+    return failures
 
 
 def _measure(options: argparse.Namespace, results: Results) -> tuple[list[str], list[str]]:
     """Return the failures, and the reason for each system that was not run."""
     with tempfile.TemporaryDirectory(dir=options.data) as directory:
         wanted = [KINDS[name] for name in options.systems]
+        if set(options.only) <= _PART_OF.keys():
+            wanted = [kind for kind in wanted if issubclass(kind, KafkaProtocolSystem)]
+            if not wanted:
+                raise BenchmarkError("these scenarios need ottla or kafka among the systems")
         kinds, not_run = install(wanted, Path(directory).resolve())
         bench = Bench(
             directory=Path(directory).resolve(),
@@ -97,7 +151,7 @@ def _measure(options: argparse.Namespace, results: Results) -> tuple[list[str], 
                     SCENARIOS[bench.scenario](bench)
         finally:
             bench.stop()
-        return bench.failures, not_run
+        return bench.failures, not_run + bench.not_run
 
 
 def _options() -> argparse.Namespace:
@@ -107,11 +161,16 @@ def _options() -> argparse.Namespace:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     add = parser.add_argument
-    add("--only", type=_some_of(SCENARIOS), default=list(SCENARIOS), help=", ".join(SCENARIOS))
-    add("--systems", type=_some_of(KINDS), help=", ".join(KINDS))
+    names = ", ".join([*_GROUPS, *SCENARIOS])
+    add("--only", type=_some_of(SCENARIOS, _GROUPS), default=list(SCENARIOS), help=names)
+    add("--systems", type=_some_of(KINDS, {}), help=", ".join(KINDS))
     add("--rounds", type=int, help="of each system at each work")
     add("--scale", type=float, help="multiplies the duration of rounds")
-    add("--warm", type=float, help="seconds of a warm-up at most; twice as many for `three`")
+    add(
+        "--warm",
+        type=float,
+        help="seconds of a warm-up at most; up to twice that for a cluster",
+    )
     add("--data", type=Path, help="a directory on the disk to measure")
     add("--out", type=Path, help="where rounds, report and plots are kept")
     either = parser.add_mutually_exclusive_group()
@@ -127,11 +186,14 @@ def _options() -> argparse.Namespace:
     return options
 
 
-def _some_of(names: Collection[str]) -> Callable[[str], list[str]]:
+def _some_of(
+    names: Collection[str], groups: Mapping[str, Sequence[str]]
+) -> Callable[[str], list[str]]:
     def parse(text: str) -> list[str]:
-        if not set(text.split(",")) <= set(names):
-            raise argparse.ArgumentTypeError(f"choose from {','.join(names)}")
-        return [name for name in names if name in text.split(",")]
+        chosen = {name for word in text.split(",") for name in groups.get(word, [word])}
+        if not chosen <= set(names):
+            raise argparse.ArgumentTypeError(f"choose from {','.join([*groups, *names])}")
+        return [name for name in names if name in chosen]
 
     return parse
 

@@ -91,6 +91,9 @@ class Bench:
     """At the start of the run; a round names it only if the checkout is still the same."""
     scenario: str = ""
     failures: list[str] = field(default_factory=list)
+    not_run: list[str] = field(default_factory=list)
+    warmed: set[System] = field(default_factory=set)
+    """Systems that have had the long warm-up for ordinary traffic."""
     _running: list[System] = field(default_factory=list)
     _running_as: object = None
     _undo: ExitStack = field(default_factory=ExitStack)
@@ -120,12 +123,14 @@ class Bench:
 
     @contextmanager
     def attempt(self, who: str) -> Iterator[None]:
-        """Note a failure and go on: the other figures are still worth having."""
+        """Note a failure or a missing program, and go on to measure the rest."""
         try:
             yield
         except BenchmarkError as error:
             self.failures.append(f"{self.scenario}, {who}: {error}")
             say(f"  FAILED {self.failures[-1]}")
+        except NotAvailableError as error:
+            self.not_run.append(f"{self.scenario}: {error}")
 
     def warm_up(self, system: System, work: Callable[[], object], part: float = 1.0) -> None:
         """Do the work, and again while a JVM compiles for it, within a part of the time."""

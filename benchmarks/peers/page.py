@@ -1,21 +1,88 @@
-"""The report: how it was measured, the table and the plots; alone, or within a page."""
+"""The report: how it was measured, the table and the plots; alone, or within a page.
+
+The report has parts. Each has its own place in the page and names its own command and commit, so
+one can be measured again while the others stay.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import Final
 
 from benchmarks.load.tool import BenchmarkError
+from benchmarks.peers import ordinary_rows
 from benchmarks.peers.bench import DISTURBED_SHARE
+from benchmarks.peers.curve import BUFFERED_RECORDS
 from benchmarks.peers.results import Round
-from benchmarks.peers.table import table
+from benchmarks.peers.table import SECTIONS, Sections, table
 
-BEGIN: Final = "<!-- begin: make bench-peers DOCS=1 -->"
-END: Final = "<!-- end: make bench-peers DOCS=1 -->"
 
-_METHOD: Final = """\
-Measured by `make bench-peers` on {machines},
-{origins}.
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Part:
+    """A section of the page."""
+
+    heading: str
+    command: str
+    method: str
+    sections: Sections
+
+    @property
+    def begin(self) -> str:
+        """The marker before its text."""
+        return f"<!-- begin: {self.command} DOCS=1 -->"
+
+    @property
+    def end(self) -> str:
+        """The marker after its text."""
+        return f"<!-- end: {self.command} DOCS=1 -->"
+
+    def select(self, rounds: Sequence[Round]) -> list[Round]:
+        """Return the rounds of its works."""
+        works = {row.work for rows in self.sections.values() for row in rows}
+        return [each for each in rounds if each.work in works]
+
+
+ORDINARY: Final = Part(
+    heading="Ordinary traffic",
+    command="make bench-peers ONLY=ordinary",
+    sections=ordinary_rows.ORDINARY,
+    method="""\
+Three brokers, three replicas, `acks=all`, idempotent producers. Ottla syncs before it acknowledges;
+Apache Kafka, by default, does not. The systems take turns after a warm-up, and share the cores with
+the clients. A figure is the median of its rounds, with the lowest and the highest. Unless a row
+says otherwise, clients are franz-go with its defaults but no compression, values have 500 bytes and
+random keys, and the topic has 12 partitions. Latency at a fixed rate counts from when a record was
+due. The brokers' CPU time is of all three, without the JVM's compilers. The name in parentheses
+selects one work with `ONLY=`.
+""",
+)
+CURVE: Final = Part(
+    heading="Latency against load",
+    command="make bench-peers ONLY=curve",
+    sections=ordinary_rows.CURVE,
+    method=f"""\
+50 franz-go clients with a linger of 5 ms offer 500-byte records at rising rates to 48 partitions
+with three replicas, and then at the first rate again. Latency counts from when a record was due
+until it is acknowledged. A client buffers at most {BUFFERED_RECORDS:,} records, and then falls
+behind its schedule. Past the limit, latency therefore grows with the length of the step. Clients
+and brokers share the cores, so the limit is that of both together.
+""",
+)
+WIDE: Final = Part(
+    heading="A consumer of thousands of partitions",
+    command="make bench-peers ONLY=wide",
+    sections=ordinary_rows.WIDE,
+    method="""\
+One broker. One franz-go producer with a linger of 5 ms sends 500-byte records with random keys, and
+one consumer reads all partitions. Latency counts from when a record was due.
+""",
+)
+BULK: Final = Part(
+    heading="Beside Apache Kafka and NATS JetStream",
+    command="make bench-peers",
+    sections=SECTIONS,
+    method="""\
 A figure is the median of its rounds, with the lowest and the highest. The systems take turns, after
 a warm-up, and share the cores with one load tool: librdkafka with `acks=all`, or nats.c with a
 stream for each partition. Ottla syncs before it acknowledges; the others, by default, do not.
@@ -23,22 +90,28 @@ Latency at a fixed rate counts from when a record was due. End to end, clients g
 they do by default: librdkafka for 5 ms. CPU for a megabyte is without the JVM's compilers.
 The machine's limit is a program that takes turns with them and does only what no broker can leave
 out: it receives a batch, passes it on by plain TCP, writes and syncs it, and reads with `sendfile`.
-"""
+""",
+)
+PARTS: Final = (ORDINARY, CURVE, WIDE, BULK)
+"""In the order of the page."""
+
 _MARKS: Final = f"""\
 † Rounds are left out in which other processes, or the JVM's compilers, took more than
 {DISTURBED_SHARE * 100:.0f} % of the cores. ‡ That was so in every round: do not rely on the figure.
 """
 
 
-def report(rounds: Sequence[Round], plots: Mapping[str, str], *, with_goals: bool) -> str:
+def report(
+    part: Part, rounds: Sequence[Round], plots: Mapping[str, str], *, with_goals: bool
+) -> str:
     """Return Markdown; ``plots`` has the title of each by its file."""
     machines = " and on ".join(sorted({each.machine for each in rounds}))
     origins = " and ".join(sorted({_origin(each) for each in rounds}))
-    method = _METHOD.format(machines=machines, origins=origins)
-    parts = [method, table(rounds, with_goals=with_goals)]
+    method = f"Measured by `{part.command}` on {machines},\n{origins}.\n{part.method}"
+    texts = [method, table(rounds, part.sections, with_goals=with_goals)]
     if any(each.doubts for each in rounds):
-        parts.append(_MARKS)
-    return "\n".join([*parts, *(f"![{title}]({file})\n" for file, title in plots.items())])
+        texts.append(_MARKS)
+    return "\n".join([*texts, *(f"![{title}]({file})\n" for file, title in plots.items())])
 
 
 def _origin(found: Round) -> str:
@@ -58,12 +131,20 @@ def why_not_publishable(rounds: Sequence[Round]) -> str | None:
     return None
 
 
-def with_report(page: str, text: str) -> str:
-    """Return a page with the text between its markers; one without them gets a new section."""
-    if BEGIN not in page and END not in page:
-        page += f"\n## Beside Apache Kafka and NATS JetStream\n\n{BEGIN}{END}\n"
-    before, _, rest = page.partition(BEGIN)
-    _, end, after = rest.partition(END)
+def with_report(page: str, part: Part, text: str) -> str:
+    """Return a page with the text between the part's markers, which are added if missing."""
+    if part.begin not in page and part.end not in page:
+        place = _place_of(part, page)
+        page = f"{page[:place]}\n## {part.heading}\n\n{part.begin}{part.end}\n{page[place:]}"
+    before, _, rest = page.partition(part.begin)
+    _, end, after = rest.partition(part.end)
     if not end:
-        raise BenchmarkError(f"the page needs {BEGIN}, and after it {END}")
-    return f"{before}{BEGIN}\n\n{text}\n{END}{after}"
+        raise BenchmarkError(f"the page needs {part.begin}, and after it {part.end}")
+    return f"{before}{part.begin}\n\n{text}\n{part.end}{after}"
+
+
+def _place_of(part: Part, page: str) -> int:
+    """Bulk figures go last. Other parts go before the first section after the earlier parts."""
+    earlier = [page.find(each.end) for each in PARTS[: PARTS.index(part)]]
+    place = page.find("\n## ", max([0, *earlier]))
+    return len(page) if part is BULK or place < 0 else place

@@ -1,4 +1,4 @@
-"""Four pictures of the rounds. A system has the same colour in all; what is doubted has a ‡."""
+"""Pictures of the rounds. A system has the same colour in all; what is doubted has a ‡."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from matplotlib.figure import Figure
 from matplotlib.patches import Patch
 from matplotlib.ticker import LogLocator, NullLocator
 
+from benchmarks.peers.curve import RATES, work_at
 from benchmarks.peers.results import KAFKA, NATS, OTTLA, SYSTEMS, Round, counted
 from benchmarks.peers.table import SIZES, short
 from benchmarks.report import percentile
@@ -29,6 +30,8 @@ _LATENCY: Final = {
     "paced": "Acknowledged, at 250 records/s",
     "end-to-end": "End to end, at 10,000 records/s",
 }
+_CURVE: Final = {"p50": "Median, ms", "p99": "p99, ms", "records/s": "Acknowledged records/s"}
+"""These panels show figures of the same rounds; the others show works."""
 
 
 def draw(rounds: Sequence[Round], directory: Path) -> dict[str, str]:
@@ -40,9 +43,11 @@ def draw(rounds: Sequence[Round], directory: Path) -> dict[str, str]:
         ("latency", "Latency with three replicas, ms (less is better)", _LATENCY, _percentiles),
         ("failover", "Time without acknowledged writes, by round", {"failover": ""}, _time_lines),
         ("cpu", "CPU of all brokers, ms a megabyte (less is better)", _THROUGHPUT, costs),
+        ("curve", "Latency and throughput by offered records/s", _CURVE, _by_rate),
     ):
-        shown = [each for each in rounds if each.work.startswith(tuple(panels))]
-        works = [work for work in panels if any(each.work.startswith(work) for each in shown)]
+        of_panel = {work: _of_panel(rounds, work) for work in panels}
+        works = [work for work in panels if of_panel[work]]
+        shown = [each for work in works for each in of_panel[work]]
         if not works:
             continue
         rows, columns = (len(works) + 2) // 3, min(3, len(works))
@@ -52,12 +57,17 @@ def draw(rounds: Sequence[Round], directory: Path) -> dict[str, str]:
             axes = picture.add_subplot(rows, columns, number)
             axes.set_title(panels[work], fontsize=11)
             axes.spines[["top", "right"]].set_visible(False)
-            paint(axes, [each for each in shown if each.work.startswith(work)], work)
+            paint(axes, of_panel[work], work)
         keys = [Patch(color=_COLOURS[system], label=system) for system in _systems(shown)]
         picture.legend(handles=keys, loc="outside lower center", ncols=3, frameon=False)
         picture.savefig(directory / f"benchmarks-{name}.png", dpi=110)
         drawn[f"benchmarks-{name}.png"] = title
     return drawn
+
+
+def _of_panel(rounds: Sequence[Round], panel: str) -> list[Round]:
+    works = tuple(map(work_at, RATES)) if panel in _CURVE else panel
+    return [each for each in rounds if each.work.startswith(works)]
 
 
 def _systems(rounds: Sequence[Round]) -> list[str]:
@@ -99,6 +109,22 @@ def _percentiles(axes: Axes, rounds: Sequence[Round], work: str) -> None:
     axes.set_xlim(2, 1_300)
     axes.yaxis.set_major_locator(LogLocator(subs=(1, 2, 5)))
     axes.yaxis.set_major_formatter("{x:g}")
+    for axis in (axes.xaxis, axes.yaxis):
+        axis.set_minor_locator(NullLocator())
+    axes.grid(alpha=0.3)
+
+
+def _by_rate(axes: Axes, rounds: Sequence[Round], figure: str) -> None:
+    for system in _systems(rounds):
+        points = {}
+        for rate in RATES:
+            if found := counted(rounds, work_at(rate), system):
+                points[rate] = statistics.median(each.figures[figure] for each in found)
+                axes.text(rate, points[rate], _mark(found[0]), color=_COLOURS[system])
+        axes.loglog(list(points), list(points.values()), "o-", color=_COLOURS[system])
+    axes.set_xticks(RATES, [f"{rate // 1_000}k" for rate in RATES], fontsize=8)
+    axes.yaxis.set_major_locator(LogLocator(subs=(1, 3)))
+    axes.yaxis.set_major_formatter(lambda value, _: short(value))
     for axis in (axes.xaxis, axes.yaxis):
         axis.set_minor_locator(NullLocator())
     axes.grid(alpha=0.3)

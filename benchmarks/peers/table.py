@@ -1,4 +1,4 @@
-"""The one table: a row for each work, a column for each system. Goals are not for the manual."""
+"""A table: a row for each work, a column for each system. Goals are not for the manual."""
 
 from __future__ import annotations
 
@@ -26,6 +26,10 @@ class Row:
     """Goal of Ottla's figure divided by Apache Kafka's."""
 
 
+Sections = Mapping[str, Sequence[Row]]
+"""Rows by the title of their section."""
+
+
 def _rates(title: str, work: str, ratio: float | None = None) -> Iterator[Row]:
     for size, name in SIZES.items():
         goal = ratio if size <= 1_000 else None
@@ -38,7 +42,7 @@ def _latencies(title: str, work: str, *ratios: float | None) -> Iterator[Row]:
         yield Row(name, work, figure, ratio=ratio)
 
 
-SECTIONS: Final[Mapping[str, Sequence[Row]]] = {
+SECTIONS: Final[Sections] = {
     "One broker, records/s": (
         *_rates("produce", "one produce", 1.6),
         *_rates("consume", "one consume", 1.3),
@@ -77,14 +81,14 @@ SECTIONS: Final[Mapping[str, Sequence[Row]]] = {
 }
 
 
-def table(rounds: Sequence[Round], *, with_goals: bool) -> str:
+def table(rounds: Sequence[Round], sections: Sections, *, with_goals: bool) -> str:
     """Return Markdown, with the rows and columns that there are rounds of."""
     versions = {each.system: each.version for each in rounds}
     systems = [system for system in (*SYSTEMS, LIMIT) if system in versions]
     head = ["", *(f"{system} {versions[system]}".strip() for system in systems), "Ottla / Kafka"]
     head += ["goal"] * with_goals
     lines = [head, ["---", *["--:"] * (len(head) - 1)]]
-    for title, rows in SECTIONS.items():
+    for title, rows in sections.items():
         measured = [row for row in rows if any(each.work == row.work for each in rounds)]
         if measured:
             lines.append([f"**{title}**", *[""] * (len(head) - 1)])

@@ -16,6 +16,7 @@ from benchmarks.load.tool import BenchmarkError
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
 from benchmarks.systems.system import HOST, PATIENCE_S
 from compat.installation import COMPONENTS, KAFKA_VERSION, ensure
+from compat.system_packages import need_programs
 
 _JAVA: Final = ("java", "-cp", f"{COMPONENTS['java-clients'].directory}/jars/*")
 _SERVER: Final = (
@@ -39,6 +40,7 @@ class ApacheKafka(KafkaProtocolSystem):
     @classmethod
     def install(cls, directory: Path) -> Path:
         ensure("java-clients")
+        need_programs({"java": "default-jdk-headless"})  # the jars may outlive it
         return super().install(directory)
 
     def _prepare(self) -> None:

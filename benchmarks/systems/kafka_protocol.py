@@ -80,6 +80,7 @@ class KafkaProtocolSystem(System):
             "listeners": listeners,
             "advertised.listeners": listeners,
             "log.segment.delete.delay.ms": 100,  # not in the middle of a later round
+            "group.initial.rebalance.delay.ms": 0,  # or every round of a group would wait for it
             **(secured if self.security else {}),
         }
 

@@ -1,13 +1,28 @@
 """The report of `make bench-peers` says what the rounds showed, and which cannot be trusted."""
 
+from itertools import permutations
+
 import pytest
 
 from benchmarks.load.tool import BenchmarkError
-from benchmarks.peers.page import BEGIN, END, report, why_not_publishable, with_report
+from benchmarks.peers.curve import summarize
+from benchmarks.peers.ordinary import WORKS
+from benchmarks.peers.page import (
+    BULK,
+    CURVE,
+    ORDINARY,
+    PARTS,
+    WIDE,
+    report,
+    why_not_publishable,
+    with_report,
+)
 from benchmarks.peers.results import KAFKA, OTTLA, Results, Round
-from benchmarks.peers.table import table
+from benchmarks.peers.table import SECTIONS, table
 from benchmarks.report import percentile
 from ottla.model.replacing import replace
+
+BEGIN, END = BULK.begin, BULK.end
 
 
 def produced(rate, system=OTTLA, work="three produce 100", doubts=()):
@@ -15,7 +30,7 @@ def produced(rate, system=OTTLA, work="three produce 100", doubts=()):
 
 
 def last_row(*rounds, with_goals=True):
-    line = table(rounds, with_goals=with_goals).splitlines()[-1]
+    line = table(rounds, SECTIONS, with_goals=with_goals).splitlines()[-1]
     return [cell.strip() for cell in line.split("|")[2:-1]]
 
 
@@ -77,19 +92,56 @@ def test_round_that_was_written_in_part_is_not_read(tmp_path):
 
 
 def test_only_what_is_between_the_markers_is_replaced():
-    page = with_report(f"above\n{BEGIN}\nold\n{END}\nbelow\n", "new\n")
+    page = with_report(f"above\n{BEGIN}\nold\n{END}\nbelow\n", BULK, "new\n")
 
     assert page == f"above\n{BEGIN}\n\nnew\n\n{END}\nbelow\n"
 
 
 def test_page_without_markers_gets_the_report_once():
-    assert with_report(with_report("above\n", "new\n"), "new\n").count("new") == 1
+    assert with_report(with_report("above\n", BULK, "new\n"), BULK, "new\n").count("new") == 1
 
 
 @pytest.mark.parametrize("page", [BEGIN, END, END + BEGIN])
 def test_page_with_broken_markers_is_refused(page):
     with pytest.raises(BenchmarkError, match="the page needs"):
-        with_report(page, "new\n")
+        with_report(page, BULK, "new\n")
+
+
+@pytest.mark.parametrize("order", permutations(PARTS[:3]))
+def test_ordinary_traffic_goes_before_all_other_sections(order):
+    page = "# Title\n\nintroduction\n\n## Other\n"
+    for part in (BULK, *order):
+        page = with_report(page, part, "figures\n")
+
+    headings = [line[3:] for line in page.splitlines() if line.startswith("## ")]
+    assert headings == [ORDINARY.heading, CURVE.heading, WIDE.heading, "Other", BULK.heading]
+
+
+def test_new_figures_of_one_part_leave_the_other_parts():
+    page = with_report(with_report("above\n", BULK, "bulk\n"), ORDINARY, "stale\n")
+
+    assert with_report(page, ORDINARY, "fresh\n") == page.replace("stale", "fresh")
+
+
+def test_every_ordinary_work_is_in_the_ordinary_part_alone():
+    rounds = [produced(1, work=work) for work in WORKS]
+
+    assert [part.select(rounds) for part in PARTS] == [rounds, [], [], []]
+
+
+def test_summary_of_the_curve_shows_a_collapse_under_overload():
+    steps = [
+        {"records/s": rate, "MB": megabytes, "p50": 2, "p99": 10}
+        for rate, megabytes in ((100, 50), (400, 60), (100, 180))
+    ]
+
+    assert summarize(steps, {"p50": 4, "p99": 50}) == {
+        "best records/s": 400,
+        "held %": 25,
+        "memory %": 300,
+        "recovered p50 %": 200,
+        "recovered p99 %": 500,
+    }
 
 
 def measured_at(*commits):
@@ -97,7 +149,7 @@ def measured_at(*commits):
 
 
 def test_report_names_the_commit_of_every_round():
-    text = report(measured_at("abc1234", None), {}, with_goals=False)
+    text = report(BULK, measured_at("abc1234", None), {}, with_goals=False)
 
     assert "at an unknown commit on 2026-01-02 and at commit `abc1234` on 2026-01-02" in text
 

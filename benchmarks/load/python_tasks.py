@@ -1,0 +1,120 @@
+"""A load of asyncio tasks that each send a record and wait for its acknowledgement.
+
+    python -m benchmarks.load.python_tasks --client ottla --brokers HOST:PORT --topic NAME
+
+The tasks of a process share one producer. The output is that of ``applications/main.go``.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import json
+import multiprocessing
+import random
+import time
+from multiprocessing.connection import Connection
+from typing import NamedTuple
+
+import uvloop
+from aiokafka import AIOKafkaProducer
+
+from benchmarks.report import percentile
+from ottla.client import Producer
+
+
+class _Share(NamedTuple):
+    """The result of one process."""
+
+    in_window: int
+    cpu_s: float
+    latencies_ms: list[float]
+
+
+def main() -> None:
+    """Start the processes, announce the window once all are connected, and print the figures."""
+    options = _options()
+    context = multiprocessing.get_context("fork")  # so that the libraries are imported once
+    pipes = []
+    for _ in range(options.processes):
+        ours, theirs = context.Pipe()
+        context.Process(target=_process, args=(options, theirs), daemon=True).start()
+        theirs.close()
+        pipes.append(ours)
+    for pipe in pipes:
+        pipe.recv()
+    begin_s = time.monotonic() + options.lead_in
+    for pipe in pipes:
+        pipe.send(begin_s)
+    for edge, at_s in (("begin", begin_s), ("end", begin_s + options.seconds)):
+        time.sleep(max(0.0, at_s - time.monotonic()))
+        print(edge, flush=True)
+    shares: list[_Share] = [pipe.recv() for pipe in pipes]
+    latencies_ms = sorted(each for share in shares for each in share.latencies_ms)
+    figures = {
+        "count": sum(share.in_window for share in shares),
+        "seconds": options.seconds,
+        "client s": sum(share.cpu_s for share in shares),
+        "p50": percentile(latencies_ms, 50),
+        "p99": percentile(latencies_ms, 99),
+    }
+    print(json.dumps(figures))
+
+
+def _process(options: argparse.Namespace, pipe: Connection) -> None:
+    pipe.send(uvloop.run(_produce(options, pipe)))
+
+
+async def _produce(options: argparse.Namespace, pipe: Connection) -> _Share:
+    value = bytes(options.bytes)
+    times_s: list[tuple[float, float]] = []
+
+    async def send_until(end_s: float) -> None:
+        while (sent_s := time.monotonic()) < end_s:
+            await producer.send_and_wait(options.topic, value, key=random.randbytes(8))
+            times_s.append((sent_s, time.monotonic()))
+
+    async with _producer(options) as producer:
+        await producer.send_and_wait(options.topic, value)
+        pipe.send("connected")
+        begin_s = await asyncio.to_thread(pipe.recv)
+        end_s = begin_s + options.seconds
+        async with asyncio.TaskGroup() as tasks:
+            for _ in range(options.tasks):
+                tasks.create_task(send_until(end_s))
+            cpu_s = -await _cpu_s_at(begin_s) + await _cpu_s_at(end_s)
+    return _Share(
+        in_window=sum(begin_s <= done_s < end_s for _, done_s in times_s),
+        cpu_s=cpu_s,
+        latencies_ms=[(done_s - sent_s) * 1e3 for sent_s, done_s in times_s if done_s >= begin_s],
+    )
+
+
+async def _cpu_s_at(at_s: float) -> float:
+    await asyncio.sleep(at_s - time.monotonic())
+    return time.process_time()
+
+
+def _producer(options: argparse.Namespace) -> Producer | AIOKafkaProducer:
+    if options.client == "ottla":
+        return Producer(options.brokers)
+    # Idempotence implies acks=all; both are defaults of ottla.client, but not of aiokafka.
+    return AIOKafkaProducer(bootstrap_servers=options.brokers, enable_idempotence=True)
+
+
+def _options() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    add = parser.add_argument
+    add("--client", choices=("ottla", "aiokafka"), required=True)
+    add("--brokers", required=True, help="bootstrap addresses, separated by commas")
+    add("--topic", required=True, help="an existing topic")
+    add("--processes", type=int, default=1)
+    add("--tasks", type=int, default=1, help="per process")
+    add("--bytes", type=int, default=500, help="size of a value")
+    add("--lead-in", type=float, default=1.0, help="seconds before the window")
+    add("--seconds", type=float, default=3.0, help="length of the window")
+    return parser.parse_args()
+
+
+if __name__ == "__main__":
+    main()

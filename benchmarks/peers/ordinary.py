@@ -1,0 +1,149 @@
+"""Ordinary traffic: many clients with default settings, small batches, and dozens of partitions.
+
+Each work is a scenario of its own, so it can be selected and repeated alone. Consecutive works
+share the running systems. A system gets one long warm-up, and a short one for each work.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from typing import Final
+
+from benchmarks import processes
+from benchmarks.load import programs
+from benchmarks.load.programs import Figures
+from benchmarks.load.tool import Load
+from benchmarks.peers.bench import Bench
+from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
+from benchmarks.systems.ottla_brokers import Ottla
+from benchmarks.systems.system import System, addresses_of
+
+Flags = Mapping[str, object]
+Run = Callable[[System, Load], Figures]
+
+MANY_PARTITIONS: Final = 48
+MANY: Final[Flags] = {"clients": 50, "rate": 2_000, "linger-ms": 5}
+WIDE_PARTITIONS: Final = 5_000
+
+_PARTITIONS: Final = 12
+_JAVA_RECORDS: Final = 150_000
+_WARM_UP: Final[Flags] = {"clients": 16, "consumers": 1, "seconds": 4}
+_FIRST_WARM_UP_PART: Final = 1.5
+_WORK_WARM_UP_PART: Final = 0.2
+
+
+def franz_go(bench: Bench, flags: Flags) -> Run:
+    """Build the franz-go load, and return a function that runs it with these flags."""
+    program = str(programs.build_applications(bench.directory))
+
+    def run(system: System, load: Load) -> Figures:
+        return _run_windowed(bench, system, [program], _target(load) | dict(flags))
+
+    return run
+
+
+@contextmanager
+def warm_topics(
+    bench: Bench, partitions: int, warm_up: Run, *, brokers: int = 3
+) -> Iterator[Mapping[System, Load]]:
+    """Give a topic on each system, after a warm-up on it. Rounds keep it, and so its leaders."""
+    loads = {}
+    with ExitStack() as topics:
+        first_warm_up = franz_go(bench, _WARM_UP)
+        for system in bench.systems(brokers, of=KafkaProtocolSystem):
+            with bench.attempt(system.name):
+                if system not in bench.warmed:
+                    with system.topic(_PARTITIONS) as load:
+                        work = partial(first_warm_up, system, load)
+                        bench.warm_up(system, work, _FIRST_WARM_UP_PART)
+                    bench.warmed.add(system)
+                load = topics.enter_context(system.topic(partitions))
+                bench.warm_up(system, partial(warm_up, system, load), _WORK_WARM_UP_PART)
+                loads[system] = load
+        yield loads
+
+
+def wide(bench: Bench) -> None:
+    """One consumer of thousands of partitions, few of which have a new record at any time."""
+    flags = {"rate": 1_000, "linger-ms": 5, "consumers": 1, "lead-in": 3, "seconds": 5}
+    run, warm_up = franz_go(bench, flags), franz_go(bench, flags | {"rate": 2_000})
+    with warm_topics(bench, WIDE_PARTITIONS, warm_up, brokers=1) as loads:
+        _rounds(bench, loads, run)
+        bench.stop()  # faster than deleting the topics
+
+
+def _applications(partitions: int, flags: Flags, bench: Bench, *, warm_clients: int = 0) -> None:
+    """A JVM compiles by the count of calls, so a lone client warms it up too slowly."""
+    warm_up = franz_go(bench, {**flags, "clients": warm_clients} if warm_clients else flags)
+    with warm_topics(bench, partitions, warm_up) as loads:
+        _rounds(bench, loads, franz_go(bench, flags))
+
+
+def _java(bench: Bench) -> None:
+    tool = programs.producer_performance()
+
+    def run(system: System, load: Load, *, share: float = 1.0) -> Figures:
+        target = {"bootstrap-server": load.addresses, "topic": load.topic}
+        command = [*tool, *programs.flags(target | {"record-size": 1_000, "throughput": -1})]
+        records = int(_JAVA_RECORDS * share * bench.scale)
+        return programs.run_producer_performance(command, records, partial(_brokers_s, system))
+
+    with warm_topics(bench, _PARTITIONS, partial(run, share=0.5)) as loads:
+        _rounds(bench, loads, run)
+
+
+def _python(flags: Flags, bench: Bench) -> None:
+    """``ottla.client`` speaks gRPC, so Apache Kafka gets the same load from aiokafka."""
+    command = [sys.executable, "-m", "benchmarks.load.python_tasks"]
+
+    def run(system: System, load: Load) -> Figures:
+        client = {"client": "aiokafka"}
+        if isinstance(system, Ottla):
+            client = {"client": "ottla", "brokers": addresses_of(system.peer_ports)}
+        return _run_windowed(bench, system, command, _target(load) | client | dict(flags))
+
+    with warm_topics(bench, _PARTITIONS, run) as loads:
+        _rounds(bench, loads, run)
+
+
+def _rounds(bench: Bench, loads: Mapping[System, Load], run: Run) -> None:
+    for system in bench.turns(list(loads)):
+        with bench.attempt(system.name):
+            meter = bench.quiet_meter(system)
+            bench.record(bench.scenario, system, run(system, loads[system]), meter.doubts())
+
+
+def _target(load: Load) -> dict[str, object]:
+    return {"brokers": load.addresses, "topic": load.topic}
+
+
+def _run_windowed(bench: Bench, system: System, command: list[str], flags: Flags) -> Figures:
+    durations = {"lead-in": 0.5, "seconds": 2.5}
+    scaled = {name: flags.get(name, default) * bench.scale for name, default in durations.items()}
+    command = [*command, *programs.flags({**flags, **scaled})]
+    return programs.run_windowed(command, partial(_brokers_s, system))
+
+
+def _brokers_s(system: System) -> float:
+    return processes.cpu_s(system.pids) - processes.compiling_s(system.pids)
+
+
+_BUSY: Final[Flags] = {"clients": 4, "rate": 20_000, "bytes": 1_000, "linger-ms": 1, "consumers": 1}
+
+WORKS: Final[Mapping[str, Callable[[Bench], None]]] = {
+    "waiting": partial(_applications, _PARTITIONS, {"clients": 64}),
+    "lone": partial(_applications, _PARTITIONS, {"clients": 1}),
+    "many": partial(_applications, MANY_PARTITIONS, {**MANY, "consumers": 2, "seconds": 3}),
+    "busy": partial(_applications, 100, {**_BUSY, "seconds": 3}),
+    "java": _java,
+    "tasks": partial(_python, {"processes": 1, "tasks": 64}),
+    "processes": partial(_python, {"processes": 8, "tasks": 8}),
+    "transaction": partial(
+        _applications, 3, {"action": "transaction", "bytes": 100}, warm_clients=16
+    ),
+    "commit": partial(_applications, 3, {"action": "commit", "seconds": 2}, warm_clients=16),
+}
+"""By the name of the scenario."""
