@@ -30,7 +30,7 @@ Clock = Callable[[], float]
 """Returns the brokers' CPU time in seconds."""
 
 _SOURCES: Final = Path(__file__).resolve().with_name("applications")
-_TIMEOUT_S: Final = 600.0
+_TIMEOUT_S: Final = 900.0
 _JAVA_SUMMARY: Final = re.compile(
     r"^(\d+) records sent, ([\d.]+) records/sec .* (\d+) ms 50th, .* (\d+) ms 99th", re.MULTILINE
 )

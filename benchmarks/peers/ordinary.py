@@ -40,7 +40,8 @@ def franz_go(bench: Bench, flags: Flags) -> Run:
     program = str(programs.build_applications(bench.directory))
 
     def run(system: System, load: Load) -> Figures:
-        return _run_windowed(bench, system, [program], _target(load) | dict(flags))
+        target = _target(load) | {"partitions": load.partitions}
+        return _run_windowed(bench, system, [program], target | dict(flags))
 
     return run
 

@@ -53,7 +53,8 @@ Apache Kafka, by default, does not. The systems take turns after a warm-up, and 
 the clients. A figure is the median of its rounds, with the lowest and the highest. Unless a row
 says otherwise, clients are franz-go with its defaults but no compression, values have 500 bytes and
 random keys, and the topic has 12 partitions. Latency at a fixed rate counts from when a record was
-due. The brokers' CPU time is of all three, without the JVM's compilers. The name in parentheses
+due. Transactional clients may refresh metadata every 10 ms, so that a retry does not wait for
+seconds. The brokers' CPU time is of all three, without the JVM's compilers. The name in parentheses
 selects one work with `ONLY=`.
 """,
 )

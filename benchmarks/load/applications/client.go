@@ -38,7 +38,10 @@ func connect(ctx context.Context, number int) *client {
 	case "produce":
 		c.kafka, c.perform = newKafkaClient(options...), c.produce
 	case "transaction":
-		c.kafka, c.perform = newKafkaClient(append(options, kgo.TransactionalID(name))...), c.transact
+		// Apache Kafka may reject a write while it completes the previous transaction. franz-go
+		// retries after a metadata refresh, which by default it delays for up to five seconds.
+		options = append(options, kgo.TransactionalID(name), kgo.MetadataMinAge(10*time.Millisecond))
+		c.kafka, c.perform = newKafkaClient(options...), c.transact
 	case "commit":
 		options = append(options, kgo.ConsumerGroup(name), kgo.ConsumeTopics(*topic), kgo.DisableAutoCommit())
 		c.kafka = newKafkaClient(options...)

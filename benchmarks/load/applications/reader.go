@@ -7,7 +7,11 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
+
+// creationPatience is long because Apache Kafka can take minutes to create thousands of logs.
+const creationPatience = 12 * time.Minute
 
 // reader is a consumer of all partitions, without a group.
 type reader struct {
@@ -16,10 +20,51 @@ type reader struct {
 	samples samples
 }
 
-// newReader returns a reader that skips the records of earlier runs.
-func newReader(since time.Time) *reader {
-	start := kgo.NewOffset().AfterMilli(since.UnixMilli())
-	return &reader{kafka: newKafkaClient(kgo.ConsumeTopics(*topic), kgo.ConsumeStartOffset(start))}
+func newReader(start map[int32]kgo.Offset) *reader {
+	partitions := map[string]map[int32]kgo.Offset{*topic: start}
+	return &reader{kafka: newKafkaClient(kgo.ConsumePartitions(partitions))}
+}
+
+// endOffsets returns the end of every partition, once all of them are served. A consumer that
+// looked them up by itself could do so after the load has started, and miss records.
+func endOffsets() map[int32]kgo.Offset {
+	ctx, cancel := context.WithTimeout(context.Background(), creationPatience)
+	defer cancel()
+	kafka := newKafkaClient()
+	defer kafka.Close()
+	wanted := kmsg.NewListOffsetsRequestTopic()
+	wanted.Topic = *topic
+	for number := range *partitionCount {
+		partition := kmsg.NewListOffsetsRequestTopicPartition()
+		partition.Partition, partition.Timestamp = int32(number), -1
+		wanted.Partitions = append(wanted.Partitions, partition)
+	}
+	request := kmsg.NewPtrListOffsetsRequest()
+	request.Topics = append(request.Topics, wanted)
+	ends := map[int32]kgo.Offset{}
+	for {
+		response, err := request.RequestWith(ctx, kafka)
+		if err == nil {
+			addOffsets(ends, response)
+		}
+		if len(ends) == *partitionCount {
+			return ends
+		}
+		if ctx.Err() != nil {
+			log.Fatalf("only %d of %d partitions are served: %v", len(ends), *partitionCount, err)
+		}
+		time.Sleep(time.Second)
+	}
+}
+
+func addOffsets(offsets map[int32]kgo.Offset, response *kmsg.ListOffsetsResponse) {
+	for _, listed := range response.Topics {
+		for _, partition := range listed.Partitions {
+			if partition.ErrorCode == 0 {
+				offsets[partition.Partition] = kgo.NewOffset().At(partition.Offset)
+			}
+		}
+	}
 }
 
 // readFirst reads the records that the clients wrote when they connected.
