@@ -107,7 +107,7 @@ def test_page_with_broken_markers_is_refused(page):
         with_report(page, BULK, "new\n")
 
 
-@pytest.mark.parametrize("order", permutations(PARTS[:3]))
+@pytest.mark.parametrize("order", list(permutations(PARTS[:3])))
 def test_ordinary_traffic_goes_before_all_other_sections(order):
     page = "# Title\n\nintroduction\n\n## Other\n"
     for part in (BULK, *order):
