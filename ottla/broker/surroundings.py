@@ -14,7 +14,7 @@ from msgspec import Struct, field
 
 from ottla.cluster.compaction.process import CompactionProcess, DoesCompactions
 from ottla.cluster.controller.log_reporter import DueReports
-from ottla.cluster.partitions.flusher import SYNC_THREADS
+from ottla.cluster.partitions.log_syncs import SYNC_THREADS
 from ottla.cluster.partitions.maintenance import PRODUCER_EXPIRY_INTERVAL_MS
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.rpc.channels import BrokerChannels

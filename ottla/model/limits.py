@@ -265,6 +265,31 @@ RESTART_POINT_BYTES: Final = 4 * MIB
 """Written to one log before a checkpoint gives it a new restart point: a few small files, for
 which less is not worth it."""
 
+TAIL_APPEND_BYTES_MAX: Final = 128 * KIB
+"""A larger append goes straight to its segment, which is then synced: writing it twice would cost
+more than the sync."""
+
+JOURNAL_PART_BYTES_MAX: Final = 512 * KIB
+"""A log that has gathered more in one round is synced instead of journaled, for the same reason."""
+
+JOURNAL_ENTRY_BYTES_MAX: Final = 3 * MIB
+"""Of one round; the logs that do not fit are synced."""
+
+JOURNAL_FILE_BYTES: Final = (256 * KIB, 1 * MIB, 4 * MIB, 16 * MIB, 16 * MIB, 16 * MIB)
+"""The files of a journal, added as the traffic needs them. Their sum bounds what a start reads."""
+
+JOURNAL_PARTS_MAX: Final = 50_000
+"""A checkpoint begins after so many, however small: a start looks at each of them."""
+
+JOURNAL_SHARE_OF_FREE_SPACE: Final = 16
+"""A new file of the journal takes at most one part in so many of what the disk has free."""
+
+WRITE_BEHIND_INTERVAL_MS: Final = 250
+"""How long a batch is in the journal but not in its segment, unless the disk is full."""
+
+WRITE_BEHIND_BYTES: Final = 4 * MIB
+"""Or until so much has gathered in all logs. About twice this is held in memory."""
+
 DISK_PROBE_BYTES: Final = 1 * MIB
 """Written, synced and removed to see whether a full disk has room: a quota does not show in what
 is free."""

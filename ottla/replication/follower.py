@@ -229,20 +229,18 @@ class AdvanceHighWatermark(Struct, frozen=True):
     high_watermark: Offset
 
 
-Input = (
+_RareInput = (
     LinkOpened
     | LinkClosed
-    | LeaderSent
     | LeaderDiverged
     | LeaderOutOfRange
     | LeaderRefused
-    | LogAppended
-    | LogDurable
     | LogStartDurable
     | LogTruncated
     | SettingsChanged
     | Tick
 )
+Input = LeaderSent | LogAppended | LogDurable | _RareInput
 Effect = (
     Begin
     | AppendBatches
@@ -284,6 +282,11 @@ class _State(Enum):
     """Time to pass, before it asks again."""
     CUTTING = "cutting"
     """The disk."""
+
+
+# Looking a member up in its class costs as much as a call.
+_STREAMING: Final = _State.STREAMING
+_REFUSED: Final = _State.REFUSED
 
 
 class PartitionFollower:
@@ -366,7 +369,7 @@ class PartitionFollower:
 
     def deadline_ms(self) -> int | None:
         """When to step a :class:`Tick` if nothing else happens: to begin again after a refusal."""
-        return self._begin_at_ms if self._state is _State.REFUSED else None
+        return self._begin_at_ms if self._state is _REFUSED else None
 
     # --- Steps ---
 
@@ -375,24 +378,36 @@ class PartitionFollower:
 
         Messages of the leader to an earlier generation are ignored.
         """
+        if type(event) is LeaderSent:  # first what comes in every round
+            is_wanted = event.generation == self._generation and self._state is _STREAMING
+            return self._on_sent(event, now_ms) if is_wanted else []
+        if type(event) is LogAppended:
+            return self._on_appended(event)
+        if type(event) is LogDurable:
+            if self._durable_end_offset < event.durable_end_offset:
+                self._durable_end_offset = min(event.durable_end_offset, self._log_end_offset)
+            return self._acknowledge()
+        return self._on_other(event, now_ms)  # type: ignore[arg-type]
+
+    def _on_other(self, event: _RareInput, now_ms: int) -> list[Effect]:
         match event:
-            case LeaderSent() | LeaderDiverged() | LeaderOutOfRange() | LeaderRefused():
-                current = event.generation == self._generation
-                if current and self._state is _State.STREAMING:
+            case LeaderDiverged() | LeaderOutOfRange() | LeaderRefused():
+                if event.generation == self._generation and self._state is _STREAMING:
                     return self._on_answer(event, now_ms)
             case LinkOpened() | LinkClosed():
                 return self._on_link(event)
-            case LogAppended() | LogDurable() | LogStartDurable() | LogTruncated():
-                return self._on_log(event)
+            case LogTruncated():
+                return self._on_truncated(event)
+            case LogStartDurable():
+                self._durable_log_start_offset = event.log_start_offset
             case SettingsChanged():
                 self._write_caching = event.write_caching
-                return self._acknowledge()
             case Tick():
-                if self._state is _State.REFUSED and now_ms >= self._begin_at_ms:
+                if self._state is _REFUSED and now_ms >= self._begin_at_ms:
                     return self._begin()
             case _:
                 assert_never(event)
-        return []
+        return self._acknowledge()
 
     def _on_link(self, event: LinkOpened | LinkClosed) -> list[Effect]:
         self._linked = isinstance(event, LinkOpened)
@@ -405,12 +420,10 @@ class PartitionFollower:
 
     def _on_answer(
         self,
-        event: LeaderSent | LeaderDiverged | LeaderOutOfRange | LeaderRefused,
+        event: LeaderDiverged | LeaderOutOfRange | LeaderRefused,
         now_ms: int,
     ) -> list[Effect]:
         match event:
-            case LeaderSent():
-                return self._on_sent(event, now_ms)
             case LeaderDiverged():
                 return self._on_diverged(event, now_ms)
             case LeaderOutOfRange():
@@ -422,8 +435,10 @@ class PartitionFollower:
 
     def _on_sent(self, event: LeaderSent, now_ms: int) -> list[Effect]:
         self._backoff_ms = FOLLOWER_BACKOFF_MIN_MS
-        self._leader_high_watermark = max(self._leader_high_watermark, event.high_watermark)
-        self._leader_log_start_offset = max(self._leader_log_start_offset, event.log_start_offset)
+        if event.high_watermark > self._leader_high_watermark:  # noqa: PLR1730 -- no call
+            self._leader_high_watermark = event.high_watermark
+        if event.log_start_offset > self._leader_log_start_offset:  # noqa: PLR1730
+            self._leader_log_start_offset = event.log_start_offset
         self._replicated_offset = event.replicated_offset
         if event.first_offset is None or event.end_offset is None:
             return self._keep_up()
@@ -481,24 +496,6 @@ class PartitionFollower:
 
     # --- Reports of our log --
 
-    def _on_log(
-        self, event: LogAppended | LogDurable | LogStartDurable | LogTruncated
-    ) -> list[Effect]:
-        match event:
-            case LogAppended():
-                return self._on_appended(event)
-            case LogTruncated():
-                return self._on_truncated(event)
-            case LogDurable():
-                durable_end_offset = min(event.durable_end_offset, self._log_end_offset)
-                self._durable_end_offset = max(self._durable_end_offset, durable_end_offset)
-                return self._acknowledge()
-            case LogStartDurable():
-                self._durable_log_start_offset = event.log_start_offset
-                return self._acknowledge()
-            case _:
-                assert_never(event)
-
     def _on_appended(self, event: LogAppended) -> list[Effect]:
         assert event.log_end_offset >= self._log_end_offset, (event, self)
         self._log_end_offset = event.log_end_offset
@@ -548,25 +545,25 @@ class PartitionFollower:
     def _keep_up(self) -> list[Effect]:
         """Follow the leader's offsets as far as our log goes."""
         effects: list[Effect] = []
-        high_watermark = min(self._leader_high_watermark, self._log_end_offset)
-        if high_watermark > self._high_watermark:
-            self._high_watermark = high_watermark
-            effects.append(AdvanceHighWatermark(high_watermark))
-        log_start_offset = min(self._leader_log_start_offset, self._log_end_offset)
-        if log_start_offset > self._log_start_offset:
-            self._log_start_offset = log_start_offset
-            effects.append(DeleteBefore(log_start_offset))
-        return effects + self._acknowledge()
+        end_offset = self._log_end_offset
+        if self._high_watermark < self._leader_high_watermark and self._high_watermark < end_offset:
+            self._high_watermark = min(self._leader_high_watermark, end_offset)
+            effects.append(AdvanceHighWatermark(self._high_watermark))
+        start_offset = self._log_start_offset
+        if start_offset < self._leader_log_start_offset and start_offset < end_offset:
+            self._log_start_offset = min(self._leader_log_start_offset, end_offset)
+            effects.append(DeleteBefore(self._log_start_offset))
+        # Otherwise nothing has changed that is acknowledged.
+        return effects + self._acknowledge() if self._write_caching else effects
 
     def _acknowledge(self) -> list[Effect]:
-        end_offset, log_start_offset = self._safe_end_offset(), self._durable_log_start_offset
-        has_changed = (
-            end_offset > self._acknowledged
-            or log_start_offset > self._acknowledged_log_start_offset
-        )
-        if self._state is not _State.STREAMING or not has_changed:
+        if self._state is not _STREAMING:
             return []
-        self._acknowledged = max(self._acknowledged, end_offset)
+        end_offset, log_start_offset = self._safe_end_offset(), self._durable_log_start_offset
+        if end_offset > self._acknowledged:
+            self._acknowledged = end_offset
+        elif log_start_offset <= self._acknowledged_log_start_offset:
+            return []
         self._acknowledged_log_start_offset = log_start_offset
         return [
             Acknowledge(

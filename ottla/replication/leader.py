@@ -53,7 +53,7 @@ does. One that is removed counts for as long as the in-sync set that we know to 
 
 Rules for the driver
 --------------------
-1. Step a :class:`Tick` once after construction, and whenever :attr:`~PartitionLeader.deadline_ms`
+1. Step a :class:`Tick` once after construction, and whenever :attr:`~PartitionLeader.review_at_ms`
    has passed. Effects are performed in order.
 2. A ``ProposeIsr`` is answered by ``IsrCommitted``, which is any change of the partition from the
    metadata log, or by ``IsrRefused`` with its number. While the outcome is unknown the driver asks
@@ -69,6 +69,7 @@ Rules for the driver
 from __future__ import annotations
 
 from collections.abc import Iterable
+from math import inf
 from typing import Final, NamedTuple, assert_never
 
 from msgspec import Struct
@@ -157,11 +158,8 @@ class Tick(Struct, frozen=True):
     """Time passed."""
 
 
-Input = (
-    LocalAppended
-    | LocalDurable
-    | LocalStartDurable
-    | FollowerFetched
+Change = (
+    LocalStartDurable
     | IsrCommitted
     | IsrRefused
     | ReplicasChanged
@@ -169,6 +167,7 @@ Input = (
     | SettingsChanged
     | Tick
 )
+Input = LocalAppended | LocalDurable | FollowerFetched | Change
 
 # --- Effects --------------------------------------------------------------------
 
@@ -259,7 +258,7 @@ class PartitionLeader:
         self._broker = broker
         self._isr = isr
         self._serving = serving
-        self._leader_epoch = leader_epoch
+        self.leader_epoch: Final = leader_epoch
         self._partition_epoch = partition_epoch
         self._epoch_start_offset = log_end_offset
         self._first_log_start_offset = log_start_offset
@@ -267,7 +266,8 @@ class PartitionLeader:
         self._low_watermark = Offset(0)
         self._log_end_offset = log_end_offset
         self._durable_end_offset = durable_end_offset
-        self._high_watermark = high_watermark
+        self.high_watermark = high_watermark
+        """An end of what is certain to be committed; never goes back."""
         self._replicas = replicas
         self._adding = adding
         self._min_insync_replicas = min_insync_replicas
@@ -282,6 +282,14 @@ class PartitionLeader:
             replica: FollowerProgress(caught_up_at_ms=now_ms if replica in isr else None)
             for replica in sorted(replicas - {broker.broker_id})
         }
+        self.awaited: frozenset[BrokerId] = frozenset()
+        """The followers that the high watermark waits for: in sync, or about to join."""
+        self._counted: list[FollowerProgress] = []
+        self.review_at_ms: int | None = None
+        """:meth:`deadline_ms` as of the last review; it has only moved on since."""
+        self._quiet_until_ms: float = -inf
+        """Before then, the progress of replicas in sync can only move the watermarks."""
+        self._count_followers()
 
     def __repr__(self) -> str:
         followers = " ".join(
@@ -290,8 +298,8 @@ class PartitionLeader:
         )
         proposed = self._proposed_isr
         return (
-            f"<PartitionLeader {self._broker.broker_id} epoch {self._leader_epoch}: "
-            f"high watermark {self._high_watermark}, durable {self._durable_end_offset}, "
+            f"<PartitionLeader {self._broker.broker_id} epoch {self.leader_epoch}: "
+            f"high watermark {self.high_watermark}, durable {self._durable_end_offset}, "
             f"end {self._log_end_offset}, in sync {_listed(self._isr)}"
             + (f", asked for {_listed(proposed)}" if proposed is not None else "")
             + (f", followers {followers}" if followers else "")
@@ -299,11 +307,6 @@ class PartitionLeader:
         )
 
     # --- What others may ask ---
-
-    @property
-    def leader_epoch(self) -> LeaderEpoch:
-        """The epoch in which this broker leads."""
-        return self._leader_epoch
 
     @property
     def partition_epoch(self) -> PartitionEpoch:
@@ -316,18 +319,13 @@ class PartitionLeader:
         return self._isr
 
     @property
-    def high_watermark(self) -> Offset:
-        """An end of what is certain to be committed; never goes back."""
-        return self._high_watermark
-
-    @property
     def served_high_watermark(self) -> Offset | None:
         """The high watermark to show; ``None`` while a predecessor may have shown a higher one.
 
         Answer ``OFFSET_NOT_AVAILABLE`` then.
         """
-        known = self._high_watermark >= self._epoch_start_offset
-        return self._high_watermark if known else None
+        known = self.high_watermark >= self._epoch_start_offset
+        return self.high_watermark if known else None
 
     @property
     def low_watermark(self) -> Offset:
@@ -338,12 +336,7 @@ class PartitionLeader:
     def replicated_offset(self) -> Offset:
         """Every replica has acknowledged what is below; see :mod:`ottla.replication.removals`."""
         ends = [follower.last_end_offset for follower in self._followers.values()]
-        return min([self._high_watermark, *ends])
-
-    def waits_for(self, replica: BrokerId) -> bool:
-        """Whether the high watermark waits for this follower: it is in sync, or about to join."""
-        follower = self._followers.get(replica)
-        return follower is not None and self._counts(replica, follower)
+        return min([self.high_watermark, *ends])
 
     def retained_from(self, replica: BrokerId) -> Offset:
         """Return the lowest end that ``replica`` has reported since it was made a follower."""
@@ -359,15 +352,11 @@ class PartitionLeader:
     @property
     def commits_alone(self) -> bool:
         """Whether the high watermark waits for nothing but the leader's own log."""
-        return (
-            len(self._isr) == 1
-            and not self.is_under_min_insync
-            and not any(self._counts(*follower) for follower in self._followers.items())
-        )
+        return not self._counted and not self.is_under_min_insync
 
     def check_can_append(self, acks: int) -> None:
         """Raise :exc:`NotEnoughReplicasError` if a write with ``acks`` must not begin."""
-        if acks == ACKS_ALL and self.is_under_min_insync:
+        if acks == ACKS_ALL and self._quiet_until_ms == -inf and self.is_under_min_insync:
             raise NotEnoughReplicasError(
                 f"{len(self._isr)} of {len(self._replicas)} replicas are in sync "
                 f"({_listed(self._isr)}), and min.insync.replicas asks for "
@@ -377,11 +366,11 @@ class PartitionLeader:
     def statistics(self) -> LeaderStatistics:
         """Return what the leader knows at this moment."""
         return LeaderStatistics(
-            leader_epoch=self._leader_epoch,
+            leader_epoch=self.leader_epoch,
             partition_epoch=self._partition_epoch,
             log_end_offset=self._log_end_offset,
             durable_end_offset=self._durable_end_offset,
-            high_watermark=self._high_watermark,
+            high_watermark=self.high_watermark,
             isr=self._isr,
             proposed_isr=self._proposed_isr,
             follower_end_offsets={
@@ -419,13 +408,30 @@ class PartitionLeader:
             StaleBrokerEpochError: it has been restarted, and this is of its earlier epoch.
             OffsetOutOfRangeError: it has more than we do, so its log is not a part of ours.
         """
+        is_progress = True
+        if type(event) is FollowerFetched:
+            is_progress = self._on_follower_fetched(event, now_ms)
+        elif type(event) is LocalAppended:
+            assert event.log_end_offset >= self._log_end_offset, "a leader never truncates"
+            self._log_end_offset = event.log_end_offset
+        elif type(event) is LocalDurable:
+            end_offset = event.durable_end_offset
+            assert self._durable_end_offset <= end_offset <= self._log_end_offset, (event, self)
+            self._durable_end_offset = end_offset
+        else:
+            is_progress = False
+            self._on_change(event, now_ms)  # type: ignore[arg-type]
+        if not is_progress or now_ms >= self._quiet_until_ms:
+            return self._review(now_ms)
+        effects = self._advance_high_watermark()
+        if self._durable_log_start_offset > self._low_watermark:
+            effects += self._advance_low_watermark()
+        return effects
+
+    def _on_change(self, event: Change, now_ms: int) -> None:
         match event:
-            case LocalAppended():
-                self._on_local_appended(event)
-            case LocalDurable() | LocalStartDurable():
-                self._on_local_durable(event)
-            case FollowerFetched():
-                self._on_follower_fetched(event, now_ms)
+            case LocalStartDurable():
+                self._durable_log_start_offset = event.log_start_offset
             case IsrCommitted():
                 self._on_isr_committed(event, now_ms)
             case IsrRefused():
@@ -441,7 +447,6 @@ class PartitionLeader:
                 pass
             case _:
                 assert_never(event)
-        return self._consequences(now_ms)
 
     def fetched_again(self, event: FollowerFetched, *, now_ms: int) -> bool:
         """Take a heartbeat that says nothing new; ``False``: it must go through :meth:`step`.
@@ -453,7 +458,7 @@ class PartitionLeader:
             follower is None
             or event.replica not in self._isr
             or event.replica not in self._replicas
-            or event.leader_epoch != self._leader_epoch
+            or event.leader_epoch != self.leader_epoch
             or event.broker_epoch != follower.broker_epoch
             or event.log_start_offset != follower.log_start_offset
             or not event.fetch_offset == follower.end_offset == self._log_end_offset
@@ -462,28 +467,17 @@ class PartitionLeader:
         follower.still_caught_up(now_ms)
         return True
 
-    def _on_local_appended(self, event: LocalAppended) -> None:
-        assert event.log_end_offset >= self._log_end_offset, "a leader never truncates"
-        self._log_end_offset = event.log_end_offset
-
-    def _on_local_durable(self, event: LocalDurable | LocalStartDurable) -> None:
-        if isinstance(event, LocalStartDurable):
-            self._durable_log_start_offset = event.log_start_offset
-            return
-        durable_end_offset = event.durable_end_offset
-        assert self._durable_end_offset <= durable_end_offset <= self._log_end_offset, (event, self)
-        self._durable_end_offset = durable_end_offset
-
-    def _on_follower_fetched(self, event: FollowerFetched, now_ms: int) -> None:
-        if event.leader_epoch < self._leader_epoch:
+    def _on_follower_fetched(self, event: FollowerFetched, now_ms: int) -> bool:
+        """Return whether it is only the progress of a member of the in-sync set."""
+        if event.leader_epoch < self.leader_epoch:
             raise FencedLeaderEpochError(
                 f"{event} while broker {self._broker.broker_id} leads at epoch "
-                f"{self._leader_epoch}; follow that"
+                f"{self.leader_epoch}; follow that"
             )
-        if event.leader_epoch > self._leader_epoch:
+        if event.leader_epoch > self.leader_epoch:
             raise UnknownLeaderEpochError(
                 f"{event} while broker {self._broker.broker_id} leads at epoch "
-                f"{self._leader_epoch}; ask again"
+                f"{self.leader_epoch}; ask again"
             )
         follower = self._followers.get(event.replica)
         if follower is None or event.replica not in self._replicas:
@@ -499,12 +493,17 @@ class PartitionLeader:
             raise OffsetOutOfRangeError(
                 f"{event}, but the leader's log ends at {self._log_end_offset}; truncate first"
             )
+        caught_up_at_ms = follower.caught_up_at_ms
         follower.fetched(
             event.fetch_offset,
             log_start_offset=event.log_start_offset,
             broker_epoch=event.broker_epoch,
             leader_end=self._log_end_offset,
             now_ms=now_ms,
+        )
+        # An old mark can move the time back, and with it the deadline.
+        return event.replica in self._isr and (follower.caught_up_at_ms or 0) >= (
+            caught_up_at_ms or 0
         )
 
     def _on_isr_committed(self, event: IsrCommitted, now_ms: int) -> None:
@@ -551,18 +550,26 @@ class PartitionLeader:
             if replica not in self._serving and replica not in self._isr:
                 follower.forget()
 
-    # --- Consequences, recomputed after every input ---
+    # --- Consequences ---
 
-    def _consequences(self, now_ms: int) -> list[Effect]:
+    def _review(self, now_ms: int) -> list[Effect]:
+        """Decide everything anew: after any input but mere progress, and when time is up."""
         self._end_holds(now_ms)
-        if self.is_under_min_insync:
-            # Nothing is committed; and others are eligible, who may lead with what they still have.
-            return self._propose_isr(now_ms)
-        return [
-            *self._advance_high_watermark(),
-            *self._advance_low_watermark(),
-            *self._propose_isr(now_ms),
-        ]
+        self._count_followers()
+        effects: list[Effect] = []
+        # Below the minimum nothing is committed: others are eligible, and may lead with less.
+        may_commit = not self.is_under_min_insync
+        if may_commit:
+            effects = self._advance_high_watermark() + self._advance_low_watermark()
+        if proposals := self._propose_isr(now_ms):
+            self._count_followers()
+        self.review_at_ms = deadline_ms = self.deadline_ms()
+        self._quiet_until_ms = (inf if deadline_ms is None else deadline_ms) if may_commit else -inf
+        return effects + proposals
+
+    def _count_followers(self) -> None:
+        counted = {r: each for r, each in self._followers.items() if self._counts(r, each)}
+        self.awaited, self._counted = frozenset(counted), list(counted.values())
 
     @property
     def _min_insync_needed(self) -> int:
@@ -579,26 +586,23 @@ class PartitionLeader:
 
     def _advance_high_watermark(self) -> list[Effect]:
         end = self._log_end_offset if self._write_caching else self._durable_end_offset
-        if end <= self._high_watermark:
+        if end <= self.high_watermark:
             return []
-        for replica, follower in self._followers.items():
-            if not self._counts(replica, follower):
-                continue
+        for follower in self._counted:
             if follower.end_offset is None:
                 return []  # It may hold less than is known here.
-            end = min(end, follower.end_offset)
-        if end <= self._high_watermark:
+            if follower.end_offset < end:  # noqa: PLR1730 -- no call
+                end = follower.end_offset
+        if end <= self.high_watermark:
             return []
-        self._high_watermark = end
+        self.high_watermark = end
         return [AdvanceHighWatermark(end)]
 
     def _advance_low_watermark(self) -> list[Effect]:
         start = self._durable_log_start_offset
         if start <= self._low_watermark:
             return []
-        for replica, follower in self._followers.items():
-            if not self._counts(replica, follower):
-                continue
+        for follower in self._counted:
             if follower.end_offset is None:
                 return []  # What it still has is not known.
             if follower.log_start_offset is not None:
@@ -640,7 +644,7 @@ class PartitionLeader:
             ProposeIsr(
                 number=self._proposals,
                 members=tuple(sorted(members)),
-                leader_epoch=self._leader_epoch,
+                leader_epoch=self.leader_epoch,
                 partition_epoch=self._partition_epoch,
             )
         ]
@@ -654,7 +658,7 @@ class PartitionLeader:
         return (
             replica in self._serving
             and end is not None
-            and end >= max(self._high_watermark, self._epoch_start_offset)
+            and end >= max(self.high_watermark, self._epoch_start_offset)
             and (start is None or start >= max(self._low_watermark, self._first_log_start_offset))
         )
 

@@ -31,10 +31,10 @@ Buffer = bytes | bytearray | memoryview
 
 
 class File(Protocol):
-    """An open file: written at its end only, read anywhere.
+    """An open file: written at its end, read anywhere.
 
     Safe for one writer with any number of readers in other threads, because what is
-    below ``size`` never changes except by :meth:`truncate`.
+    below ``size`` never changes except by :meth:`truncate` and :meth:`overwrite`.
     """
 
     @property
@@ -50,6 +50,13 @@ class File(Protocol):
 
         All or nothing as far as the caller can see: if it raises, ``size`` is as before and
         what did reach the file beyond it has been cut off, or will be overwritten.
+        """
+
+    def overwrite(self, position: int, buffers: Sequence[Buffer]) -> None:
+        """Write over bytes that the file has, and return once the new ones survive a crash.
+
+        For a file without readers. After a crash or an error, each sector may be old, new or torn;
+        the bytes outside the range are as they were.
         """
 
     def read_at(self, position: int, size: int) -> bytes:

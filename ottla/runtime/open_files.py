@@ -15,7 +15,7 @@ lately, some give theirs back when others need one. The user of the file does no
 * If the process has no descriptor left for anything else that is done with files, such as
   writing a checkpoint, some are taken back, and it is done again.
 * Calls that wait for the disk are listed in :attr:`OpenFiles.calls` while they run. Appends are
-  not: they go to the page cache, and are on the hot path.
+  not: they go to the page cache, and are on the hot path. The flusher lists the journal's writes.
 
 Threads: what is used again and again takes no lock. A writer says that it writes before it looks
 for the descriptor, and the thread that takes one away looks for writers after it has done so; one
@@ -102,6 +102,14 @@ class OpenFile:
         finally:
             self.used = True
             self.changes += 1
+            self.is_writing = False
+
+    def overwrite(self, position: int, buffers: Sequence[Buffer]) -> None:
+        self.is_writing = True
+        try:
+            (self.inner or self._all.reopened(self)).overwrite(position, buffers)
+        finally:
+            self.used = True
             self.is_writing = False
 
     def truncate(self, size: int) -> None:

@@ -51,6 +51,9 @@ class PatientFile:
     def append(self, buffers: Sequence[Buffer]) -> None:
         _until_done(lambda: self._file.append(buffers), self._wait)
 
+    def overwrite(self, position: int, buffers: Sequence[Buffer]) -> None:
+        _until_done(lambda: self._file.overwrite(position, buffers), self._wait)
+
     def read_at(self, position: int, size: int) -> bytes:
         return _until_done(lambda: self._file.read_at(position, size), self._wait)
 

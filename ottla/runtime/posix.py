@@ -42,8 +42,8 @@ TEMPORARY_SUFFIX: Final = ".tmp"
 
 _BUFFERS_PER_WRITE_MAX: Final = os.sysconf("SC_IOV_MAX") if "SC_IOV_MAX" in os.sysconf_names else 16
 _FILE_MODE: Final = 0o644
-_NOWAIT_REFUSALS: Final = frozenset({errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL})
-"""What file systems (and emulated kernels) answer that do not know ``RWF_NOWAIT``."""
+_FLAG_REFUSALS: Final = frozenset({errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL})
+"""What file systems (and emulated kernels) answer that do not know a flag ``RWF_*``."""
 
 RECENT_BYTES_MAX: Final = 8 << 20
 """Of what this process appended to a file last, so much counts as cached where the kernel does not
@@ -115,6 +115,18 @@ class PosixFile:
         finally:
             self._give_back()
 
+    def overwrite(self, position: int, buffers: Sequence[Buffer]) -> None:
+        total = sum(map(len, buffers))
+        assert 0 <= position <= self._size - total, f"{total} bytes at {position} of {self}"
+        descriptor = self._borrow()
+        try:
+            if not self._syncs or not _write_synced(descriptor, buffers, position, total):
+                _write(descriptor, buffers, position)
+                if self._syncs:
+                    _sync_data(descriptor)
+        finally:
+            self._give_back()
+
     def read_at(self, position: int, size: int) -> bytes:
         assert position >= 0, position
         assert size >= 0, size
@@ -132,7 +144,7 @@ class PosixFile:
         try:
             return self._read_at_once(descriptor, position, size) if size else b""
         except OSError as error:
-            if error.errno not in _NOWAIT_REFUSALS:
+            if error.errno not in _FLAG_REFUSALS:
                 raise
             recent = max(self._appended_from, self._size - RECENT_BYTES_MAX)
             return _read(descriptor, position, size) if position >= recent else None
@@ -374,6 +386,18 @@ def _write(descriptor: int, buffers: Sequence[Buffer], position: int) -> int:
         written += count
         rest = _skip(rest, count)
     return total
+
+
+def _write_synced(descriptor: int, buffers: Sequence[Buffer], position: int, total: int) -> bool:
+    """Write and sync with one system call; ``False``: this system cannot, or did only a part."""
+    if sys.platform != "linux" or not hasattr(os, "RWF_DSYNC"):
+        return False
+    try:
+        return os.pwritev(descriptor, buffers, position, os.RWF_DSYNC) == total
+    except OSError as error:
+        if error.errno in _FLAG_REFUSALS:
+            return False
+        raise
 
 
 def _skip(buffers: Sequence[Buffer], count: int) -> list[Buffer]:

@@ -40,6 +40,8 @@ from ottla.simulation.threads import DiskHang, SimulatedExecutor, SimulatedWorke
 from ottla.simulation.watched import WatchedLogs, watched
 from ottla.simulation.world import Violation
 from ottla.storage.directory.log_manager import LogManager
+from ottla.storage.journal.entries import TOKEN_BYTES
+from ottla.storage.journal.journal import JournalSettings
 
 DESCRIPTORS: Final = 4
 """So few that files are closed and opened again all the time."""
@@ -162,6 +164,10 @@ class SimulatedBroker(Broker):
             cluster_id=None,
             node_id=machine.id,
             new_directory_id=UUID(int=machine.world.random.getrandbits(128)),
+            journal=JournalSettings(
+                token=machine.world.random.randbytes(TOKEN_BYTES),
+                file_bytes=machine.settings.journal_file_bytes,
+            ),
         )
         assert isinstance(logs, WatchedLogs)
         logs.machine = machine

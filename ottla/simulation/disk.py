@@ -87,6 +87,10 @@ class SimulatedFile:
         self._check_open()
         self._disk.append(self._path, self._node, b"".join(buffers))
 
+    def overwrite(self, position: int, buffers: Sequence[Buffer]) -> None:
+        self._check_open()
+        self._disk.overwrite(self._path, self._node, position, b"".join(buffers))
+
     def read_at(self, position: int, size: int) -> bytes:
         assert position >= 0, position
         assert size >= 0, size
@@ -148,8 +152,8 @@ class SimulatedDisk:
     operations: int = 0
     """How many changing operations were begun."""
     counts: Counter[str] = field(default_factory=Counter)
-    """The same by kind: append, sync, truncate, create, make_directory, rename, remove,
-    sync_directory. ``replace`` is made of create, append, sync, rename and sync_directory."""
+    """The same by kind: append, overwrite, sync, truncate, create, make_directory, rename,
+    remove, sync_directory. ``replace`` is create, append, sync, rename and sync_directory."""
     incarnation: int = 0
     """How many crashes there were."""
 
@@ -303,6 +307,21 @@ class SimulatedDisk:
             if self.capacity_bytes < CAPACITY_BYTES_DEFAULT:
                 self._refuse_beyond_capacity(path, node, content)
             node.content += content
+
+    def overwrite(self, path: Path, node: FileNode, position: int, content: bytes) -> None:
+        """Do :meth:`SimulatedFile.overwrite`."""
+        assert 0 <= position <= node.stable - len(content), (path, position, len(content))
+
+        def tear() -> None:
+            node.tear(position, content, self._random)
+
+        with self._mutex:
+            try:
+                self._begin("overwrite", path, midway=tear)
+            except OSError:
+                tear()
+                raise
+            node.content[position : position + len(content)] = content
 
     def read_node(self, path: Path, node: FileNode, position: int, size: int) -> bytes:
         """Do :meth:`SimulatedFile.read_at`."""

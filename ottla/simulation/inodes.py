@@ -62,6 +62,17 @@ class FileNode:
         self.stable = min(self.stable, size)
         del self.content[size:]
 
+    def tear(self, position: int, content: bytes, random: Random) -> None:
+        """Overwrite in part: each sector stays, gets the new bytes, or is garbled."""
+        end = position + len(content)
+        for sector in range(position - position % SECTOR_BYTES, end, SECTOR_BYTES):
+            start, stop = max(sector, position), min(sector + SECTOR_BYTES, end)
+            fate = random.random()
+            if fate < 1 / 2:
+                self.content[start:stop] = content[start - position : stop - position]
+            elif fate < 3 / 4:
+                self.content[start:stop] = random.randbytes(stop - start)
+
     def reboot(self, random: Random) -> None:
         """Become what a power failure leaves."""
         choice = random.randint(0, 2 * len(self._cut_off) + 1)

@@ -42,6 +42,8 @@ class ClusterSettings:
     replica_lag_time_max_ms: int
     segment_bytes: int
     restart_point_bytes: int = RESTART_POINT_BYTES
+    journal_file_bytes: Sequence[int] = (2_048, 4_096, 4_096)
+    """Small, so that files are reused and the journal fills up; without any, logs are synced."""
     disk_timeout_ms: int = 20_000
     compaction_backoff_ms: int = 15_000
     producer_expiration_ms: int | None = None

@@ -42,6 +42,7 @@ from ottla.simulation.planted_in_coordinators import (
     take_late_markers,
     wait_for_replaced_leaders,
 )
+from ottla.simulation.planted_in_journal import release_without_syncs, truncate_without_checkpoint
 from ottla.simulation.scenario import Profile
 from ottla.simulation.watched import WatchedPartition
 from ottla.storage.log.log import PartitionLog
@@ -81,7 +82,7 @@ class ShowsHighWatermarkTooEarly(PartitionLeader):
 
     @property
     def served_high_watermark(self) -> Offset | None:
-        return self._high_watermark
+        return self.high_watermark
 
 
 class ServesStaleEpochs(WatchedPartition):
@@ -506,6 +507,25 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             acks_all=0.0,
         ),
         found_by=frozenset({"AcknowledgedIsReadable"}),
+    ),
+    "released-early": PlantedFault(
+        what="a checkpoint releases entries of the journal before their logs are synced",
+        profile=replace(_SMALL, machinery=Machinery(plant=release_without_syncs)),
+        found_by=frozenset({"DurableSurvives"}),
+        seeds_max=30,
+    ),
+    "truncation-replayed": PlantedFault(
+        what="the journal brings back records that were truncated",
+        profile=replace(
+            _SMALL,
+            machinery=Machinery(plant=truncate_without_checkpoint),
+            weights={"partition": 2, "power loss": 1},
+            interval_ms=(500, 900),
+            pause_max_ms=(100, 300),
+            acks_all=0.0,
+        ),
+        found_by=frozenset({"DurableSurvives", "LogMatching"}),
+        seeds_max=100,
     ),
     "two-owners": PlantedFault(
         what="a partition is given to a member before another has given it up",

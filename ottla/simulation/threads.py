@@ -20,7 +20,8 @@ from ottla.simulation.world import Action
 Delay = Callable[[], int]
 """Draws how long a piece of work takes, in milliseconds."""
 
-_DISK_THREADS: Final = ("ottla-flusher", "ottla-raft", "ottla-logs", "ottla-reader", "compaction")
+_SYNC_THREADS: Final = ("ottla-flusher", "ottla-journal")
+_DISK_THREADS: Final = (*_SYNC_THREADS, "ottla-raft", "ottla-logs", "ottla-reader", "compaction")
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -44,7 +45,7 @@ class DiskHang:
     def begin(self, *, whole_disk: bool) -> None:
         """Let syncs of logs hang from now on, and with ``whole_disk`` all other operations too."""
         self.has_happened = True
-        self._threads = _DISK_THREADS if whole_disk else _DISK_THREADS[:1]
+        self._threads = _DISK_THREADS if whole_disk else _SYNC_THREADS
 
     def end(self) -> None:
         """Let everything go on."""

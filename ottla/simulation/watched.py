@@ -60,7 +60,7 @@ class WatchedFollowing(Following):
     def _was_cut(self, error: StorageError | None) -> None:
         machine, log = self.machine, self._log
         machine.watcher.truncated(machine.id, self.topic_partition, log)
-        machine.watcher.durable(machine.id, self.topic_partition, log.recovery_point)
+        machine.watcher.durable(machine.id, self.topic_partition, log.durable_end_offset)
         super()._was_cut(error)
 
     def _report_difference(self, effect: following.CommittedDiffers) -> None:
@@ -137,9 +137,11 @@ class WatchedPartition(Partition):
         self._stepped()
 
     def _stepped(self) -> None:
-        if self._leader is not None:
+        if self.leadership is not None:
             machine = self.machine
-            machine.watcher.leader_stepped(machine.id, self.topic_partition, self._leader, self.log)
+            machine.watcher.leader_stepped(
+                machine.id, self.topic_partition, self.leadership, self.log
+            )
 
     def _perform(self, effect: leading.Effect) -> None:
         self._stepped()
@@ -153,12 +155,11 @@ class WatchedPartition(Partition):
 
     # --- The disk ---
 
-    def flush(self) -> Offset:
-        durable_end = super().flush()
+    def flushed(self) -> None:
         machine = self.machine
         if not self.is_truncating:  # else some of it is about to go
-            machine.watcher.durable(machine.id, self.topic_partition, self.log.recovery_point)
-        return durable_end
+            machine.watcher.durable(machine.id, self.topic_partition, self.log.durable_end_offset)
+        super().flushed()
 
 
 def watched(machine: Machine) -> type[Partition]:
@@ -183,6 +184,10 @@ class WatchedLogs(LogManager):
 
     def open_all(self, *arguments: Any, **named: Any) -> OpeningReport:  # noqa: ANN401
         report = super().open_all(*arguments, **named)
+        replayed = [log for log in self.logs.values() if log.recovery.replayed_bytes]
+        self.machine.world.counts["replayed logs"] += len(replayed)
+        if report.journal_damage is not None and not self.machine.has_wrong_files:
+            raise Violation("DurableSurvives", f"broker {self.machine.id}: {report.journal_damage}")
         # One that is missing may have been given up; the next image says whether it is ours.
         self._expect_sound(
             {tp: error for tp, error in self.offline.items() if tp not in self.missing}

@@ -15,6 +15,7 @@ import pytest
 from ottla.broker.lifecycle import Broker, BrokerFailedError
 from ottla.config.broker_config import broker_config
 from ottla.model.errors import InvalidConfigError, StorageError
+from ottla.model.limits import TAIL_APPEND_BYTES_MAX
 from ottla.storage.directory.claim import DirectoryInUseError, ForeignDirectoryError
 from ottla.v1 import cluster_pb2, cluster_pb2_grpc, log_pb2, log_pb2_grpc
 from tests.cluster.world import until
@@ -242,7 +243,7 @@ async def test_probes_say_that_a_started_broker_is_ready(broker: RunningBroker) 
 
 async def test_probes_say_why_a_directory_takes_no_more_writes(broker: RunningBroker) -> None:
     broker.disk.fail("append", errno.ENOSPC, name_suffix=".log")
-    await broker.append()
+    await broker.append(batch(bytes(TAIL_APPEND_BYTES_MAX)))
 
     status, reason = await get(broker, "/readyz")
 

@@ -43,7 +43,7 @@ from ottla.model.ids import (
     TopicPartition,
 )
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
-from ottla.model.metadata_levels import LATEST_LEVEL
+from ottla.model.metadata_levels import JOURNAL, LATEST_LEVEL
 from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
 from ottla.record.builder import BatchBuilder
@@ -52,6 +52,7 @@ from ottla.replication.leader import ProposeIsr
 from ottla.simulation.disk import SimulatedDisk
 from ottla.simulation.inodes import FileNode
 from ottla.storage.directory.log_manager import LogManager
+from ottla.storage.journal.journal import JournalSettings
 from ottla.storage.log_config import LogConfig
 
 ME = BrokerId(1)
@@ -76,7 +77,7 @@ class ManualClock:
 
 
 class SlowDisk(SimulatedDisk):
-    """A disk whose syncs of logs wait for the test, once :meth:`hold` was called."""
+    """A disk whose syncs of logs and journal wait for the test, after :meth:`hold`."""
 
     def __post_init__(self) -> None:
         super().__post_init__()
@@ -100,11 +101,19 @@ class SlowDisk(SimulatedDisk):
         self._permits.release(1_000)
 
     def sync(self, path: Path, node: FileNode) -> None:
-        if self._held and path.suffix == ".log":
+        if path.suffix == ".log":
+            self._wait_for_the_test()
+        super().sync(path, node)
+
+    def overwrite(self, path, node, position, content):
+        self._wait_for_the_test()
+        super().overwrite(path, node, position, content)
+
+    def _wait_for_the_test(self):
+        if self._held:
             self.waiting += 1
             assert self._permits.acquire(timeout=10), "nobody let go of the disk"
             self.waiting -= 1
-        super().sync(path, node)
 
 
 class BusyReaders:
@@ -211,6 +220,8 @@ class NoPartitionFetcher:
 class World:
     """What tests of hosted partitions need, running."""
 
+    journal_file_bytes = (16_384, 65_536, 65_536)
+
     def __init__(self, *, disk: SlowDisk | None = None, broker_id: BrokerId = ME) -> None:
         self.broker_id = broker_id
         self.clock = ManualClock()
@@ -228,6 +239,7 @@ class World:
             cluster_id="c" * 22,
             node_id=broker_id,
             new_directory_id=UUID(int=1),
+            journal=JournalSettings(file_bytes=self.journal_file_bytes),
         )
         self.log_starts = LogStarts(self.logs, log_thread=self.log_thread)
         self.image = ClusterImage(cluster_id="c" * 22, metadata_level=LATEST_LEVEL)
@@ -300,7 +312,15 @@ class World:
 
     async def start(self) -> None:
         """Open what is on the disk, and follow the metadata."""
-        self.logs.open_all(lambda _partition: LogConfig(), wall_ms=self.clock.wall_ms())
+        self.opening = self.logs.open_all(lambda _: LogConfig(), wall_ms=self.clock.wall_ms())
+        if self.journal_file_bytes:
+            self.logs.journal.grow()
+        self.flusher.use_journal(
+            self.logs.journal,
+            self.opening.journaled,
+            is_allowed=lambda: self.journal_file_bytes and self.image.metadata_level >= JOURNAL,
+            grower=self.log_thread,
+        )
         self.gate.open()
         self._tasks = [
             asyncio.create_task(self.flusher.run()),
@@ -416,6 +436,22 @@ class World:
         result = await self.append(batches, **where)  # type: ignore[arg-type]
         assert not isinstance(result, OttlaError), result
         return result
+
+    def write_behind(self):
+        """Let all records be in their segments, and none in memory."""
+        for log in self.logs.logs.values():
+            log.write_behind()
+            log.trim_tail()
+
+    def make_cold(self, path):
+        """Let a segment be on the disk alone."""
+        self.write_behind()
+        self.disk.make_cold(path)
+
+    def fail_syncs(self, error_number):
+        """Let the next round fail, whether it goes to the journal or syncs a log."""
+        self.disk.fail("sync", error_number, name_suffix=".log")
+        self.disk.fail("overwrite", error_number)
 
     async def flushed(self) -> None:
         """Wait until every sync that was asked for is done."""

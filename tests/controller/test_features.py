@@ -58,7 +58,9 @@ def test_level_that_this_version_does_not_support_is_refused(wanted: int) -> Non
 
 
 def test_level_does_not_fall() -> None:
-    with pytest.raises(InvalidRequestError, match="at level 2 and cannot be set to 1"):
+    with pytest.raises(
+        InvalidRequestError, match=f"at level {LATEST_LEVEL} and cannot be set to 1"
+    ):
         Metadata().controller.decide(level(1), 0)
 
 
@@ -89,7 +91,7 @@ def test_broker_that_an_old_controller_registered_says_its_level_again() -> None
 
 
 def test_broker_that_cannot_read_the_level_is_refused_with_the_version_it_needs() -> None:
-    with pytest.raises(UnsupportedVersionError, match=r"level 2, which needs 0\.2\.0 or later"):
+    with pytest.raises(UnsupportedVersionError, match=r"level 3, which needs 0\.3\.0 or later"):
         Metadata().register(1, level=FIRST_LEVEL)
 
 

@@ -9,6 +9,7 @@ import grpc
 import pytest
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
+from ottla.model.limits import TAIL_APPEND_BYTES_MAX
 from ottla.v1 import cluster_pb2, configs_pb2, log_pb2, topics_pb2, types_pb2
 from tests.grpc_api.running_broker import RunningBroker, batch, produce, refusal
 
@@ -293,7 +294,7 @@ async def test_failed_directory_is_described_and_the_health_service_says_so(
     health = health_pb2_grpc.HealthStub(broker.channel)
     before = await health.Check(health_pb2.HealthCheckRequest(service="ottla.v1.Log"))
     broker.disk.fail("append", errno.ENOSPC, name_suffix=".log")
-    await broker.append()
+    await broker.append(batch(bytes(TAIL_APPEND_BYTES_MAX)))
 
     described = await broker.cluster.DescribeBroker(cluster_pb2.DescribeBrokerRequest())
     after = await health.Check(health_pb2.HealthCheckRequest(service="ottla.v1.Log"))

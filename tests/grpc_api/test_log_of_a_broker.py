@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator
 import grpc
 import pytest
 
-from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
+from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX, TAIL_APPEND_BYTES_MAX
 from ottla.record.builder import BatchBuilder
 from ottla.v1 import log_pb2, types_pb2
 from tests.grpc_api.running_broker import (
@@ -482,7 +482,7 @@ async def test_failing_disk_is_reported_and_stops_writes_until_a_restart(
     acknowledged = await broker.append()
     broker.disk.fail(operation, number, name_suffix="0.log")
 
-    failed = await broker.append()
+    failed = await broker.append(batch(bytes(TAIL_APPEND_BYTES_MAX)))  # past the journal
     other = await broker.append(partition=1)
     readable = await broker.fetch()
     await broker.crash_and_start()

@@ -8,8 +8,8 @@ from tests.simulation.small_cluster import running_cluster
 
 TIMEOUT_MS = 20_000
 """The default of ``log.disk.timeout.ms``."""
-WHOLE_DISK = ("ottla-flusher", "ottla-raft", "ottla-logs", "ottla-reader")
-LOGS_ONLY = ("ottla-flusher",)
+WHOLE_DISK = ("ottla-flusher", "ottla-journal", "ottla-raft", "ottla-logs", "ottla-reader")
+LOGS_ONLY = ("ottla-flusher", "ottla-journal")
 
 
 @pytest.fixture
@@ -73,7 +73,7 @@ def test_broker_stays_away_longer_after_a_second_stall(cluster):
         away_ms.append(cluster.world.now_ms - machine.stalled_until_ms)
         cluster.wait(500)
 
-    assert 4_000 < away_ms[0] < 8_000 < away_ms[1]
+    assert 4_000 <= away_ms[0] < 8_000 < away_ms[1]
 
 
 def test_stop_ends_although_the_disk_never_responds(cluster):

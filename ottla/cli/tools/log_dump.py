@@ -7,6 +7,7 @@ the last line.
 from __future__ import annotations
 
 import json
+import sys
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
@@ -19,8 +20,10 @@ from ottla.model.errors import UnsupportedCompressionError
 from ottla.record.batch import BatchHeader
 from ottla.record.records import Record
 from ottla.runtime.read_only import ReadOnlyFileSystem
+from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE
 from ottla.storage.dump.contents import dump, is_dumpable
 from ottla.storage.dump.items import BatchItem, FileItem, Finding, Item, TextLine
+from ottla.storage.journal.contents import JOURNAL_DIRECTORY
 from ottla.storage.log.earlier_batches import EarlierBatch
 from ottla.storage.log.producer_state import ProducerEntry
 from ottla.storage.segment.offset_index import OffsetPosition
@@ -58,7 +61,20 @@ def dump_log(path: Path, *, records: bool, as_json: bool) -> int:
     }
     texts.append(_line({"kind": "summary", **summary}) if as_json else _verdict(summary))
     _write(texts)
+    note_journal(path)
     return 0 if summary["sound"] else 1
+
+
+def note_journal(path: Path) -> None:
+    """Say so if the data directory of ``path`` may have records that no segment has yet."""
+    for directory in (path, *path.absolute().parents[:2]):
+        journal = directory / JOURNAL_DIRECTORY
+        if journal.is_dir() and (directory / META_PROPERTIES_FILE).exists():
+            sys.stderr.write(
+                "note: the broker is running or did not stop cleanly, so its newest records may be "
+                f"only in {journal}; these are not counted or shown\n"
+            )
+            return
 
 
 def _verdict(summary: Mapping[str, int]) -> str:

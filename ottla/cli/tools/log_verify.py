@@ -10,6 +10,7 @@ from typing import Final
 from ottla.cli.failure import CommandError
 from ottla.cli.output import as_size, write_output
 from ottla.cli.status_line import Progress
+from ottla.cli.tools.log_dump import note_journal
 from ottla.controller.raft.verification import verify_metadata
 from ottla.runtime.files import FileSystem
 from ottla.runtime.read_only import ReadOnlyFileSystem
@@ -49,6 +50,7 @@ def verify_logs(path: Path, *, as_json: bool) -> int:
             "broker, or the directory of one partition"
         ) from error
     write_output(_summary(sums, as_json=as_json).encode())
+    note_journal(path)
     return 1 if sums.findings else 0
 
 

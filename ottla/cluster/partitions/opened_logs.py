@@ -20,6 +20,7 @@ LEFTOVERS_REMOVED = Event("broker.leftovers_removed")
 DIRECTORY_COPIED = Event("broker.directory_copied", Severity.WARNING)
 DIRECTORY_REMOVED = Event("broker.directory_removed")
 CHECKPOINT_DAMAGED = Event("broker.checkpoint_damaged", Severity.WARNING)
+JOURNAL_DAMAGED = Event("broker.journal_damaged", Severity.ERROR)
 DIRECTORY_DAMAGED = Event("broker.directory_damaged", Severity.WARNING)
 DIRECTORY_IGNORED = Event("broker.directory_ignored", Severity.WARNING)
 
@@ -36,6 +37,9 @@ def report_directory(directory: Path, report: OpeningReport) -> None:
         emit(DIRECTORY_IGNORED, path=directory / name, reason=reason)
     for error in report.damaged_checkpoints:
         emit(CHECKPOINT_DAMAGED, path=error.path, reason=str(error))
+    if report.journal_damage is not None:
+        reason = f"{report.journal_damage}; any log here may lack records, so others come first"
+        emit(JOURNAL_DAMAGED, path=directory, reason=reason)
     for name in report.damaged:
         reason = "it is the damaged copy of a partition, and kept until the new one is in sync"
         emit(DIRECTORY_DAMAGED, path=directory / name, reason=reason)

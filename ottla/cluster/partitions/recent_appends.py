@@ -1,7 +1,7 @@
-"""What leaders have just appended, kept in memory until their followers were sent it.
+"""What leaders have written past the tail of a log, kept until their followers were sent it.
 
-Otherwise each follower's stream reads it back from the file, and checks it again. A follower that
-is behind finds nothing here, and does read the file.
+That is large batches, and all of a topic with write caching. Otherwise each follower's stream reads
+it back from the file, and checks it again. A follower that is behind does read the file.
 
 Nothing can be stale: an append is kept under the leadership that made it, a leader never
 truncates, and it takes only what is in its active segment, which is not compacted.
@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Hashable, Sequence
-from typing import Final, NamedTuple
+from typing import Final
 
 from msgspec import Struct
 
@@ -36,10 +36,10 @@ class Scattered(Struct):
         return self.size_bytes
 
 
-class RecentRead(NamedTuple):
+class RecentRead(Struct, frozen=True, gc=False):
     """Whole batches, as a read of the log would give them."""
 
-    records: Scattered
+    records: bytes | Scattered
     next_offset: int
 
 

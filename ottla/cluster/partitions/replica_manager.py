@@ -249,7 +249,7 @@ class ReplicaManager:
         )
         change = comparison.change()
         await self._remove(change.gone, image)
-        self._set_aside(change.stray)
+        await self._set_aside(change.stray)
         await self._replace(change.damaged)
         await self._accept(change.accepted, image)
         new = iter(change.new)
@@ -286,8 +286,7 @@ class ReplicaManager:
             partition = self._partitions.pop(topic_partition, None)
             if partition is not None:
                 await self._let_go(partition, image)
-        # A log must not be flushed once its directory is not where it was.
-        await self._context.flusher.barrier()
+        await self._forget(gone)
         now_ms = self._context.clock.now_ms()
         for topic_partition in gone:
             try:
@@ -299,6 +298,13 @@ class ReplicaManager:
         for topic in {topic_partition.topic for topic_partition in gone}:
             if topic not in image.topics:
                 self._instruments.forget_topic(topic)
+
+    async def _forget(self, partitions: Iterable[TopicPartition]) -> None:
+        """A log must not be written or synced once its directory is not where it was."""
+        await self._context.flusher.forget(self._open_logs(partitions))
+
+    def _open_logs(self, partitions: Iterable[TopicPartition]) -> list[PartitionLog]:
+        return [log for each in partitions if (log := self._logs.get(each)) is not None]
 
     async def _let_go(self, partition: Partition, image: ClusterImage) -> None:
         """Take its role from a partition that is not hosted any more."""
@@ -314,8 +320,10 @@ class ReplicaManager:
             partition.resign(UnknownTopicOrPartitionError("the topic was deleted"))
             self._settings.forget(partition.topic_id)
 
-    def _set_aside(self, stray: Sequence[TopicPartition]) -> None:
+    async def _set_aside(self, stray: Sequence[TopicPartition]) -> None:
         """Keep what may be good records, but not under a name that a topic may get."""
+        if stray:
+            await self._forget(stray)
         for topic_partition in stray:
             topic_id = self._logs.topic_id(topic_partition)
             try:
@@ -358,8 +366,7 @@ class ReplicaManager:
         """Set damaged logs aside, so that others can be made in their place."""
         if not damaged:
             return
-        # A log must not be flushed once its directory is not where it was.
-        await self._context.flusher.barrier()
+        await self._forget(damaged)
         for topic_partition in damaged:
             reason = self._offline.pop(topic_partition, None) or self._logs.offline[topic_partition]
             try:
@@ -375,9 +382,16 @@ class ReplicaManager:
 
     async def _accept(self, accepted: Sequence[Assigned], image: ClusterImage) -> None:
         """Take what is sound of damaged logs, because an operator makes them lead."""
-        if accepted:
-            # A log must not be flushed while its files are rewritten.
-            await self._context.flusher.barrier()
+        if not accepted:
+            return
+        partitions = [assigned.topic_partition for assigned in accepted]
+        try:  # their files are rewritten
+            await self._context.flusher.release(self._open_logs(partitions))
+            await self._forget(partitions)
+            await self._context.flusher.before_creation()
+        except StorageError as error:
+            self._offline.update(dict.fromkeys(partitions, error))
+            return
         for assigned in accepted:
             topic_partition = assigned.topic_partition
             config = self._settings.of(assigned.topic, image).log
@@ -419,9 +433,13 @@ class ReplicaManager:
 
     async def _make(self, new: Sequence[Assigned], image: ClusterImage) -> None:
         requests = [(assigned, self._settings.of(assigned.topic, image)) for assigned in new]
-        made = await asyncio.get_running_loop().run_in_executor(
-            self._log_thread, partial(self._make_logs, requests)
-        )
+        failure = None
+        try:
+            if any(self._logs.get(assigned.topic_partition) is None for assigned in new):
+                await self._context.flusher.before_creation()
+        except StorageError as error:
+            failure = error
+        made = await self._on_log_thread(partial(self._make_logs, requests, failure))
         for (assigned, settings), log in zip(requests, made, strict=True):
             topic_partition = assigned.topic_partition
             if isinstance(log, StorageError):
@@ -447,14 +465,14 @@ class ReplicaManager:
         await self._give_roles(image, [assigned.topic_partition for assigned in new])
 
     def _make_logs(
-        self, requests: Sequence[tuple[Assigned, PartitionSettings]]
+        self, requests: Sequence[tuple[Assigned, PartitionSettings]], failure: StorageError | None
     ) -> list[PartitionLog | StorageError]:
         """Make logs, or find those that are open already. On the log thread."""
         wanted = [
             NewLog(assigned.topic_partition, assigned.topic.topic_id, settings.log)
             for assigned, settings in requests
         ]
-        failure = self._context.directory.failure
+        failure = self._context.directory.failure or failure
         if failure is not None:
             return [self._made_before(new) or failure for new in wanted]
         return self._logs.create_all(wanted, wall_ms=self._context.clock.wall_ms())

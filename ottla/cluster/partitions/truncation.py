@@ -1,9 +1,8 @@
 """Cuts logs that have diverged from their leaders', off the event loop.
 
 Cutting waits for the disk at every step. A log that is being cut must be left alone: its follower
-takes nothing meanwhile, and requests to flush it that were made before are done with before the
-cut begins. After an election that is due for many partitions at once; so it is done for
-those who wait in one go, behind one barrier of the flusher.
+takes nothing meanwhile, and the flusher has released it, so that the journal cannot bring back what
+is cut. After an election that is due for many partitions at once, so those that wait go together.
 
 A leader that was elected without this replica's log may lack committed records. Then no other
 replica may have what is truncated here, so it is first copied to a directory that an operator can
@@ -74,10 +73,15 @@ class LogTruncator:
                 await self._cut([self._waiting.popleft() for _ in range(count)])
 
     async def _cut(self, cuts: Sequence[Cut]) -> None:
-        await self._flusher.barrier()
-        results = await asyncio.get_running_loop().run_in_executor(
-            self._log_thread, self._cut_all, cuts
-        )
+        results: Sequence[StorageError | None]
+        try:
+            await self._flusher.release([cut.log for cut in cuts])
+        except StorageError as failure:
+            results = [failure] * len(cuts)
+        else:
+            results = await asyncio.get_running_loop().run_in_executor(
+                self._log_thread, self._cut_all, cuts
+            )
         for cut, error in zip(cuts, results, strict=True):
             cut.done(error)
 

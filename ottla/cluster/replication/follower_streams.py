@@ -50,17 +50,20 @@ class FollowerStreams:
         metadata: MetadataCache,
         readers: Executor,
         behind_rate: Callable[[], int | None] = lambda: None,
+        sending: Callable[[], None] = lambda: None,
         identity_wait_ms: int = IDENTITY_WAIT_MS,
     ) -> None:
         """Serve the partitions that ``find`` finds, which is the replica manager's `by_topic_id`.
 
         ``readers`` are the threads for what has to be read from the disk. ``behind_rate`` says how
         many bytes a second to send of what followers are behind with; ``None``: any number.
+        ``sending`` is called whenever batches go out, so that this broker syncs them meanwhile.
         """
         self._broker_id = broker_id
         self._find = find
         self._metadata = metadata
         self._readers = readers
+        self._sending = sending
         self._identity_wait_ms = identity_wait_ms
         self._wanted_rate = behind_rate
         self._behind_rate = ByteRate()
@@ -130,6 +133,7 @@ class FollowerStreams:
             is_ahead=self._is_ahead,
             readers=self._readers,
             behind_rate=self._behind_rate,
+            sending=self._sending,
         )
         self._streams[follower.broker_id] = stream
         try:

@@ -18,13 +18,14 @@ from typing import Final, cast
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.recent_appends import RecentRead
 from ottla.cluster.replication.divergence import divergence
-from ottla.cluster.replication.follow_response import Response
+from ottla.cluster.replication.follow_messages import Response, Sent
 from ottla.model.errors import InvalidRequestError, OffsetOutOfRangeError, OttlaError
 from ottla.model.ids import NO_OFFSET, LeaderEpoch, Offset
 from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, ORDINARY_REQUEST_BYTES
 from ottla.model.replacing import replace
-from ottla.replication.leader import FollowerFetched, IsrMember
+from ottla.replication.leader import FollowerFetched, IsrMember, PartitionLeader
 from ottla.storage.log.leader_epochs import EpochEnd
+from ottla.storage.log_config import INT64_MAX
 from ottla.storage.segment.damage import DamagedLogError
 from ottla.storage.segment.reader import LogRead
 from ottla.v1.replication_pb2 import FollowedPartition, FollowPartition
@@ -32,6 +33,8 @@ from ottla.v1.types_pb2 import Error
 
 MESSAGE_CHARACTERS_MAX: Final = 500
 """Of one error: it may be sent for thousands of partitions at once."""
+
+_ZERO: Final = Offset(0)
 
 
 class PiecesToSend:
@@ -71,6 +74,7 @@ class SendProgress:
         "_follower",
         "_large",
         "_last_fetch",
+        "_leader",
         "_leader_epoch",
         "_log_start_offset",
         "_next_offset",
@@ -107,6 +111,8 @@ class SendProgress:
         self._follower = follower
         self._large: PiecesToSend | None = None
         """The batch that follows, if a part of it was sent."""
+        self._leader: PartitionLeader | None = None
+        """The leadership under which it began."""
         self._leader_epoch = LeaderEpoch(requested.leader_epoch)
         self._next_offset = Offset(requested.fetch_offset)
         self._acknowledged = Offset(
@@ -157,10 +163,11 @@ class SendProgress:
         )
         if parts_at is None:
             self.fetched()
-            self._retained_from = self.partition.leader.retained_from(self._follower.broker_id)
+            self._leader = self.partition.leader
+            self._retained_from = self._leader.retained_from(self._follower.broker_id)
         return parts_at
 
-    def acknowledge(self, end_offset: int, *, log_start_offset: int | None) -> None:
+    def acknowledge(self, end_offset: Offset, *, log_start_offset: Offset | None) -> None:
         """Take note that what is below ``end_offset`` is durable there; raises as `fetched`.
 
         Its log begins at ``log_start_offset``, whatever happens; ``None``: not reported.
@@ -170,9 +177,10 @@ class SendProgress:
                 f"a follower acknowledges {self.partition.topic_partition} up to {end_offset}, and "
                 f"has been sent what is below {self._next_offset}"
             )
-        self._acknowledged = max(self._acknowledged, Offset(end_offset))
+        if end_offset > self._acknowledged:  # noqa: PLR1730 -- no call
+            self._acknowledged = end_offset
         if log_start_offset is not None:
-            self._log_start_offset = Offset(log_start_offset)
+            self._log_start_offset = log_start_offset
         self.fetched()
 
     def fetched(self) -> None:
@@ -224,9 +232,9 @@ class SendProgress:
     @property
     def has_updates(self) -> bool:
         """Whether one of the partition's offsets is not what was sent last."""
-        partition = self.partition
-        return partition.is_leader and (
-            partition.high_watermark != self._sent_high_watermark
+        partition, leader = self.partition, self.partition.leadership
+        return leader is not None and (
+            leader.high_watermark != self._sent_high_watermark
             or partition.log.log_start_offset != self._sent_log_start
             or self._replicated_offset() != self._sent_replicated_offset
         )
@@ -236,10 +244,10 @@ class SendProgress:
 
         A follower is never behind while commits wait for it, and is behind again once they stop.
         """
-        partition, was_awaited = self.partition, self._was_awaited
-        if not partition.is_leader:
+        leader, was_awaited = self.partition.leadership, self._was_awaited
+        if leader is None:
             return False
-        self._was_awaited = partition.leader.waits_for(self._follower.broker_id)
+        self._was_awaited = self._follower.broker_id in leader.awaited
         return not self._was_awaited and (self.is_behind or was_awaited)
 
     def _replicated_offset(self) -> Offset:
@@ -247,7 +255,7 @@ class SendProgress:
         partition = self.partition
         if partition.settings.is_compacted and partition.is_leader:
             return partition.leader.replicated_offset
-        return Offset(0)
+        return _ZERO
 
     def read(self, *, max_bytes: int, minimum_one: bool) -> LogRead | RecentRead | None:
         """Read what follows; ``None``: it has to be read from the disk first.
@@ -257,7 +265,13 @@ class SendProgress:
             OffsetOutOfRangeError: what follows was deleted.
             StorageError: the disk failed.
         """
-        self.partition.check_leader_epoch(self._leader_epoch)
+        partition = self.partition
+        if partition.leadership is not self._leader:
+            partition.check_leader_epoch(self._leader_epoch)
+        if self.cold_read is None and self._large is None:
+            found = partition.log.read_tail(self._next_offset, INT64_MAX, max_bytes)
+            if found is not None:
+                return RecentRead(*found)
         try:
             return self._read(max_bytes=max_bytes, minimum_one=minimum_one)
         except DamagedLogError as error:
@@ -318,22 +332,23 @@ class SendProgress:
         self._sent_high_watermark = partition.high_watermark
         self._sent_log_start = partition.log.log_start_offset
         self._sent_replicated_offset = self._replicated_offset()
-        answer = FollowedPartition(
-            handle=self.handle,
-            generation=self.generation,
-            high_watermark=self._sent_high_watermark,
-            log_start_offset=self._sent_log_start,
-            replicated_offset=self._sent_replicated_offset,
-            retained_from_offset=self._retained_from,
+        sent = Sent(
+            self.handle,
+            self.generation,
+            self._sent_high_watermark,
+            self._sent_log_start,
+            self._sent_replicated_offset,
+            self._retained_from,
         )
-        response.append((answer, b"" if read is None else read.records))
+        response.append(sent)
         if read is not None:
+            sent.records = read.records
             if self._large is not None:
-                answer.rest_bytes = self._large.rest_bytes
-                if answer.rest_bytes:
+                sent.rest_bytes = self._large.rest_bytes
+                if sent.rest_bytes:
                     return
                 self._large = None
-            self._next_offset = Offset(read.next_offset)
+            self._next_offset = read.next_offset  # type: ignore[assignment]
 
 
 def refused(handle: int, generation: int, error: OttlaError) -> FollowedPartition:

@@ -146,7 +146,7 @@ def _described(
         segments=log.segment_count,
         log_start_offset=log.log_start_offset,
         log_end_offset=log.log_end_offset,
-        durable_end_offset=log.recovery_point,
+        durable_end_offset=log.durable_end_offset,
         high_watermark=partition.high_watermark,
         compaction=None if log.config.compaction is None else progress.get(name),
     )
@@ -159,7 +159,7 @@ def _sampled(partition: Partition) -> PartitionSample:
         partition=partition.topic_partition.partition,
         log_start_offset=log.log_start_offset,
         log_end_offset=log.log_end_offset,
-        durable_end_offset=log.recovery_point,
+        durable_end_offset=log.durable_end_offset,
         high_watermark=partition.high_watermark,
         size_bytes=log.size_bytes,
         segments=log.segment_count,

@@ -28,6 +28,7 @@ from ottla.storage.dump.contents import check_file, is_checkable
 from ottla.storage.dump.items import BatchItem, FileItem, Finding
 from ottla.storage.dump.segment import SegmentDump
 from ottla.storage.format import LOG_SUFFIX, SEGMENT_SUFFIXES, segment_file
+from ottla.storage.journal.contents import JOURNAL_DIRECTORY, read_journal
 from ottla.storage.log.listing import Listing
 from ottla.storage.log.truncation_note import FILE_NAME as CUT_MARK_FILE
 
@@ -60,6 +61,7 @@ def verify(path: Path, *, file_system: FileSystem) -> Iterator[Verified]:
     for name in names:
         if is_checkable(name):
             yield _verify_file(path / name, file_system=file_system)
+    yield _verify_journal(path, file_system=file_system)
     checkpoints.read()
     names = file_system.list(path)
     present: set[TopicPartition] = set()
@@ -95,6 +97,20 @@ def _holds_log(directory: Path, *, file_system: FileSystem) -> bool:
         return has_log(file_system.list(directory))
     except (NotADirectoryError, FileNotFoundError):
         return False
+
+
+def _verify_journal(path: Path, *, file_system: FileSystem) -> Verified:
+    """Damage counts if it is found each time: a running broker overwrites what is being read."""
+    directory, reasons = path / JOURNAL_DIRECTORY, set[str | None]()
+    for _ in range(VERIFICATION_ATTEMPTS_MAX):
+        try:
+            contents = read_journal(path, file_system=file_system)
+        except FileNotFoundError:
+            return Verified(directory)  # the broker has stopped meanwhile
+        reasons.add(contents.damage)
+        if contents.damage is None or len(reasons) > 1:
+            return Verified(directory, files=len(contents.files) + len(contents.unused))
+    return Verified(directory, findings=[Finding(directory, None, str(reasons.pop()))])
 
 
 def _verify_file(path: Path, *, file_system: FileSystem) -> Verified:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
 
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.replacing import replace
 from ottla.runtime.files import FileSystem
+from ottla.storage.journal.entries import Part
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log.loss_mark import read_loss_mark, remove_loss_mark
 from ottla.storage.log.salvage import Loss, salvage
@@ -22,12 +24,13 @@ def open_with_losses(
     before: PartitionLog | None,
     log_start_offset: Offset,
     end_offset: Offset,
+    journaled: Sequence[Part] = (),
     now_ms: int,
 ) -> PartitionLog:
     """Open a damaged log with what is sound of it, durably; its report lists what is lost.
 
     ``before`` is the log if it is open; it is closed. The offsets are what one that is not had, as
-    far as that was written down. Waits for the disk.
+    far as that was written down; ``journaled`` may continue it from there. Waits for the disk.
 
     Raises:
         OSError, StorageError: the disk failed; trying again goes on.
@@ -49,9 +52,13 @@ def open_with_losses(
         recovery_point=Offset(0),
         log_start_offset=log_start_offset,
         clean=False,
+        journaled=journaled,
         now_ms=now_ms,
     )
     log.flush()
+    accounted = max([log.log_end_offset, end_offset])
+    if journaled and journaled[-1].end_offset > accounted:  # they follow what is lost
+        lost.append(Loss(accounted, journaled[-1].end_offset))
     log.recovery = replace(log.recovery, lost=tuple(lost))
     return log
 

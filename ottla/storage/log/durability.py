@@ -12,6 +12,8 @@ One sync covers, in this order, so that the end is never ahead of what it stands
 2. the log of the active segment (its indexes are rebuilt after a crash);
 3. the leader epochs, if they have changed;
 4. the directory, if a file has been made since.
+
+Records beyond the synced end are durable, too, once the journal has them.
 """
 
 from __future__ import annotations
@@ -63,6 +65,7 @@ class Durability:
         "_names_synced",
         "_truncation_mark",
         "_unsynced_files",
+        "journaled_end",
     )
 
     def __init__(
@@ -86,11 +89,24 @@ class Durability:
         self._names_changed = 1
         self._names_synced = 0
         self._unsynced_files: deque[Path] = deque()
+        self.journaled_end = 0
+        """Everything below is in the journal, or synced. Set by the appending thread."""
 
     @property
     def durable_end(self) -> int:
-        """Everything below survives a crash."""
+        """Everything below is synced in the segments."""
         return self._era.durable_end
+
+    @property
+    def safe_end(self) -> int:
+        """Everything below survives a crash."""
+        synced_end = self._era.durable_end
+        return synced_end if synced_end > self.journaled_end else self.journaled_end  # noqa: FURB136
+
+    @property
+    def may_journal(self) -> bool:
+        """Whether a crash leaves the active segment, so that the journal can continue it."""
+        return self._names_changed == self._names_synced
 
     # --- The appending thread -----------------------------------------------------------
 
@@ -117,6 +133,7 @@ class Durability:
     def after_truncation(self, offset: int) -> None:
         """Begin a new era: the log was cut to ``offset``, durably, if it was longer."""
         self._era = Era(min(self.durable_end, offset))
+        self.journaled_end = 0
 
     def remove_epochs(self) -> None:
         """Remove the file of the leader epochs, because the log is emptied. Does not sync.

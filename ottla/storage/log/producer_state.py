@@ -57,7 +57,7 @@ from ottla.model.limits import (
     PRODUCERS_PER_PARTITION_MAX,
     SEQUENCE_MAX,
 )
-from ottla.record.batch import NO_SEQUENCE, BatchHeader
+from ottla.record.batch import CONTROL_BIT, NO_SEQUENCE, TRANSACTIONAL_BIT, BatchHeader
 from ottla.record.checksum import crc32c
 from ottla.storage.log.earlier_batches import EarlierBatch
 
@@ -102,10 +102,10 @@ class ProducerEntry(NamedTuple):
     """``NO_OFFSET`` while no transaction is open."""
 
 
-class _Batch(NamedTuple):
+class _Batch(msgspec.Struct, gc=False):
     first_sequence: int
     last_sequence: int
-    last_offset: Offset
+    last_offset: int
     offset_delta: int
     timestamp_ms: int
 
@@ -171,6 +171,13 @@ class ProducerStates:
             self.check_epoch(header.producer_id, header.producer_epoch)
             return None
         if known is not None and known.epoch == header.producer_epoch:
+            if (
+                previous is None
+                and known.batches
+                and header.base_sequence == known.batches[-1].last_sequence + 1
+                and known.transaction_first_offset == NO_OFFSET
+            ):
+                return None  # the next one, as nearly always
             duplicate = _find_duplicate(header, known.batches)
             if duplicate is not None:
                 return duplicate
@@ -193,6 +200,8 @@ class ProducerStates:
 
         Control batches pass: they are from a coordinator, which has fenced the producer already.
         """
+        if len(headers) == 1 and not headers[0].attributes & CONTROL_BIT:
+            return [self.check(headers[0])]
         duplicates: list[Duplicate | None] = []
         previous: dict[int, BatchHeader] = {}
         for header in headers:
@@ -261,20 +270,24 @@ class ProducerStates:
 
     # --- After an append, and when the log is read again ----------------------------------
 
-    def append(self, header: BatchHeader, *, now_ms: int | None = None) -> None:
-        """Remember a batch that is now in the log; its offsets are the final ones.
+    def append(
+        self, header: BatchHeader, *, base_offset: int | None = None, now_ms: int | None = None
+    ) -> None:
+        """Remember a batch that is now in the log, at ``base_offset`` or where its header says.
 
         ``now_ms`` is the wall time if it was appended just now. Not for control batches: those go
         to :meth:`end_transaction`. Checks nothing, because a follower, and a recovery, take the log
         as it is.
         """
-        assert not header.is_control, header
+        assert not header.attributes & CONTROL_BIT, header
         if header.producer_id < 0:
             return
-        producer = self._touched(ProducerId(header.producer_id), now_ms)
-        _remember(producer, header)
-        if header.is_transactional and producer.transaction_first_offset == NO_OFFSET:
-            producer.transaction_first_offset = Offset(header.base_offset)
+        if base_offset is None:
+            base_offset = header.base_offset
+        producer = self._touched(header.producer_id, now_ms)
+        _remember(producer, header, base_offset)
+        if header.attributes & TRANSACTIONAL_BIT and producer.transaction_first_offset == NO_OFFSET:
+            producer.transaction_first_offset = Offset(base_offset)
             self._open[producer.transaction_first_offset] = ProducerId(header.producer_id)
 
     def end_transaction(
@@ -400,7 +413,7 @@ class ProducerStates:
         """Yield the batches that a snapshot leaves out, by producer and oldest first."""
         for producer_id, producer in self._producers.items():
             for batch in islice(producer.batches, max(0, len(producer.batches) - 1)):
-                yield EarlierBatch(producer_id, *batch[1:])
+                yield EarlierBatch(producer_id, *msgspec.structs.astuple(batch)[1:])
 
     def load_earlier(self, batches: Iterable[EarlierBatch]) -> None:
         """Add what :meth:`earlier_batches` gave when the snapshot was made that was just loaded."""
@@ -431,7 +444,7 @@ class ProducerStates:
 
     # --- Inside ----------------------------------------------------------------------------
 
-    def _touched(self, producer_id: ProducerId, now_ms: int | None) -> _Producer:
+    def _touched(self, producer_id: int, now_ms: int | None) -> _Producer:
         """Find or make a producer's state, and put it behind all that have been silent longer."""
         producer = self._producers.pop(producer_id, None)
         if producer is None:
@@ -471,7 +484,7 @@ def _find_duplicate(header: BatchHeader, batches: Iterable[_Batch]) -> Duplicate
     for batch in batches:
         if batch.first_sequence == first and batch.last_sequence == last:
             base_offset = Offset(batch.last_offset - batch.offset_delta)
-            return Duplicate(base_offset, batch.last_offset, batch.timestamp_ms)
+            return Duplicate(base_offset, Offset(batch.last_offset), batch.timestamp_ms)
     return None
 
 
@@ -515,18 +528,18 @@ def _after(known: _Producer | None, previous: BatchHeader) -> _Producer:
             known.transaction_first_offset,
             known.batches.copy(),
         )
-    _remember(copy, previous)
+    _remember(copy, previous, previous.base_offset)
     if previous.is_transactional and copy.transaction_first_offset == NO_OFFSET:
         copy.transaction_first_offset = Offset(previous.base_offset)
     return copy
 
 
-def _remember(producer: _Producer, header: BatchHeader) -> None:
-    _enter_epoch(producer, ProducerEpoch(header.producer_epoch))
+def _remember(producer: _Producer, header: BatchHeader, base_offset: int) -> None:
+    if producer.epoch != header.producer_epoch:
+        _enter_epoch(producer, ProducerEpoch(header.producer_epoch))
     producer.timestamp_ms = header.max_timestamp
-    _enter_batch(
-        producer, header.last_sequence, Offset(header.last_offset), header.last_offset_delta
-    )
+    delta = header.last_offset_delta
+    _enter_batch(producer, header.last_sequence, base_offset + delta, delta)
 
 
 def _enter_epoch(producer: _Producer, epoch: ProducerEpoch) -> None:
@@ -536,7 +549,7 @@ def _enter_epoch(producer: _Producer, epoch: ProducerEpoch) -> None:
 
 
 def _enter_batch(
-    producer: _Producer, last_sequence: int, last_offset: Offset, offset_delta: int
+    producer: _Producer, last_sequence: int, last_offset: int, offset_delta: int
 ) -> None:
     # The counter has 2^31 values; in a batch that wraps, the first is above the last.
     first_sequence = (last_sequence - offset_delta) & SEQUENCE_MAX
@@ -551,7 +564,7 @@ def _as_entry(producer_id: int, producer: _Producer) -> ProducerEntry:
         ProducerId(producer_id),
         producer.epoch,
         producer.last_sequence,
-        last.last_offset if last else NO_OFFSET,
+        Offset(last.last_offset) if last else NO_OFFSET,
         last.offset_delta if last else 0,
         producer.timestamp_ms,
         producer.coordinator_epoch,

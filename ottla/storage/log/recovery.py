@@ -23,6 +23,9 @@ cut there, and the cut reported (:class:`TailTruncation`). The checkpoint may be
 what was cut may have been synced since. If sound batches followed, which hints at damage rather
 than a torn write, the log is *suspect*, and remembers it (:mod:`ottla.storage.log.loss_mark`).
 
+Then the journal's batches that continue the log are appended to it, and scanned likewise
+(:mod:`ottla.storage.journal.replay`).
+
 If ``x`` is below the recovery point, records are lost that were safe once. Then nothing is
 changed, and :exc:`~ottla.storage.segment.damage.DamagedLogError` says where.
 """
@@ -41,6 +44,8 @@ from ottla.model.ids import Offset, TopicPartition
 from ottla.model.log_condition import LogCondition
 from ottla.runtime.files import FileSystem
 from ottla.storage.format import LOG_SUFFIX, segment_file
+from ottla.storage.journal.entries import NO_EPOCH, Part
+from ottla.storage.journal.replay import continuation
 from ottla.storage.log.durability import Durability
 from ottla.storage.log.leader_epochs import FILE_NAME as EPOCHS_FILE
 from ottla.storage.log.leader_epochs import EpochStart, LeaderEpochs
@@ -112,6 +117,8 @@ class RecoveryReport(Struct, frozen=True, kw_only=True):
     """Whether it may lack what it once had."""
     segments_scanned: int = 0
     bytes_scanned: int = 0
+    replayed_bytes: int = 0
+    """What the journal had and the segments lacked."""
     cut: TailTruncation | None = None
     removed: tuple[str, ...] = ()
     """Leftovers in the directory that were removed."""
@@ -133,6 +140,7 @@ class Opening(Struct, frozen=True, kw_only=True):
     clean: bool
     checkpointed: bool
     start_is_durable: bool
+    journaled: Sequence[Part] = ()
     now_ms: int
 
 
@@ -179,6 +187,7 @@ class _Recovery:
         self._snapshots = ProducerSnapshots(self._directory, (), file_system=self._file_system)
         self._snapshots_written: list[Path] = []
         self._scans: list[BatchScan] = []
+        self._replayed_bytes = 0
         self._restart_point: RestartPoint | None = None
         self._cut: TailTruncation | None = None
         self._removed: tuple[str, ...] = ()
@@ -195,6 +204,7 @@ class _Recovery:
             self._take_as_it_is()
         else:
             self._recover()
+            self._replay()
         self._settle_loss()
         return self._state()
 
@@ -206,6 +216,7 @@ class _Recovery:
             condition=self._condition(),
             segments_scanned=len(self._scans),
             bytes_scanned=sum(scan.position for scan in self._scans) - skipped_bytes,
+            replayed_bytes=self._replayed_bytes,
             cut=self._cut,
             removed=self._removed,
             deleted=self._deleted,
@@ -314,6 +325,22 @@ class _Recovery:
             if not self._accept(index, scan):
                 return
             start = Extent(self._segments[index].extent.next_offset, 0)
+
+    def _replay(self) -> None:
+        active, latest = self._segments[-1], self._epochs.latest
+        batches = continuation(
+            self._opening.journaled,
+            end_offset=active.extent.next_offset,
+            last_epoch=NO_EPOCH if latest is None else latest.epoch,
+        )
+        if not batches:
+            return
+        start = active.extent
+        active.log.append([batches])
+        scan = scan_segment(active, start, leader_epochs=self._epochs, producers=self._producers)
+        self._replayed_bytes = scan.position - start.size_bytes
+        if scan.unsound is not None:  # held parts are not covered by an entry's checksum
+            self._cut_tail(active, (), scan, scan.unsound)
 
     def _restart_in(self, index: int) -> bool:
         """Take a segment as it is up to the restart point; return whether it has one."""

@@ -59,6 +59,10 @@ class LogState(Struct, kw_only=True):
     start_offset: int
     end_offset: int
     """Exclusive: the offset of the next record."""
+    writes_behind: bool = False
+    """Whether small appends stay in the tail of the active segment until :meth:`write_behind`."""
+    unwritten_from: int | None = None
+    """The first offset that is in memory only. Set before the end grows, cleared after a write."""
     cuts: int = 0
     """How often its end was cut off. What was known of its records may be wrong since."""
     restart_point: RestartPoint | None = None
@@ -91,6 +95,14 @@ class LogState(Struct, kw_only=True):
         )
         return self.failure
 
+    def write_behind(self) -> None:
+        """Write what is in memory only. Does not sync. :exc:`OSError`: it stays there."""
+        if self.unwritten_from is not None:
+            active = self.segments.active
+            active.log.write_behind()
+            active.positions.note(*active.extent)
+            self.unwritten_from = None
+
     def new_segment(self, base_offset: int, *, now_ms: int) -> Segment:
         """Make a segment that begins at ``base_offset``. Does not sync.
 
@@ -120,6 +132,7 @@ class LogState(Struct, kw_only=True):
         """
         active = self.segments.active
         assert active.extent.size_bytes > 0, active
+        self.write_behind()
         active.finish()
         self._write_snapshot()
         self.segments.add(self.new_segment(self.end_offset, now_ms=now_ms))
@@ -134,6 +147,7 @@ class LogState(Struct, kw_only=True):
             OSError: trying again is possible.
         """
         active = self.segments.active
+        self.write_behind()
         active.indexes.finish()
         active.transactions.finish()
         self.snapshots.write(self.end_offset, self.producers)
@@ -178,6 +192,7 @@ class LogState(Struct, kw_only=True):
         Raises:
             OSError: the disk failed.
         """
+        self.write_behind()
         *closed, active = self.segments.all
         for segment in closed:
             if segment.indexes.has_unwritten:

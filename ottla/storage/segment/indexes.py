@@ -11,7 +11,9 @@ from __future__ import annotations
 from contextlib import suppress
 from itertools import islice
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final
+
+from msgspec import Struct
 
 from ottla.model.errors import CorruptMessageError
 from ottla.model.ids import NO_TIMESTAMP_MS
@@ -29,7 +31,7 @@ _BATCHES_COMPARED: Final = 64
 """With the end of a time index, at each of two places: all between two entries, by default."""
 
 
-class Span(NamedTuple):
+class Span(Struct, frozen=True, gc=False):
     """What the indexes have to know of a batch, or of several together."""
 
     last_offset: int
@@ -44,6 +46,7 @@ class SegmentIndexes:
         "_bytes_since_entry",
         "_largest",
         "_noted_since_spill",
+        "_roomy_within",
         "base_offset",
         "interval_bytes",
         "offset",
@@ -74,6 +77,8 @@ class SegmentIndexes:
         self._largest: TimestampOffset | None = None
         self._bytes_since_entry = 0
         self._noted_since_spill = 0
+        self._roomy_within = -1
+        """The limit for which it was not full when it last got an entry."""
 
     @property
     def paths(self) -> tuple[Path, Path]:
@@ -94,10 +99,14 @@ class SegmentIndexes:
 
         The time index keeps room for the entry that closing the segment adds.
         """
-        return (
+        if bytes_max == self._roomy_within:
+            return False
+        is_full = (
             self.offset.entries.size_bytes > bytes_max - OFFSET_ENTRY.size
             or self.time.entries.size_bytes > bytes_max - 2 * TIME_ENTRY.size
         )
+        self._roomy_within = -1 if is_full else bytes_max
+        return is_full
 
     def unsound(self, log: File, *, size_bytes: int) -> str | None:
         """Say what is wrong with an index of a log of ``size_bytes``; ``None`` if nothing shows.
@@ -125,6 +134,7 @@ class SegmentIndexes:
             self.offset.append(span.last_offset, position)
             self.time.append_if_later(largest)
             self._noted_since_spill += 1
+            self._roomy_within = -1
             self._bytes_since_entry = 0
         self._bytes_since_entry += span.size_bytes
 
@@ -138,6 +148,7 @@ class SegmentIndexes:
     def finish(self) -> None:
         """Write everything: the segment is not appended to from here on. Does not sync."""
         self.time.append_if_later(self.largest())
+        self._roomy_within = -1
         for entries in (self.offset.entries, self.time.entries):
             entries.create()
             entries.spill()

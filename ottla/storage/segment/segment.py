@@ -23,13 +23,14 @@ from typing import Final, NamedTuple
 from ottla.model.errors import CorruptMessageError, StorageError
 from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.record.batch import HEADER_BYTES, BatchHeader, read_header
-from ottla.runtime.files import Buffer, File, FileSystem
+from ottla.runtime.files import FileSystem
 from ottla.storage.format import LOG_SUFFIX, POSITION_MAX, RELATIVE_OFFSET_MAX, segment_file
 from ottla.storage.log_config import LogConfig
 from ottla.storage.segment.batch_scan import read_bytes, walk_headers
 from ottla.storage.segment.damage import DamagedLogError, find_damage
 from ottla.storage.segment.entry_file import WouldWaitError
 from ottla.storage.segment.indexes import SegmentIndexes, Span
+from ottla.storage.segment.tail import SegmentFile
 from ottla.storage.segment.transaction_index import TransactionIndex
 
 
@@ -112,9 +113,8 @@ class Segment:
         self.directory = directory
         self.base_offset = base_offset
         self._file_system = file_system
-        self.log: File = file_system.open(
-            segment_file(directory, base_offset, LOG_SUFFIX), create=True
-        )
+        path = segment_file(directory, base_offset, LOG_SUFFIX)
+        self.log = SegmentFile(file_system.open(path, create=True))
         self.indexes = SegmentIndexes(
             directory, base_offset, file_system=file_system, interval_bytes=index_interval_bytes
         )
@@ -277,22 +277,6 @@ class Segment:
             return self.first_written_ms
         return min(oldest_ms, self.first_written_ms)
 
-    def append(self, buffers: Sequence[Buffer], spans: Sequence[Span], next_offset: int) -> None:
-        """Append batches, whose bytes are ``buffers``, with one write.
-
-        Raises:
-            OSError: nothing was appended.
-        """
-        # Whatever else may fail comes before the log is touched.
-        self.indexes.spill_if_due()
-        self.log.append(buffers)
-        position = self.extent.size_bytes
-        for span in spans:
-            self.indexes.note(span, position)
-            position += span.size_bytes
-        self.positions.note(next_offset, position)
-        self.extent = Extent(next_offset, position)
-
     def truncate_to(self, next_offset: int, position: int) -> None:
         """Cut the log at ``position``, where the batch with ``next_offset`` begins; sync it.
 
@@ -319,6 +303,7 @@ class Segment:
         Raises:
             OSError: they are not written, or not whole; calling it again goes on.
         """
+        self.log.settle()
         self.indexes.finish()
         self.transactions.finish()
         self.positions = KnownPositions()
@@ -357,7 +342,10 @@ class Segments:
     change makes a new tuple, and is rare (a roll, a removal).
     """
 
-    __slots__ = ("_state",)
+    __slots__ = ("_state", "active")
+
+    active: Segment
+    """The one that is appended to."""
 
     def __init__(self, segments: Iterable[Segment]) -> None:
         self._set(tuple(segments))
@@ -372,11 +360,6 @@ class Segments:
     def all(self) -> Sequence[Segment]:
         """All of them as they are now; the value never changes."""
         return self._state[0]
-
-    @property
-    def active(self) -> Segment:
-        """The one that is appended to."""
-        return self._state[0][-1]
 
     def from_offset(self, offset: int) -> Sequence[Segment]:
         """Return the segment that holds ``offset`` and all after it; all if none holds it."""
@@ -420,3 +403,4 @@ class Segments:
     def _set(self, segments: tuple[Segment, ...]) -> None:
         assert segments, "a log has a segment"
         self._state = (segments, tuple(segment.base_offset for segment in segments))
+        self.active = segments[-1]

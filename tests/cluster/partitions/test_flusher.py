@@ -1,250 +1,337 @@
-"""A round of the flusher covers every append before it, and its results arrive together."""
-
-from __future__ import annotations
+"""Appends become durable in rounds, and a crash brings back exactly what it should."""
 
 import asyncio
-import threading
-from collections.abc import AsyncIterator
+import errno
+from contextlib import asynccontextmanager
 
 import pytest
 
-from ottla.cluster.partitions.flusher import GATHER_MAX_S, SYNC_THREADS, Flusher
+from ottla.cluster.partitions.flusher import CHECKPOINT_LOGS_AT_ONCE
 from ottla.model.errors import StorageError
-from ottla.model.ids import Offset
-from ottla.runtime.worker import WorkerThread
-from tests.cluster.world import Counted, until
+from ottla.model.ids import TopicPartition
+from ottla.model.limits import TAIL_APPEND_BYTES_MAX
+from ottla.model.log_condition import LogCondition
+from ottla.model.metadata_levels import JOURNAL
+from ottla.storage.directory.log_creation import NewLog
+from ottla.storage.log.salvage import total
+from ottla.storage.log_config import LogConfig
+from tests.cluster.world import DIRECTORY, World, batch, error_of, until
+
+WEB = TopicPartition("web", 0)
+SEGMENT = DIRECTORY / "web-0" / f"{0:020d}.log"
 
 
-class Log:
-    """A log of numbers, some of which are durable."""
-
-    def __init__(self) -> None:
-        self.flush_requested = False
-        self.end = 0
-        self.durable = 0
-        self.syncs = 0
-        self.told: list[int | StorageError] = []
-        self.failing: Exception | None = None
-        self.may_sync = threading.Event()
-        self.may_sync.set()
-        self.changed = asyncio.Event()
-
-    def append(self, flusher: Flusher) -> None:
-        self.end += 1
-        flusher.request(self)
-
-    def flush(self) -> Offset:
-        end = self.end
-        assert self.may_sync.wait(10)
-        if self.failing is not None:
-            raise self.failing
-        self.syncs += 1
-        self.durable = end
-        return Offset(end)
-
-    def flushed(self, durable_end: Offset) -> None:
-        self.told.append(durable_end)
-        self.changed.set()
-
-    def flush_failed(self, error: StorageError) -> None:
-        self.told.append(error)
-        self.changed.set()
+@asynccontextmanager
+async def running(disk=None):
+    """Start a broker; on a disk that was used before, with the topics that it had."""
+    world = World(disk=disk)
+    world.image = getattr(disk, "image", world.image)
+    await world.start()
+    try:
+        yield world
+    finally:
+        await world.stop()
+        world.disk.image = world.image
 
 
-@pytest.fixture
-async def counted() -> Counted:
-    return Counted()
+async def with_topic(world, partitions=1):
+    """Each log gets its first record, which is synced with the name of its segment."""
+    await world.create_topic("web", partitions=partitions)
+    await append_to_all(world, partitions)
+    world.disk.counts.clear()
 
 
-@pytest.fixture
-async def flusher(counted: Counted) -> AsyncIterator[Flusher]:
-    made = Flusher(instruments=counted)
-    running = asyncio.create_task(made.run())
-    yield made
-    made.stop()
-    await running
+async def append_to_all(world, partitions):
+    await world.begin(*[("web", number, batch()) for number in range(partitions)]).wait()
 
 
-async def test_request_is_answered_with_the_durable_end(flusher: Flusher) -> None:
-    log = Log()
-
-    log.append(flusher)
-    await flusher.barrier()
-
-    assert log.told == [1]
-
-
-async def test_appends_during_a_sync_share_the_next_one(flusher: Flusher) -> None:
-    log = Log()
-    log.may_sync.clear()
-    log.append(flusher)
-    await until(lambda: not log.flush_requested)
-
-    for _ in range(100):
-        log.append(flusher)
-    log.may_sync.set()
-    await flusher.barrier()
-
-    assert log.durable == log.told[-1] == 101
-    assert log.syncs <= 3
+async def crashed_after(work):
+    """Return the disk of a broker that has one synced record, and lost power after ``work``."""
+    async with running() as world:
+        await with_topic(world)
+        await work(world)
+    world.disk.crash()
+    return world.disk
 
 
-async def test_logs_of_one_round_are_reported_in_the_order_of_their_requests(
-    flusher: Flusher, counted: Counted
-) -> None:
-    first, others = Log(), [Log() for _ in range(5)]
-    order: list[int] = []
-    for number, log in enumerate(others):
-        log.flushed = lambda _end, number=number: order.append(number)  # type: ignore[method-assign, misc]
-    first.may_sync.clear()
-    first.append(flusher)
-    for log in others:
-        log.append(flusher)
-    first.may_sync.set()
-
-    await flusher.barrier()
-
-    assert order == [0, 1, 2, 3, 4]
-    assert sum(counted.rounds) == 6
+def without_unsynced_records(disk):
+    file = disk.open(SEGMENT)
+    file.truncate(len(batch()))
+    disk.settle()
+    return disk
 
 
-async def test_failing_disk_is_reported_to_its_log_alone(flusher: Flusher) -> None:
-    bad, good = Log(), Log()
-    bad.failing = StorageError("the disk failed")
-    bad.append(flusher)
-    good.append(flusher)
-
-    await flusher.barrier()
-
-    assert bad.told == [bad.failing]
-    assert good.told == [1]
+async def three_more(world):
+    for _ in range(3):
+        await world.appended()
 
 
-async def test_stop_finishes_what_was_requested(counted: Counted) -> None:
-    flusher, log = Flusher(instruments=counted), Log()
-    running = asyncio.create_task(flusher.run())
-    log.append(flusher)
-
-    flusher.stop()
-    await running
-
-    assert log.told == [1]
+async def end_after_start(disk):
+    async with running(disk) as world:
+        return world.logs.get(WEB).log_end_offset
 
 
-async def test_bug_on_the_thread_comes_out_of_run(counted: Counted) -> None:
-    flusher, log = Flusher(instruments=counted), Log()
-    running = asyncio.create_task(flusher.run())
-    log.failing = ZeroDivisionError("a bug")
-
-    log.append(flusher)
-
-    with pytest.raises(ZeroDivisionError):
-        await running
+# --- Rounds ---
 
 
-async def test_bug_in_an_observer_comes_out_of_run(counted: Counted) -> None:
-    def buggy(_end: Offset) -> None:
-        raise ZeroDivisionError
+async def test_round_of_many_logs_is_one_write_and_no_sync():
+    async with running() as world:
+        await with_topic(world, partitions=20)
 
-    flusher, log = Flusher(instruments=counted), Log()
-    log.flushed = buggy  # type: ignore[method-assign, assignment]
-    running = asyncio.create_task(flusher.run())
+        await append_to_all(world, 20)
 
-    log.append(flusher)
-
-    with pytest.raises(ZeroDivisionError):
-        await running
+        assert (world.disk.counts["overwrite"], world.disk.counts["sync"]) == (1, 0)
 
 
-class LogThatWaitsForOthers(Log):
-    def __init__(self, together: threading.Barrier) -> None:
-        super().__init__()
-        self.together = together
+async def test_record_is_not_acknowledged_before_the_journal_has_it():
+    async with running() as world:
+        await with_topic(world)
+        world.disk.hold()
 
-    def flush(self) -> Offset:
-        self.together.wait(10)
-        return super().flush()
+        pending = world.begin(("web", 0, batch()))
+        await until(lambda: world.disk.waiting)
 
-
-def one_round_of(logs: list[Log], counted: Counted) -> Flusher:
-    flusher = Flusher(instruments=counted)
-    for log in logs:
-        log.append(flusher)
-    flusher.stop()
-    return flusher
+        assert pending.results() is None
+        assert world.flusher.waits()
 
 
-async def test_logs_of_one_round_are_synced_at_the_same_time(counted: Counted) -> None:
-    together = threading.Barrier(SYNC_THREADS)
-    logs = [LogThatWaitsForOthers(together) for _ in range(SYNC_THREADS)]
+async def test_appends_during_a_round_share_the_next_one():
+    async with running() as world:
+        await with_topic(world)
+        world.disk.hold()
+        world.begin(("web", 0, batch()))
+        await until(lambda: world.disk.waiting)
 
-    await one_round_of(logs, counted).run()
+        for _ in range(10):
+            last = world.begin(("web", 0, batch()))
+            await asyncio.sleep(0)
+        world.disk.let_go()
+        await last.wait()
 
-    assert [log.told for log in logs] == [[1]] * SYNC_THREADS
-
-
-async def test_each_log_of_a_round_with_more_logs_than_threads_is_synced_once(counted) -> None:
-    logs = [Log() for _ in range(100)]
-
-    await one_round_of(logs, counted).run()
-
-    assert [(log.syncs, log.told) for log in logs] == [(1, [1])] * 100
-
-
-@pytest.mark.parametrize("buggy", [0, 1])
-async def test_bug_on_any_thread_of_a_round_comes_out_of_run(counted: Counted, buggy: int) -> None:
-    together = threading.Barrier(2)
-    logs = [LogThatWaitsForOthers(together) for _ in range(2)]
-    logs[buggy].failing = ZeroDivisionError("a bug")
-
-    with pytest.raises(ZeroDivisionError):
-        await one_round_of(logs, counted).run()
+        assert world.disk.counts["overwrite"] == 2
 
 
-async def busy(counted, turn_s):
-    """Append in twenty turns of the event loop; return the syncs begun meanwhile, and all."""
-    times_s = [0.0]
-    worker, log = CountingWorker("flusher"), Log()
-    flusher = Flusher(instruments=counted, worker=worker, stopwatch=lambda: times_s[-1])
-    running = asyncio.create_task(flusher.run())
-    for _ in range(20):
-        log.append(flusher)
-        log.append(flusher)
-        times_s.append(times_s[-1] + turn_s)
+async def test_large_batch_is_not_written_twice():
+    async with running() as world:
+        await with_topic(world)
+
+        await world.appended(batch(bytes(TAIL_APPEND_BYTES_MAX)))
+
+        assert (world.disk.counts["overwrite"], world.disk.counts["sync"]) == (0, 1)
+
+
+async def test_small_batch_behind_a_large_one_goes_to_the_journal_again():
+    async with running() as world:
+        await with_topic(world)
+        world.disk.hold()
+        world.begin(("web", 0, batch(bytes(TAIL_APPEND_BYTES_MAX))))
+        await until(lambda: world.disk.waiting)
+
+        small = world.begin(("web", 0, batch()))
         await asyncio.sleep(0)
-    given = worker.given
-    await until(lambda: log.durable == log.end)
-    flusher.stop()
-    await running
-    return given, log.syncs
+        world.disk.let_go()
+        await small.wait()
+
+        assert (world.disk.counts["overwrite"], world.disk.counts["sync"]) == (1, 1)
 
 
-class CountingWorker(WorkerThread):
-    def __init__(self, name):
-        super().__init__(name)
-        self.given, self._put, self.put = 0, self.put, self._count
+async def test_no_journal_is_written_below_its_metadata_level():
+    async with running() as world:
+        await world.publish(metadata_level=JOURNAL - 1)
+        await with_topic(world)
 
-    def _count(self, item):
-        self.given += 1
-        self._put(item)
+        await world.appended()
 
-
-async def test_appends_of_a_busy_event_loop_share_one_sync(counted):
-    assert await busy(counted, turn_s=GATHER_MAX_S / 100) == (0, 1)
+        assert world.disk.counts["overwrite"] == 0
+        assert world.partition().log.recovery_point == 2
 
 
-async def test_event_loop_that_is_never_idle_has_its_appends_synced_all_the_same(counted):
-    given_while_busy, _ = await busy(counted, turn_s=GATHER_MAX_S / 5)
+async def test_segments_are_written_behind_without_further_appends():
+    async with running() as world:
+        await with_topic(world)
 
-    assert given_while_busy
+        await world.appended()
+
+        await until(lambda: world.disk.open(SEGMENT).size == 2 * len(batch()))
+        await until(lambda: world.partition().log.read_tail(1, 2, 1_000) is None)
 
 
-async def test_barrier_covers_appends_that_still_gather(flusher):
-    log = Log()
-    log.append(flusher)
-    log.append(flusher)
-    await asyncio.sleep(0)
+async def test_full_journal_fails_nobody_and_is_reused():
+    value, count = bytes(10_000), 60
+    assert count * len(value) > 3 * sum(World.journal_file_bytes)
 
-    await flusher.barrier()
+    async def overflow(world):
+        for _ in range(count):
+            await world.appended(batch(value))
+        assert world.disk.counts["overwrite"] > sum(World.journal_file_bytes) // len(value)
 
-    assert log.told == [2]
+    assert await end_after_start(await crashed_after(overflow)) == 1 + count
+
+
+async def test_checkpoint_syncs_a_bounded_number_of_logs_at_a_time():
+    async with running() as world:
+        await with_topic(world, partitions=50)
+        await append_to_all(world, 50)
+        world.counted.rounds.clear()
+
+        await world.flusher.checkpoint()
+
+        assert sum(world.counted.rounds) == 50
+        assert max(world.counted.rounds) <= CHECKPOINT_LOGS_AT_ONCE
+
+
+# --- Crashes ---
+
+
+async def test_acknowledged_records_come_back_from_the_journal():
+    disk = without_unsynced_records(await crashed_after(three_more))
+
+    assert await end_after_start(disk) == 4
+
+
+async def test_replayed_records_survive_the_next_crash():
+    disk = without_unsynced_records(await crashed_after(three_more))
+    await end_after_start(disk)
+    disk.crash()
+
+    assert await end_after_start(without_unsynced_records(disk)) == 4
+
+
+async def test_replayed_log_is_synced_before_its_entries_are_released():
+    disk = without_unsynced_records(await crashed_after(three_more))
+
+    async with running(disk) as world:
+        await world.flusher.checkpoint()
+
+        assert world.logs.get(WEB).recovery_point == 4
+
+
+async def test_replay_restores_the_producers():
+    async def idempotent(world):
+        await world.appended(batch(producer_id=9, producer_epoch=0, sequence=0))
+
+    async with running(without_unsynced_records(await crashed_after(idempotent))) as world:
+        assert world.logs.get(WEB).producer_states.knows(9)
+
+
+async def test_truncated_records_do_not_come_back():
+    async def truncate(world):
+        await three_more(world)
+        log = world.partition().log
+        await world.flusher.release([log])
+        log.truncate_to(2, now_ms=0)
+
+    assert await end_after_start(await crashed_after(truncate)) == 2
+
+
+async def test_records_of_a_deleted_log_do_not_enter_the_next_one_of_its_partition():
+    async def there_and_back(world):
+        await three_more(world)
+        topic = world.image.topics["web"]
+        await world.delete_topic("web")
+        await world.put_topic(topic)
+        await world.appended()
+
+    assert await end_after_start(await crashed_after(there_and_back)) == 1
+
+
+async def test_damage_in_the_journal_makes_logs_suspect():
+    disk = await crashed_after(three_more)
+    disk.flip_bit(DIRECTORY / "journal" / disk.list(DIRECTORY / "journal")[0], 100)
+
+    async with running(without_unsynced_records(disk)) as world:
+        assert "entry 0" in world.opening.journal_damage
+        assert world.logs.condition(WEB) is LogCondition.SUSPECT
+
+
+async def test_records_of_a_log_that_cannot_be_opened_are_held_until_it_can():
+    disk = without_unsynced_records(await crashed_after(three_more))
+    disk.fail("read", errno.EIO, name_suffix=".log")
+    async with running(disk) as world:
+        assert WEB in world.logs.offline
+        await world.flusher.checkpoint()
+    disk.crash()
+
+    assert await end_after_start(disk) == 4
+    assert disk.list(DIRECTORY / "journal.held") == []
+
+
+async def with_accepted_loss(damaged_batch):
+    """Two batches are synced, one of them is damaged, and the journal has three more."""
+
+    async def checkpointed(world):
+        await world.appended()
+        await world.flusher.checkpoint()
+        world.logs.checkpoint({})
+        await three_more(world)
+
+    disk = await crashed_after(checkpointed)
+    disk.open(SEGMENT).truncate(2 * len(batch()))
+    disk.flip_bit(SEGMENT, damaged_batch * len(batch()) + 65)
+    async with running(disk) as world:
+        wanted = NewLog(WEB, world.logs.topic_id(WEB), LogConfig())
+        log = world.logs.accept_loss(wanted, wall_ms=0)
+        return log.log_end_offset, total(log.recovery.lost)
+
+
+async def test_accepted_loss_keeps_what_the_journal_has():
+    assert await with_accepted_loss(damaged_batch=0) == (5, 1)
+
+
+async def test_accepted_loss_counts_what_the_journal_has_behind_a_lost_end():
+    assert await with_accepted_loss(damaged_batch=1) == (1, 4)
+
+
+async def test_clean_stop_leaves_segments_and_no_journal():
+    async with running() as world:
+        await with_topic(world)
+        await three_more(world)
+
+        world.logs.close({}, broker_epoch=1)
+
+    assert not world.disk.exists(DIRECTORY / "journal")
+    assert world.disk.open(SEGMENT).size == 4 * len(batch())
+
+
+# --- Failing disks ---
+
+
+async def test_failed_write_of_the_journal_fails_the_directory():
+    async with running() as world:
+        await with_topic(world)
+        world.disk.fail("overwrite", errno.EIO)
+
+        assert error_of(await world.append()) is StorageError
+        assert "writing the journal failed" in str(world.directory.failure)
+
+
+async def test_journal_without_room_for_overwriting_is_replaced_by_syncs():
+    async with running() as world:
+        await with_topic(world)
+        world.disk.fail("overwrite", errno.ENOSPC)
+
+        await world.appended()
+
+        assert world.partition().log.recovery_point == 2
+
+
+async def test_journal_is_used_again_after_a_checkpoint_has_replaced_a_failed_entry():
+    async with running() as world:
+        await with_topic(world)
+        world.disk.fail("overwrite", errno.ENOSPC)
+        await world.appended()
+        await world.flusher.checkpoint()
+
+        await world.appended()
+
+        assert world.partition().log.recovery_point == 2
+
+
+async def test_entries_stay_while_their_records_cannot_be_written_behind():
+    async def full(world):
+        await three_more(world)
+        world.disk.fail("append", errno.ENOSPC, name_suffix=".log", times=1)
+        with pytest.raises(StorageError, match="is full"):
+            await world.flusher.checkpoint()
+
+    assert await end_after_start(without_unsynced_records(await crashed_after(full))) == 4

@@ -76,6 +76,7 @@ class CopyingWorld(World):
         self.streams = FollowerStreams(
             broker_id=broker_id,
             find=self.replicas.by_topic_id,
+            sending=self.flusher.begin_soon,
             metadata=self.metadata,
             readers=self.readers,
             identity_wait_ms=20,

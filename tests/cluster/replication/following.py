@@ -37,6 +37,7 @@ class Leading(World):
         self.streams = FollowerStreams(
             broker_id=ME,
             find=self.replicas.by_topic_id,
+            sending=self.flusher.begin_soon,
             metadata=self.metadata,
             readers=self.readers,
             behind_rate=lambda: self.sending_rate,

@@ -97,7 +97,7 @@ async def test_who_catches_up_is_sent_what_it_wants_in_a_second(
     await commit_alone(leading, 8)
     if is_cold:
         await leading.flushed()
-        leading.disk.make_cold(segment_file(DIRECTORY / "orders-0", 0, ".log"))
+        leading.make_cold(segment_file(DIRECTORY / "orders-0", 0, ".log"))
     follower = leading.follower()
     follower.say(catch_up_bytes_per_second=RATE)
     began_s = asyncio.get_running_loop().time()
@@ -181,7 +181,7 @@ async def test_follower_that_joins_passes_those_that_stay_throttled(leading, is_
     for number in numbers:
         await commit_alone(leading, 3, number=number)
         if is_cold:
-            leading.disk.make_cold(segment_file(DIRECTORY / f"orders-{number}", 0, ".log"))
+            leading.make_cold(segment_file(DIRECTORY / f"orders-{number}", 0, ".log"))
     follower = await throttled_follower(leading, *numbers)
 
     for number in (numbers[-1], numbers[1]):

@@ -47,6 +47,7 @@ def rejections(*steps, write_ms=0):
             is_ahead=lambda *_: True,
             readers=None,
             behind_rate=ByteRate(),
+            sending=lambda: None,
         )
         await stream.run(FollowRequest(), requests(), write)
 

@@ -10,6 +10,7 @@ import pytest
 from ottla.storage.log.log import PartitionLog
 from tests.cluster.compactions import compactor_of
 from tests.cluster.replication.copying import Pair
+from tests.cluster.replication.following import turns
 from tests.cluster.world import DIRECTORY, OTHER, START_MS, until
 from tests.storage.compacting import keyed, records_in
 
@@ -92,13 +93,14 @@ async def test_new_settings_request_no_flush_during_a_truncation(pair: Pair) -> 
     await begin_truncation(pair, write_caching="true")
     await until(lambda: pair.one.disk.waiting)
     partition = pair.one.partition("orders")
-    assert not partition.flush_requested
+    assert not pair.one.flusher.waits()
     assert partition.log.recovery_point < partition.log.log_end_offset
 
     (part,) = pair.image.topics["orders"].partitions
     altering = asyncio.create_task(pair.put_orders(part=part, write_caching="false"))
     await until(lambda: not partition.log.config.write_caching)
-    is_requested, is_truncating = partition.flush_requested, partition.is_truncating
+    await turns()
+    is_requested, is_truncating = bool(pair.one.flusher.waits()), partition.is_truncating
     await finish_truncation(pair)
     await altering
 

@@ -183,7 +183,7 @@ async def test_batch_read_from_the_disk_is_no_addition_to_a_full_message(
     await leading.put_orders(max_message_bytes="8000000")
     append(leading, bytes(7_700_000))
     await leading.flushed()
-    leading.disk.make_cold(segment_file(DIRECTORY / "orders-0", 0, ".log"))
+    leading.make_cold(segment_file(DIRECTORY / "orders-0", 0, ".log"))
     busy = BusyReaders(leading.readers)
     follower = leading.follower()
     follower.begin(0, 1)
@@ -287,7 +287,7 @@ async def test_many_partitions_on_the_disk_are_read_a_few_at_a_time(leading: Lea
         append(leading, number=number)
     await leading.flushed()
     for number in range(6):
-        leading.disk.make_cold(segment_file(DIRECTORY / f"orders-{number}", 0, ".log"))
+        leading.make_cold(segment_file(DIRECTORY / f"orders-{number}", 0, ".log"))
     follower = leading.follower()
 
     follower.begin(*range(6))
@@ -315,7 +315,7 @@ async def test_what_waits_for_a_partition_that_was_ended_is_not_sent(leading: Le
 async def test_partition_on_the_disk_does_not_hold_up_those_in_memory(leading: Leading) -> None:
     append(leading)
     await leading.flushed()
-    leading.disk.make_cold(segment_file(DIRECTORY / "orders-0", 0, ".log"))
+    leading.make_cold(segment_file(DIRECTORY / "orders-0", 0, ".log"))
     busy = BusyReaders(leading.readers)
     follower = leading.follower()
     follower.begin(0, 1)
@@ -333,7 +333,7 @@ async def test_what_was_read_from_the_disk_for_a_copy_that_ended_is_thrown_away(
 ) -> None:
     append(leading)
     await leading.flushed()
-    leading.disk.make_cold(segment_file(DIRECTORY / "orders-0", 0, ".log"))
+    leading.make_cold(segment_file(DIRECTORY / "orders-0", 0, ".log"))
     busy = BusyReaders(leading.readers)
     follower = leading.follower()
     follower.begin(0)
@@ -354,7 +354,7 @@ async def test_partition_that_cannot_be_read_is_refused_and_others_go_on(
     append(leading)
     await leading.flushed()
     path = segment_file(DIRECTORY / "orders-0", 0, ".log")
-    leading.disk.make_cold(path)
+    leading.make_cold(path)
     leading.disk.fail("read", errno.EIO, name_suffix=str(path))
     follower = leading.follower()
     follower.begin(0, 1)
@@ -461,7 +461,7 @@ async def test_heartbeat_keeps_an_idle_follower_in_sync(leading: Leading) -> Non
     await turns()
 
     leading.clock.passed_ms += 29_000
-    leading.partition("orders").flushed(Offset(0))
+    leading.partition("orders").flushed()
 
     (proposal,) = proposed
     assert [member.broker_id for member in proposal.members] == [ME, OTHER]

@@ -100,7 +100,7 @@ async def test_truncation_that_fails_ends_copying_and_fails_the_directory(pair):
 
 
 async def test_sync_that_fails_ends_copying_at_once(pair):
-    pair.two.disk.fail("sync", errno.EIO, name_suffix=".log")
+    pair.two.fail_syncs(errno.EIO)
 
     await pair.one.appended(name="orders", acks=1)
 

@@ -2,11 +2,11 @@
 
 import asyncio
 
-from ottla.cluster.replication.follower_stream import GATHER_BYTES_PER_MS, GATHER_MS
+from ottla.cluster.replication.follower_stream import ROUND_MS_MAX
 from tests.cluster.replication.following import turns
 from tests.cluster.world import batch
 
-FIRST = batch(bytes(10 * GATHER_BYTES_PER_MS))
+FIRST = batch(b"first")
 
 
 async def sent_one(leading):
@@ -27,7 +27,7 @@ async def test_follower_that_does_not_acknowledge_is_sent_more_after_a_moment(le
     leading.begin(("orders", 0, batch()), acks=1)
     await follower.has(2)
 
-    assert loop.time() - began_s >= (GATHER_MS + 9) / 1000
+    assert loop.time() - began_s >= (ROUND_MS_MAX - 1) / 1000
 
 
 async def test_follower_that_has_acknowledged_is_sent_the_next_append_at_once(leading):

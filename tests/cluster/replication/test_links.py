@@ -7,7 +7,7 @@ import pytest
 
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.partitions.data_directory import DataDirectory
-from ottla.cluster.replication.follow_response import encode
+from ottla.cluster.replication.follow_messages import Sent, encode
 from ottla.cluster.replication.replica_fetcher import LINK_IDLE_MS, ReplicaFetcher
 from ottla.config.addresses import Address
 from ottla.model.errors import BrokerNotAvailableError, StorageError
@@ -22,7 +22,6 @@ from ottla.model.limits import (
 from ottla.model.replacing import replace
 from ottla.replication.follower import Acknowledge, Begin, LinkClosed, LinkOpened
 from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
-from ottla.v1.replication_pb2 import FollowedPartition
 from tests.cluster.replication.following import THIRD
 from tests.cluster.world import DIRECTORY, ME, OTHER, broker
 
@@ -58,7 +57,7 @@ class Call:
         self.is_cancelled = True
 
     def send(self, size_bytes=0):
-        self._responses.put_nowait(encode([(FollowedPartition(handle=999), bytes(size_bytes))]))
+        self._responses.put_nowait(encode([Sent(999, 1, records=bytes(size_bytes))], packed=False))
 
     def fail(self):
         self._responses.put_nowait(None)

@@ -3,6 +3,7 @@
 import pytest
 
 from ottla.cluster.partitions.recent_appends import RecentAppends
+from ottla.model.limits import TAIL_APPEND_BYTES_MAX
 from ottla.record.batch import split_batches
 from tests.cluster.world import batch
 
@@ -79,9 +80,9 @@ def test_large_batch_is_copied_only_where_it_would_hold_much_more(batches_in_req
     assert (memoryview(kept).obj is not request) == is_copied
 
 
-async def test_first_batch_of_a_log_is_sent_from_memory(world):
+async def test_large_first_batch_of_a_log_is_sent_from_memory(world):
     world.partition().watchers["a follower"] = lambda: None
 
-    await world.appended()
+    await world.appended(batch(bytes(TAIL_APPEND_BYTES_MAX)))
 
     assert world.partition().take_recent(0, max_bytes=1 << 20) is not None

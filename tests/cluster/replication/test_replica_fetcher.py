@@ -34,7 +34,7 @@ async def test_what_the_leader_appends_is_copied_and_committed(pair: Pair) -> No
 
     await pair.copied()
     assert pair.records(pair.two) == pair.records(pair.one)
-    assert pair.two.partition("orders").log.recovery_point == 3
+    assert pair.two.partition("orders").log.durable_end_offset == 3
 
 
 async def test_batch_of_many_megabytes_is_copied_and_committed(pair: Pair) -> None:
@@ -89,12 +89,12 @@ async def test_follower_syncs_its_log_when_write_caching_is_switched_off(pair: P
     await pair.one.appended(name="orders")
     await pair.two.flushed()
     log = pair.two.partition("orders").log
-    before = log.recovery_point
+    before = log.durable_end_offset
 
     await pair.put_orders(write_caching="false")
     await pair.two.flushed()
 
-    assert (before, log.recovery_point) == (0, 1)
+    assert (before, log.durable_end_offset) == (0, 1)
 
 
 async def test_follower_acknowledges_only_synced_records_once_write_caching_is_off_again(
@@ -126,7 +126,7 @@ async def test_write_caching_switched_off_while_there_is_no_leader_syncs_after_t
 
     for world in (pair.one, pair.two):
         await world.flushed()
-        assert world.partition("orders").log.recovery_point == 1
+        assert world.partition("orders").log.durable_end_offset == 1
 
 
 async def test_many_partitions_begin_in_one_message(pair: Pair) -> None:
@@ -348,7 +348,7 @@ async def test_a_disk_that_fails_ends_copying(pair: Pair) -> None:
     await pair.put_orders()
     await pair.one.appended(name="orders")
     await pair.copied()
-    pair.two.disk.fail("sync", errno.EIO, name_suffix=".log")
+    pair.two.fail_syncs(errno.EIO)
 
     await pair.one.append(name="orders", acks=1)
     await until(lambda: pair.two.directory.failure is not None)

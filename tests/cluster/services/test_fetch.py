@@ -346,7 +346,7 @@ async def test_time_waited_is_reported(world: World) -> None:
 
 async def test_what_is_not_in_memory_is_read_on_a_thread(world: World) -> None:
     await world.appended(batch(b"old"))
-    world.disk.make_cold(segment_file(DIRECTORY / "web-0", 0, ".log"))
+    world.make_cold(segment_file(DIRECTORY / "web-0", 0, ".log"))
 
     result = await fetched(world, at(0))
 
@@ -356,7 +356,7 @@ async def test_what_is_not_in_memory_is_read_on_a_thread(world: World) -> None:
 
 async def test_read_that_waits_for_a_stalled_disk_fails(world: World) -> None:
     await world.appended(batch(b"old"))
-    world.disk.make_cold(segment_file(DIRECTORY / "web-0", 0, ".log"))
+    world.make_cold(segment_file(DIRECTORY / "web-0", 0, ".log"))
     busy = BusyReaders(world.readers)
     poll = asyncio.create_task(fetch(world, at(0)))
     await asyncio.sleep(0)
@@ -371,7 +371,7 @@ async def test_read_that_waits_for_a_stalled_disk_fails(world: World) -> None:
 async def test_what_is_committed_during_a_read_from_the_disk_is_not_missed(world: World) -> None:
     one = batch(bytes(1_000))
     await world.appended(one, number=1)
-    world.disk.make_cold(segment_file(DIRECTORY / "web-1", 0, ".log"))
+    world.make_cold(segment_file(DIRECTORY / "web-1", 0, ".log"))
     busy = BusyReaders(world.readers)
     poll = asyncio.create_task(
         fetch(world, at(0), at(0, number=1), max_wait_ms=60_000, min_bytes=2 * len(one))

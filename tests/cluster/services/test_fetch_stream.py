@@ -398,7 +398,7 @@ async def test_old_batches_are_read_on_a_thread_and_come_in_order(
 ) -> None:
     for _ in range(3):
         await world.appended()
-    world.disk.make_cold(segment_file(DIRECTORY / "web-0", 0, ".log"))
+    world.make_cold(segment_file(DIRECTORY / "web-0", 0, ".log"))
     reader.stream.grant(PLENTY)
 
     reader.read_from(0)
@@ -411,7 +411,7 @@ async def test_cold_read_of_a_partition_that_moved_meanwhile_is_thrown_away(
 ) -> None:
     for _ in range(3):
         await world.appended()
-    world.disk.make_cold(segment_file(DIRECTORY / "web-0", 0, ".log"))
+    world.make_cold(segment_file(DIRECTORY / "web-0", 0, ".log"))
     busy = BusyReaders(world.readers)
     reader.stream.grant(PLENTY)
     reader.read_from(0)

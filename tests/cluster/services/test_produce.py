@@ -28,6 +28,7 @@ from ottla.model.limits import (
     FIRST_BATCH_BYTES_MAX,
     PARTITIONS_PER_REQUEST_MAX,
     PRODUCE_TIMEOUT_MAX_MS,
+    TAIL_APPEND_BYTES_MAX,
 )
 from ottla.model.metadata_levels import FIRST_LEVEL, LATEST_LEVEL
 from ottla.record.batch import RecordBatch, split_batches, with_header
@@ -511,10 +512,23 @@ async def test_appends_are_counted_by_topic(world: World) -> None:
 # --- Failing disks --------------------------------------------------------------------
 
 
+async def test_record_in_memory_is_committed_when_a_full_disk_has_room_again(world: World) -> None:
+    world.disk.fail("append", errno.ENOSPC, name_suffix=".log")
+    pending = world.begin(("web", 0, batch()))
+    await world.flushed()
+    assert (pending.results(), error_of(await world.append(number=1))) == (None, DiskFullError)
+
+    for _ in range(2):
+        await world.maintenance.run_due()
+        world.clock.passed_ms += 5_000
+
+    assert [result.end_offset for result in await pending.wait()] == [1]
+
+
 async def test_full_disk_refuses_records_until_there_is_room(world: World) -> None:
     world.disk.fail("append", errno.ENOSPC, name_suffix=".log")
 
-    full = await world.append()
+    full = await world.append(batch(bytes(TAIL_APPEND_BYTES_MAX)))
     later = await world.append(number=1)
     for _ in range(2):
         await world.maintenance.run_due()

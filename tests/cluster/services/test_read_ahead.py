@@ -86,7 +86,7 @@ async def test_what_nobody_asks_for_gives_its_memory_back(partition):
 
 async def test_thread_reads_ahead_from_the_disk(world, partition):
     ahead, first = ReadAhead(kept_ms=60_000), read(partition, 0)
-    world.disk.make_cold(partition.log.directory / f"{0:020d}.log")
+    world.make_cold(partition.log.directory / f"{0:020d}.log")
 
     ahead.go_on(partition, first, max_bytes=ROOM, end=END, threads=world.readers)
     await ahead.on_thread(partition, 2)
@@ -101,7 +101,7 @@ async def test_consumer_stays_with_the_threads_once_it_has_waited_for_the_disk(
     reader = ConsumerReader(world.replicas, readers=world.readers)
     requested = PartitionToFetch(partition.topic_partition, 0)
     if is_cold:
-        world.disk.make_cold(partition.log.directory / f"{0:020d}.log")
+        world.make_cold(partition.log.directory / f"{0:020d}.log")
     for offset in (0, 1):
         await reader.read(requested, offset, ROOM // 2, minimum_one=True)
 

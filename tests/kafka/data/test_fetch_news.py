@@ -231,7 +231,7 @@ async def test_a_record_written_before_the_consumer_moves_is_not_missed(kafka_se
 async def test_a_partition_written_during_a_read_from_the_disk_is_still_watched(kafka_server):
     world, consumer = kafka_server.world, Consumer(kafka_server)
     await kafka_server.produced(index=0)
-    world.disk.make_cold(segment_file(DIRECTORY / "web-0", 0, ".log"))
+    world.make_cold(segment_file(DIRECTORY / "web-0", 0, ".log"))
     busy = BusyReaders(world.readers)
     reading = asyncio.create_task(consumer.fetch({0: 0, 1: 0}))
     await begun(reading)

@@ -1,0 +1,253 @@
+"""A thread that syncs the segments of logs while the event loop appends to them.
+
+For what does not go through the journal (:mod:`ottla.cluster.partitions.flusher`). While the disk
+works on one round, requests for the next gather, and that covers them all with one sync per log.
+
+Rules
+-----
+* A request made after an append covers it: the flag ``flush_requested`` is cleared *before*
+  the log is synced, so an append that comes in between asks again.
+* A round is of those who wait when it begins. What comes while the disk works is for the next one:
+  under steady load the queue never is empty, and results would wait for a round without an end
+  (four busy partitions: 21 syncs and 117 ms a round instead of 3 syncs and 8 ms).
+* The logs of a round are synced by several threads at the same time: a disk takes their writes side
+  by side, and one flush of its cache covers many.
+* Results of a round come back in one callback on the event loop, in the order of the requests.
+* A log is asked for its flush by one thread at a time, and never after :meth:`LogSyncs.barrier`
+  returned for a log whose requests had stopped; then it may be closed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
+from queue import SimpleQueue
+from typing import Final, NamedTuple, Protocol
+
+from ottla.metrics.instruments import Instruments
+from ottla.model.errors import StorageError
+from ottla.model.ids import Offset
+from ottla.runtime.disk_waits import DiskWait
+from ottla.runtime.worker import Nothing, Rounds, Worker, WorkerThread
+
+REQUESTS_PER_ROUND_MAX: Final = 1_000
+"""A round ends here even if more wait, so that the first of them get their results."""
+
+SYNC_THREADS: Final = 8
+"""Logs that are synced at the same time. The threads start when a round needs them."""
+
+
+class Flushable(Protocol):
+    """A log that can be synced, and receives the result on the event loop."""
+
+    flush_requested: bool
+    """Belongs to :class:`LogSyncs`."""
+
+    def flush(self) -> Offset:
+        """Sync the log and return the end that is durable. Called on another thread.
+
+        Raises :exc:`StorageError` if the disk failed.
+        """
+
+    def flushed(self, durable_end: Offset) -> None:
+        """Take note that everything below ``durable_end`` is durable. Called on the event loop."""
+
+    def flush_failed(self, error: StorageError) -> None:
+        """Take note that the disk failed. Called on the event loop."""
+
+
+Request = Flushable | asyncio.Future[None] | None
+"""A log to sync, a barrier to pass, or the end."""
+
+
+class _Round(NamedTuple):
+    """What one round of the thread passes to the event loop."""
+
+    results: list[Callable[[], None]]
+    logs: int
+    seconds: float
+
+
+class LogSyncs:
+    """Of one data directory; see the module."""
+
+    def __init__(
+        self,
+        *,
+        instruments: Instruments,
+        worker: Worker[Request] | None = None,
+        threads: int = SYNC_THREADS,
+        stopwatch: Callable[[], float] = time.perf_counter,
+    ) -> None:
+        """Sync on ``worker``, a thread of its own if none is given, and ``threads - 1`` others.
+
+        ``stopwatch`` counts seconds.
+        """
+        self._stopwatch = stopwatch
+        self._gathered: list[Flushable] = []
+        """Requested, and not given to the thread yet."""
+        self._with_thread = 0
+        """Logs whose results have not come back."""
+        self._flushes_done = 0
+        """Counted by the syncing threads; only whether it changes matters."""
+        self._threads = threads
+        self._others = ThreadPoolExecutor(max(1, threads - 1), thread_name_prefix="ottla-sync")
+        self._instruments = instruments
+        self._loop = asyncio.get_running_loop()
+        self._worker = worker or WorkerThread[Request]("ottla-flusher")
+        self._rounds: deque[_Round] = deque()
+        self._arrived = asyncio.Event()
+
+    def request(self, log: Flushable) -> bool:
+        """Have ``log`` synced in the next round; ``False``: that was requested already."""
+        if log.flush_requested:
+            return False
+        log.flush_requested = True
+        self._gathered.append(log)
+        self._arrived.set()
+        return True
+
+    def waits(self) -> list[DiskWait]:
+        """Return what the thread is waiting for; each log that is synced counts as progress."""
+        return [DiskWait("a sync", self._flushes_done)] if self._with_thread else []
+
+    async def barrier(self) -> None:
+        """Wait until every request made before this call is done with, and its result delivered."""
+        passed: asyncio.Future[None] = self._loop.create_future()
+        self._give_to_thread()
+        self._worker.put(passed)
+        await passed
+
+    async def run(self) -> None:
+        """Sync logs until :meth:`stop`.
+
+        Results are delivered here, in this task, so that what goes wrong with them, as on the
+        thread, is raised here and not lost in a callback.
+        """
+        driving = self._worker.start(self._sync())
+        driving.add_done_callback(lambda _: self._arrived.set())
+        try:
+            while self._rounds or not driving.done():
+                await self._arrived.wait()
+                self._arrived.clear()
+                self._deliver_rounds()
+                self._give_to_thread()
+            driving.result()
+        finally:
+            self.stop()  # if this task was cancelled, the thread does not know it
+            self._worker.close()
+
+    def stop(self) -> None:
+        """Finish what was requested before this call; :meth:`run` then returns."""
+        self._give_to_thread()
+        self._worker.put(None)
+
+    def _give_to_thread(self) -> None:
+        self._with_thread += len(self._gathered)
+        for log in self._gathered:
+            self._worker.put(log)
+        self._gathered.clear()
+
+    # --- On the thread ---
+
+    def _sync(self) -> Rounds[Request]:
+        with self._others:
+            while self._round((yield None)):
+                pass
+
+    def _round(self, request: Request | Nothing) -> bool:
+        """Serve a request and those behind it now; false when one says stop."""
+        logs: list[Flushable] = []
+        barriers: list[Callable[[], None]] = []
+        waiting = min(self._worker.waiting(), REQUESTS_PER_ROUND_MAX - 1)
+        while True:
+            assert not isinstance(request, Nothing), "the inbox has one reader"
+            if request is None:
+                break
+            if isinstance(request, asyncio.Future):
+                barriers.append(partial(_pass, request))
+            else:
+                logs.append(request)
+            if not waiting:
+                break
+            waiting -= 1
+            request = self._worker.take()
+        started = self._stopwatch()
+        results = self._flush_together(logs)
+        finished = _Round(results + barriers, len(logs), self._stopwatch() - started)
+        self._loop.call_soon_threadsafe(self._arrive, finished)
+        return request is not None
+
+    def _flush_together(self, logs: Sequence[Flushable]) -> list[Callable[[], None]]:
+        """Sync ``logs``; return the calls that report it, in their order."""
+        if len(logs) == 1:
+            return [self._flush(logs[0])]
+        waiting = deque(enumerate(logs))
+        results: SimpleQueue[tuple[int, Callable[[], None]]] = SimpleQueue()
+
+        def work() -> None:
+            while True:
+                try:
+                    number, log = waiting.popleft()
+                except IndexError:
+                    return
+                try:
+                    results.put((number, self._flush(log)))
+                except BaseException as error:  # a defect: the round must not wait for ever
+                    results.put((number, partial(_raise, error)))
+                    raise
+
+        # Where the system has no thread to spare, those that are there do all of it.
+        with suppress(RuntimeError):
+            for _ in range(min(len(logs), self._threads) - 1):
+                self._others.submit(work)
+        work()
+        by_number = dict(results.get() for _ in logs)
+        return [by_number[number] for number in range(len(logs))]
+
+    def _flush(self, log: Flushable) -> Callable[[], None]:
+        """Sync one log and return the call that reports it."""
+        # Before the sync: an append that comes during it must be able to ask for the next round.
+        log.flush_requested = False
+        try:
+            durable_end = log.flush()
+        except StorageError as error:
+            return partial(log.flush_failed, error)
+        finally:
+            self._flushes_done += 1
+        return partial(log.flushed, durable_end)
+
+    # --- Back on the event loop ---
+
+    def _arrive(self, finished: _Round) -> None:
+        self._rounds.append(finished)
+        self._arrived.set()
+
+    def _deliver_rounds(self) -> None:
+        while self._rounds:
+            finished = self._rounds.popleft()
+            self._with_thread -= finished.logs
+            self._deliver(finished)
+
+    def _deliver(self, finished: _Round) -> None:
+        if finished.logs:
+            self._instruments.flush_round_finished(logs=finished.logs, seconds=finished.seconds)
+        for deliver in finished.results:
+            deliver()
+
+
+# --- What a round passes to the event loop ---------------------------------------------
+
+
+def _raise(error: BaseException) -> None:
+    raise error
+
+
+def _pass(barrier: asyncio.Future[None]) -> None:
+    if not barrier.done():
+        barrier.set_result(None)

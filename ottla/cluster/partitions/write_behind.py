@@ -1,0 +1,75 @@
+"""Writes the tails of logs to their segments, some time after the journal has them.
+
+A pass visits the logs that have a tail. It drops from memory what the pass before it wrote, and
+writes the rest. So a batch can be read from memory for one to two intervals, and a busy log costs
+one system call per pass. A pass begins early when much was appended, which bounds the memory.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Final
+
+from ottla.model.errors import PassingStorageError, StorageError
+from ottla.model.limits import WRITE_BEHIND_BYTES, WRITE_BEHIND_INTERVAL_MS
+from ottla.storage.log.log import PartitionLog
+
+LOGS_AT_ONCE_MAX: Final = 50
+"""Written before others get their turn of the event loop: about a millisecond."""
+
+
+class WriteBehind:
+    """Of one data directory. Used on the event loop."""
+
+    def __init__(self, failed: Callable[[PartitionLog, StorageError], None]) -> None:
+        """``failed`` is called for a log that could not be written; a full disk is tried again."""
+        self._failed = failed
+        self._logs: dict[PartitionLog, None] = {}
+        self._appended_bytes = 0
+        self._is_idle = True
+        self._due = asyncio.Event()
+
+    def add(self, log: PartitionLog, size_bytes: int) -> None:
+        """Take note that so much was appended to the tail of ``log``."""
+        self._logs[log] = None
+        self._appended_bytes += size_bytes
+        if self._is_idle or self._appended_bytes >= WRITE_BEHIND_BYTES:
+            self._is_idle = False
+            self._due.set()
+
+    def discard(self, log: PartitionLog) -> None:
+        """Leave a log alone until it is added again."""
+        self._logs.pop(log, None)
+
+    async def run(self) -> None:
+        """Make passes until cancelled."""
+        loop = asyncio.get_running_loop()
+        while True:
+            self._due.clear()
+            if not self._logs:
+                self._is_idle = True
+                await self._due.wait()
+                continue
+            if self._appended_bytes < WRITE_BEHIND_BYTES:
+                timer = loop.call_later(WRITE_BEHIND_INTERVAL_MS / 1000, self._due.set)
+                await self._due.wait()
+                timer.cancel()
+            await self._pass()
+
+    async def _pass(self) -> None:
+        self._appended_bytes = 0
+        for number, log in enumerate(list(self._logs), start=1):
+            if number % LOGS_AT_ONCE_MAX == 0:
+                await asyncio.sleep(0)
+            if log not in self._logs:
+                continue
+            try:
+                if log.trim_tail():
+                    log.write_behind()
+                else:
+                    del self._logs[log]
+            except StorageError as error:
+                if not isinstance(error, PassingStorageError):
+                    del self._logs[log]
+                self._failed(log, error)

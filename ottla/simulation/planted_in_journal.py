@@ -1,0 +1,30 @@
+"""Mistakes with the journal; see :mod:`ottla.simulation.planted_faults`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ottla.broker.wiring import BrokerParts
+from ottla.cluster.partitions.flusher import Flusher, LogFlushes
+from ottla.storage.log.log import PartitionLog
+
+
+class _ReleasesWithoutSyncs(Flusher):
+    async def _sync_all(self, logs: Sequence[LogFlushes]) -> None:
+        del logs
+
+
+class _TruncatesWithoutCheckpoint(Flusher):
+    def _has_entries(self, log: PartitionLog) -> bool:
+        del log
+        return False
+
+
+def release_without_syncs(parts: BrokerParts) -> None:
+    """Let checkpoints sync nothing."""
+    parts.flusher.__class__ = _ReleasesWithoutSyncs
+
+
+def truncate_without_checkpoint(parts: BrokerParts) -> None:
+    """Let the entries of a log outlive its truncation."""
+    parts.flusher.__class__ = _TruncatesWithoutCheckpoint

@@ -1,0 +1,104 @@
+"""The journal at the start of a broker: each log gets its parts, and none is dropped unseen.
+
+The parts of a log that cannot be opened may be acknowledged records that its segments lack, and the
+journal will be reused. So they are *held* in a file of their own, ``journal.held/<key>``, until the
+log opens, is replaced, or is gone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from pathlib import Path
+from typing import Final
+
+from ottla.model.ids import TopicId, TopicPartition
+from ottla.runtime.files import FileSystem
+from ottla.storage.journal.contents import read_journal
+from ottla.storage.journal.entries import LogKey, Part, log_key, partition_of, parts_in
+from ottla.storage.journal.journal import Journal
+from ottla.storage.log.log import PartitionLog
+
+HELD_DIRECTORY: Final = "journal.held"
+
+
+class HeldParts:
+    """The held parts of one data directory. All methods raise :exc:`OSError`."""
+
+    def __init__(self, data_directory: Path, *, file_system: FileSystem) -> None:
+        self._directory = data_directory / HELD_DIRECTORY
+        self._file_system = file_system
+
+    def read_all(self) -> dict[LogKey, list[Part]]:
+        """Return the parts of each log."""
+        held: dict[LogKey, list[Part]] = {}
+        if self._file_system.exists(self._directory):
+            for name in self._file_system.list(self._directory):
+                for part in parts_in(memoryview(self._file_system.read(self._directory / name))):
+                    if part.key.hex() == name:
+                        held.setdefault(part.key, []).append(part)
+        return held
+
+    def hold(self, key: LogKey, parts: Sequence[Part]) -> None:
+        """Keep the parts of a log, durably, in place of those that were kept."""
+        self._file_system.make_directory(self._directory)
+        self._file_system.sync_directory(self._directory.parent)
+        encoded = dict.fromkeys(part.encode() for part in parts)
+        self._file_system.replace(self._directory / key.hex(), b"".join(encoded))
+
+    def drop(self, key: LogKey) -> None:
+        """Remove the parts of a log, durably, if there are any."""
+        if self._file_system.exists(self._directory / key.hex()):
+            self._file_system.remove(self._directory / key.hex())
+            self._file_system.sync_directory(self._directory)
+
+
+class JournalRecovery:
+    """One start. All methods raise :exc:`OSError`."""
+
+    def __init__(self, journal: Journal, held: HeldParts, *, file_system: FileSystem) -> None:
+        """Read what is there; unless it is damaged, ``journal`` goes on behind it."""
+        self._journal = journal
+        self._held = held
+        self._held_parts = held.read_all()
+        contents = read_journal(journal.directory.parent, file_system=file_system)
+        self._parts = contents.parts
+        self.damage: Final = contents.damage
+        """If so, any log may lack acknowledged records."""
+        if self.damage is None and contents.parts:
+            journal.resume(contents)
+        elif self.damage is None:
+            journal.remove()
+
+    def parts_of(self, key: LogKey) -> list[Part]:
+        """Return what may continue a log."""
+        return self._held_parts.get(key, []) + self._parts.get(key, [])
+
+    def finish(
+        self,
+        logs: Mapping[TopicPartition, PartitionLog],
+        offline: Collection[TopicPartition],
+        topic_ids: Mapping[TopicPartition, TopicId],
+    ) -> list[PartitionLog | None]:
+        """Hold what could not be replayed; return the logs that have entries in the journal.
+
+        ``None`` stands for a log that is not open. Raises :exc:`StorageError`, too.
+        """
+        keys = {log_key(topic_id, name.partition): name for name, topic_id in topic_ids.items()}
+        unidentified = {name.partition for name in (*logs, *offline) if name not in topic_ids}
+        journaled: list[PartitionLog | None] = []
+        for key in self._held_parts | self._parts:
+            name = keys.get(key)
+            log = None if name is None else logs.get(name)
+            if log is None and (name is not None or partition_of(key) in unidentified):
+                if key in self._parts:
+                    self._held.hold(key, self.parts_of(key))
+            elif key in self._held_parts or self.damage is not None:
+                if log is not None:
+                    log.flush()
+                self._held.drop(key)
+            if key in self._parts:
+                journaled.append(log)
+        if self.damage is None:
+            return journaled
+        self._journal.remove()
+        return []

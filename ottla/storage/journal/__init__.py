@@ -1,0 +1,1 @@
+"""The journal of a data directory: one write makes small appends to many logs durable."""

@@ -1,0 +1,190 @@
+"""Writing the journal: preallocated files that are overwritten in place.
+
+Overwriting changes no metadata of the file system, so an entry costs one write to the disk.
+
+    in use, oldest first                     spare
+    [ 1 .. 40 ][ 41 .. 95 ][ 96 .. 99 |    ]  [ old entries, void ]
+                 ^ first needed       ^ the next entry
+
+Once the logs of some entries are synced, :meth:`Journal.release` makes the entries void, and their
+files become spare. The journal begins without files, and :meth:`Journal.grow` adds one at a time.
+Where there is no room, :meth:`Journal.write` says so, and the caller syncs the logs instead.
+
+One thread writes and releases, another may grow meanwhile. All three wait for the disk.
+"""
+
+from __future__ import annotations
+
+import os
+from collections import deque
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct, field
+
+from ottla.model.limits import JOURNAL_FILE_BYTES, JOURNAL_SHARE_OF_FREE_SPACE, KIB
+from ottla.runtime.files import File, FileSystem
+from ottla.storage.journal.contents import JOURNAL_DIRECTORY, JournalContents, file_name
+from ottla.storage.journal.entries import ENTRY_HEADER_BYTES, TOKEN_BYTES, encode_entry
+
+REMOVED_DIRECTORY: Final = "journal.removed"
+
+_OVERHEAD_BYTES: Final = 5 * ENTRY_HEADER_BYTES
+"""The entry's header, the end mark, and room for three releases: a full file still takes those."""
+
+_ZEROS: Final = bytes(32 * KIB)
+"""Written at a time. Linux caches a larger write in larger pages, and syncs each page whole."""
+
+
+class JournalSettings(Struct, frozen=True, kw_only=True):
+    """How a new journal is made."""
+
+    token: bytes = field(default_factory=lambda: os.urandom(TOKEN_BYTES))
+    file_bytes: Sequence[int] = JOURNAL_FILE_BYTES
+    """The sizes of its files, in the order in which they are added."""
+
+
+class _Used(Struct):
+    file: File
+    end_number: int
+    position: int = 0
+
+
+class Journal:
+    """See the module."""
+
+    def __init__(
+        self, data_directory: Path, *, file_system: FileSystem, settings: JournalSettings
+    ) -> None:
+        """Begin without files; touches nothing."""
+        self.directory: Final = data_directory / JOURNAL_DIRECTORY
+        self._file_system = file_system
+        self._token = settings.token
+        self._file_bytes = settings.file_bytes
+        self._used: deque[_Used] = deque()
+        self._spare: deque[File] = deque()
+        self._first_needed = 0
+        self._files = 0
+        self.next_number = 0
+        self.wants_file = True
+        """Whether it is time to :meth:`grow`."""
+        self.is_half_full = False
+        """Whether it is time to sync logs and :meth:`release` their entries."""
+
+    def __repr__(self) -> str:
+        return f"<Journal [{self._first_needed},{self.next_number}) in {self._files} files>"
+
+    def resume(self, contents: JournalContents) -> None:
+        """Go on behind the entries that a crash has left. Raises :exc:`OSError`."""
+        assert contents.files, contents
+        assert contents.damage is None, contents.damage
+        for found in contents.files:
+            file = self._file_system.open(found.path)
+            self._used.append(_Used(file, found.end_number, found.end_position))
+            file.sync()  # the last entry of a killed process may be in the page cache only
+        for path in contents.unused:  # replaying may need the room
+            self._file_system.remove(path)
+        self._token = contents.token
+        self._first_needed = contents.first_needed
+        self._files = len(self._used)
+        self.next_number = self._used[-1].end_number
+        self._measure()
+
+    def write(self, body: bytes) -> bool:
+        """Make an entry durable; ``False``: there is no room for it.
+
+        Raises :exc:`OSError`; the entry may be there all the same, until the next one replaces it.
+        """
+        size_bytes = len(body) + _OVERHEAD_BYTES
+        if not self._used or self._used[-1].position + size_bytes > self._used[-1].file.size:
+            file = next((spare for spare in list(self._spare) if spare.size >= size_bytes), None)
+            if file is None:
+                self.wants_file = self._files < len(self._file_bytes)
+                self.is_half_full = not self.wants_file and len(self._used) > 1
+                return False
+            self._spare.remove(file)
+            self._used.append(_Used(file, self.next_number))
+            self._measure()
+        self._append(body, self._first_needed)
+        return True
+
+    def release(self, number: int) -> None:
+        """Make the entries below ``number`` void, durably. Raises :exc:`OSError`."""
+        assert self._first_needed <= number <= self.next_number, (number, self)
+        self._append(b"", number)
+        self._first_needed = number
+        while self._used[0].end_number <= number:
+            self._spare.append(self._used.popleft().file)
+        self._measure()
+
+    def _append(self, body: bytes, first_needed: int) -> None:
+        used, number = self._used[-1], self.next_number
+        buffers = encode_entry(self._token, number=number, first_needed=first_needed, body=body)
+        used.file.overwrite(used.position, buffers)
+        used.position += ENTRY_HEADER_BYTES + len(body)
+        used.end_number = self.next_number = number + 1
+        if not self._spare and 2 * used.position > used.file.size:
+            self.wants_file = self._files < len(self._file_bytes)
+
+    def _measure(self) -> None:
+        filled_bytes = sum(used.position for used in self._used)
+        is_last_file = self._files >= len(self._file_bytes) and not self._spare
+        self.is_half_full = len(self._used) > 1 and (
+            is_last_file or 2 * filled_bytes > sum(self._file_bytes)
+        )
+        self.wants_file = False
+
+    def grow(self) -> bool:
+        """Add a file; ``False``: the disk has too little room, or failed."""
+        if self._files >= len(self._file_bytes):
+            self.wants_file = False
+            return True
+        file_system, size_bytes = self._file_system, self._file_bytes[self._files]
+        file = None
+        try:
+            free_bytes, _ = file_system.usable_bytes(self.directory.parent)
+            if size_bytes > free_bytes // JOURNAL_SHARE_OF_FREE_SPACE:
+                return False
+            file_system.make_directory(self.directory)
+            file = file_system.open(self._unused_path(), create=True)
+            while file.size < size_bytes:
+                file.append([_ZEROS[: size_bytes - file.size]])
+            file.sync()
+            file_system.sync_directory(self.directory)
+            file_system.sync_directory(self.directory.parent)
+        except OSError:
+            if file is not None:
+                file.close()
+                with suppress(OSError):
+                    file_system.remove(file.path)
+            return False
+        self._files += 1
+        self._spare.append(file)
+        self.wants_file = False
+        return True
+
+    def _unused_path(self) -> Path:
+        names = self._file_system.list(self.directory)
+        candidates = (file_name(self._token, index) for index in range(len(names) + 1))
+        return self.directory / next(name for name in candidates if name not in names)
+
+    def close(self) -> None:
+        """Give the descriptors back."""
+        for file in (*(used.file for used in self._used), *self._spare):
+            file.close()
+
+    def remove(self) -> None:
+        """Remove all files at once, because every log is synced. Raises :exc:`OSError`.
+
+        A part of the files could show void entries as needed, so the directory is renamed first.
+        """
+        self.close()
+        file_system, removed = self._file_system, self.directory.with_name(REMOVED_DIRECTORY)
+        if file_system.exists(removed):
+            file_system.remove(removed)
+        if file_system.exists(self.directory):
+            file_system.rename(self.directory, removed)
+            file_system.sync_directory(self.directory.parent)
+            file_system.remove(removed)
