@@ -97,7 +97,9 @@ async def three_brokers():
             await admin.create_topics([NewTopic("web", 3 * MANY, 3)])
             (topic,) = await admin.describe_topics(["web"])
         led = [number for number, each in enumerate(topic.partitions) if each.leader == 0]
-        await until(lambda: all(each.disk.exists(DIRECTORY / f"web-{3 * MANY - 1}") for each in brokers))
+        await until(
+            lambda: all(each.disk.exists(DIRECTORY / f"web-{3 * MANY - 1}") for each in brokers)
+        )
         reader, writer = await asyncio.open_connection("127.0.0.1", ports[3])
         stack.callback(writer.close)
         yield Producer(brokers, led, reader, writer)

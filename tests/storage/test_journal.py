@@ -197,6 +197,17 @@ def test_damage_in_void_entries_does_not_count():
     assert found(disk) == ([2], None)
 
 
+def test_empty_entry_of_a_failed_release_does_not_hide_its_successor():
+    disk = new_disk()
+    journal = grown(disk)
+    write(journal, 0)
+    last_file = DATA / "journal" / disk.list(DATA / "journal")[-1]
+
+    disk.open(last_file).overwrite(0, encode_entry(TOKEN, number=0, first_needed=0, body=b""))
+
+    assert found(disk) == ([0], None)
+
+
 def test_records_that_look_like_an_entry_are_none():
     disk = new_disk()
     forged = encode_entry(b"a guess.", number=0, first_needed=0, body=part(9).encode())

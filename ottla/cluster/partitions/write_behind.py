@@ -67,8 +67,8 @@ class WriteBehind:
             try:
                 if log.trim_tail():
                     log.write_behind()
-                else:
-                    del self._logs[log]
+                elif log.config.write_caching or not log.unflushed_records:
+                    del self._logs[log]  # otherwise its round hangs, and more may be appended
             except StorageError as error:
                 if not isinstance(error, PassingStorageError):
                     del self._logs[log]

@@ -244,6 +244,8 @@ class SendProgress:
 
         A follower is never behind while commits wait for it, and is behind again once they stop.
         """
+        if self.cold_read is not None and self.is_reading:
+            return self.is_behind  # it changes queues when the thread is done
         leader, was_awaited = self.partition.leadership, self._was_awaited
         if leader is None:
             return False

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from ottla.model.ids import TopicId, TopicPartition
+from ottla.runtime.file_errors import NO_ROOM
 from ottla.runtime.files import FileSystem
 from ottla.storage.journal.contents import read_journal
 from ottla.storage.journal.entries import LogKey, Part, log_key, partition_of, parts_in
@@ -91,7 +92,7 @@ class JournalRecovery:
             log = None if name is None else logs.get(name)
             if log is None and (name is not None or partition_of(key) in unidentified):
                 if key in self._parts:
-                    self._held.hold(key, self.parts_of(key))
+                    self._hold(key)
             elif key in self._held_parts or self.damage is not None:
                 if log is not None:
                     log.flush()
@@ -102,3 +103,11 @@ class JournalRecovery:
             return journaled
         self._journal.remove()
         return []
+
+    def _hold(self, key: LogKey) -> None:
+        try:
+            self._held.hold(key, self.parts_of(key))
+        except OSError as error:
+            if error.errno not in NO_ROOM or self.damage is not None:
+                raise
+            self._journal.pin()  # the other logs are served, and retention can make room

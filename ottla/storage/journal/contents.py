@@ -71,7 +71,11 @@ def read_journal(data_directory: Path, *, file_system: FileSystem) -> JournalCon
         else:
             contents.unused.append(path)
     contents.files.sort(key=lambda file: file.end_number)
-    bodies = {e.number: e.body for e in entries if e.body is not None and e.number >= first}
+    bodies: dict[int, memoryview] = {}
+    for entry in entries:
+        # A release that failed may have left an empty entry whose number was used again.
+        if entry.body is not None and entry.number >= first and not bodies.get(entry.number):
+            bodies[entry.number] = entry.body
     for number in sorted(bodies):
         for part in parts_in(bodies[number]):
             contents.parts.setdefault(part.key, []).append(part)

@@ -15,6 +15,7 @@ One thread writes and releases, another may grow meanwhile. All three wait for t
 
 from __future__ import annotations
 
+import errno
 import os
 from collections import deque
 from collections.abc import Sequence
@@ -67,6 +68,7 @@ class Journal:
         self._spare: deque[File] = deque()
         self._first_needed = 0
         self._files = 0
+        self._is_pinned = False
         self.next_number = 0
         self.wants_file = True
         """Whether it is time to :meth:`grow`."""
@@ -92,11 +94,17 @@ class Journal:
         self.next_number = self._used[-1].end_number
         self._measure()
 
+    def pin(self) -> None:
+        """Keep the journal as it is until the next start, because a full disk has no other copy."""
+        self._is_pinned = True
+
     def write(self, body: bytes) -> bool:
         """Make an entry durable; ``False``: there is no room for it.
 
         Raises :exc:`OSError`; the entry may be there all the same, until the next one replaces it.
         """
+        if self._is_pinned:
+            return False
         size_bytes = len(body) + _OVERHEAD_BYTES
         if not self._used or self._used[-1].position + size_bytes > self._used[-1].file.size:
             file = next((spare for spare in list(self._spare) if spare.size >= size_bytes), None)
@@ -113,6 +121,8 @@ class Journal:
     def release(self, number: int) -> None:
         """Make the entries below ``number`` void, durably. Raises :exc:`OSError`."""
         assert self._first_needed <= number <= self.next_number, (number, self)
+        if self._is_pinned:
+            raise OSError(errno.ENOSPC, "it had no room at the start, so restart the broker, too")
         self._append(b"", number)
         self._first_needed = number
         while self._used[0].end_number <= number:
@@ -181,6 +191,8 @@ class Journal:
         A part of the files could show void entries as needed, so the directory is renamed first.
         """
         self.close()
+        if self._is_pinned:
+            return
         file_system, removed = self._file_system, self.directory.with_name(REMOVED_DIRECTORY)
         if file_system.exists(removed):
             file_system.remove(removed)

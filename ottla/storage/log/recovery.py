@@ -205,6 +205,7 @@ class _Recovery:
         else:
             self._recover()
             self._replay()
+            self._note_journaled_loss()
         self._settle_loss()
         return self._state()
 
@@ -341,6 +342,13 @@ class _Recovery:
         self._replayed_bytes = scan.position - start.size_bytes
         if scan.unsound is not None:  # held parts are not covered by an entry's checksum
             self._cut_tail(active, (), scan, scan.unsound)
+
+    def _note_journaled_loss(self) -> None:
+        """What the journal has was durable, and so was all before it."""
+        end_offset = self._segments[-1].extent.next_offset
+        durable_end = max((part.end_offset for part in self._opening.journaled), default=0)
+        if durable_end > end_offset:
+            self._note_loss(LossMark(end_offset, durable_end))
 
     def _restart_in(self, index: int) -> bool:
         """Take a segment as it is up to the restart point; return whether it has one."""

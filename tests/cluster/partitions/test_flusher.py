@@ -282,6 +282,40 @@ async def test_accepted_loss_counts_what_the_journal_has_behind_a_lost_end():
     assert await with_accepted_loss(damaged_batch=1) == (1, 4)
 
 
+async def test_log_that_ends_before_its_entries_begin_is_suspect():
+    disk = await crashed_after(three_more)
+    disk.open(SEGMENT).truncate(0)
+
+    async with running(disk) as world:
+        assert world.logs.condition(WEB) is LogCondition.SUSPECT
+
+
+async def test_records_of_a_missing_directory_are_held_until_it_is_back():
+    async def checkpointed(world):
+        world.logs.checkpoint({})
+        await three_more(world)
+
+    disk = without_unsynced_records(await crashed_after(checkpointed))
+    disk.rename(SEGMENT.parent, DIRECTORY / "elsewhere")
+    async with running(disk) as world:
+        await world.flusher.checkpoint()
+    disk.rename(DIRECTORY / "elsewhere", SEGMENT.parent)
+
+    assert await end_after_start(disk) == 4
+
+
+async def test_start_on_a_full_disk_keeps_what_it_cannot_replay():
+    disk = without_unsynced_records(await crashed_after(three_more))
+    room_bytes, disk.capacity_bytes = disk.capacity_bytes, 1
+    async with running(disk) as world:
+        assert WEB in world.logs.offline
+        with pytest.raises(StorageError, match="is full"):
+            await world.flusher.checkpoint()
+    disk.capacity_bytes = room_bytes
+
+    assert await end_after_start(disk) == 4
+
+
 async def test_clean_stop_leaves_segments_and_no_journal():
     async with running() as world:
         await with_topic(world)
@@ -335,3 +369,39 @@ async def test_entries_stay_while_their_records_cannot_be_written_behind():
             await world.flusher.checkpoint()
 
     assert await end_after_start(without_unsynced_records(await crashed_after(full))) == 4
+
+
+async def test_entries_stay_when_the_sync_of_their_log_fails():
+    async def failing(world):
+        await three_more(world)
+        world.disk.fail("sync", errno.EMFILE, name_suffix=".log")
+        with pytest.raises(StorageError, match="files open"):
+            await world.flusher.checkpoint()
+
+    assert await end_after_start(without_unsynced_records(await crashed_after(failing))) == 4
+
+
+async def test_failed_release_fails_the_directory():
+    async with running() as world:
+        await with_topic(world)
+        await world.appended()
+        world.disk.fail("overwrite", errno.EIO)
+
+        with pytest.raises(StorageError):
+            await world.flusher.checkpoint()
+
+        assert world.directory.failure is not None
+
+
+async def test_tail_is_written_behind_while_the_journal_hangs():
+    async with running() as world:
+        await with_topic(world)
+        log = world.partition().log
+        world.disk.hold()
+        world.begin(("web", 0, batch()), acks=0)
+        await until(lambda: world.disk.waiting)
+        for offset in (2, 3):
+            world.begin(("web", 0, batch()), acks=0)
+            await until(lambda offset=offset: log.read_tail(offset, offset + 1, 1_000) is None)
+
+        assert log.unwritten_bytes == 0

@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
+from ottla.model.replacing import replace
 from ottla.storage.log.log import PartitionLog
 from tests.cluster.compactions import compactor_of
 from tests.cluster.replication.copying import Pair
@@ -118,3 +119,17 @@ async def test_log_of_a_deleted_topic_stays_until_its_truncation_ends(pair: Pair
 
     assert pair.one.directory.failure is None
     assert "orders-0" not in pair.one.disk.list(DIRECTORY)
+
+
+async def test_room_on_the_disk_requests_no_flush_during_a_truncation(pair: Pair) -> None:
+    await begin_truncation(pair, write_caching="true", flush_messages="1000")
+    await until(lambda: pair.one.disk.waiting)
+    partition = pair.one.partition("orders")
+    partition.log.reconfigure(replace(partition.log.config, write_caching=False))
+
+    partition.go_on()
+    await turns()
+    is_requested = bool(pair.one.flusher.waits())
+    await finish_truncation(pair)
+
+    assert not is_requested
