@@ -18,9 +18,9 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncIterator, Iterable, Mapping
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from types import TracebackType
-from typing import Self, Unpack
+from typing import Final, Self, Unpack
 
 from ottla.client.consumer.delivered import DeliveredRecords
 from ottla.client.consumer.fetcher import Fetcher
@@ -52,6 +52,9 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import check_topic_name
+
+_ENDS_WAIT_MS: Final = 5_000
+"""Longer than an election; a partition that is offline must not hold up the others for long."""
 
 
 class Consumer:
@@ -94,7 +97,8 @@ class Consumer:
         """Connect, and find where to begin to read the topics that were named.
 
         When this returns, a consumer that begins at the latest record will see whatever is sent
-        from now on.
+        from now on. A partition whose leader does not respond within five seconds begins where it
+        ends when a leader does.
 
         A member of a group has joined it when this returns, and is given partitions a little later;
         where nothing is committed for one, "latest" is what is there *then*.
@@ -122,6 +126,7 @@ class Consumer:
         try:
             if self._settings.group_id is None:
                 await session.start(self._topics)
+                await self._find_ends(session)
             else:
                 subscription = Subscription(self._topics, self._pattern)
                 await session.start_in_group(subscription, self._listener)
@@ -129,6 +134,17 @@ class Consumer:
             await session.stop(is_settled=False)
             raise
         self._session = session
+
+    async def _find_ends(self, session: ConsumerSession) -> None:
+        """Wait for the positions if these are the ends; reading reports what keeps them unknown."""
+        if self._settings.auto_offset_reset == "latest":
+            fetcher = session.fetcher
+            timeout_ms = min(self._settings.request_timeout_ms, _ENDS_WAIT_MS)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(timeout_ms / 1000):
+                    for reader in list(fetcher.readers.values()):
+                        while reader.position is None and reader.blocked_by is None:
+                            await fetcher.wait_for_updates()
 
     async def stop(self) -> None:
         """Disconnect, and forget what was fetched ahead. No error if stopped before.

@@ -81,6 +81,13 @@ async def test_consumer_that_begins_at_the_end_sees_what_is_sent_from_then_on(
         assert offsets(await take(consumer, 5)) == [10, 11, 12, 13, 14]
 
 
+async def test_consumer_that_begins_at_the_end_knows_it_when_it_has_started(cluster):
+    await fill(cluster, 10)
+
+    async with reading(cluster, "web", auto_offset_reset="latest") as consumer:
+        assert consumer.positions()[WEB_0] == 10
+
+
 async def test_iteration_yields_record_after_record(cluster: FakeCluster) -> None:
     await fill(cluster, 700)
     seen = []
