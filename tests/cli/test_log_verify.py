@@ -12,6 +12,7 @@ from ottla.cli.main import run
 from ottla.model.ids import LeaderEpoch
 from ottla.runtime.posix import PosixFileSystem
 from ottla.storage.directory.log_manager import LogManager
+from ottla.storage.journal.journal import Journal, JournalSettings
 from tests.storage.data_directories import CONFIG, TOPIC, WALL_MS, WEB, batches, stop
 
 CaptureFixture = pytest.CaptureFixture[str]
@@ -74,3 +75,41 @@ def test_directory_that_cannot_be_checked_is_status_2(
     assert run(["log", "verify", str(tmp_path / name)]) == 2
 
     assert "name the data directory of a broker" in capfd.readouterr().err
+
+
+def with_journal(directory):
+    """Leave a journal of three entries, as a crash does; return its file."""
+    journal = Journal(
+        directory, file_system=PosixFileSystem(sync=False), settings=JournalSettings()
+    )
+    journal.grow()
+    for _ in range(3):
+        journal.write(bytes(8))
+    journal.close()
+    return next(journal.directory.iterdir())
+
+
+@pytest.mark.parametrize(
+    ("command", "path"), [("verify", "."), ("verify", "web-0"), ("dump", f"web-0/{0:020d}.log")]
+)
+def test_tools_say_that_a_journal_may_have_more(capfd, directory, command, path):
+    with_journal(directory)
+
+    assert run(["log", command, str(directory / path)]) == 0
+
+    assert "may be only in" in capfd.readouterr().err
+
+
+def test_nothing_is_said_of_a_journal_after_a_clean_stop(capfd, directory):
+    run(["log", "verify", str(directory)])
+
+    assert "journal" not in capfd.readouterr().err
+
+
+def test_damaged_journal_is_a_finding(capfd, directory):
+    file = with_journal(directory)
+    file.write_bytes(bytes(8) + file.read_bytes()[8:])
+
+    assert run(["log", "verify", str(directory)]) == 1
+
+    assert "entry 0 in" in capfd.readouterr().out

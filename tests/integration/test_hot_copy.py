@@ -63,8 +63,10 @@ def back_up(directory: Path, backup: Path) -> None:
     links = backup.with_name("links")
     while subprocess.run(["cp", "-al", directory, links], check=False).returncode:
         shutil.rmtree(links)
+    subprocess.run(["sleep", "1"], check=True)  # a step of the procedure
     shutil.copytree(links, backup)
     shutil.rmtree(links)
+    shutil.rmtree(backup / "journal", ignore_errors=True)  # as if it had been reused meanwhile
     for checkpoint in backup.glob("*-offset-checkpoint"):
         checkpoint.unlink()
 
