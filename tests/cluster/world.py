@@ -59,6 +59,8 @@ ME = BrokerId(1)
 OTHER = BrokerId(2)
 DIRECTORY = Path("/data")
 START_MS = 1_700_000_000_000
+UPTIME_MS = 9_000_000_000
+"""A monotonic clock that began at 0 would hide code that mistakes a time for a duration."""
 
 
 class ManualClock:
@@ -70,7 +72,7 @@ class ManualClock:
         """As an operator or NTP does it."""
 
     def now_ms(self) -> int:
-        return self.passed_ms
+        return UPTIME_MS + self.passed_ms
 
     def wall_ms(self) -> int:
         return START_MS + self.passed_ms + self.wall_set_by_ms

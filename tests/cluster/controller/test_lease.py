@@ -19,7 +19,7 @@ from ottla.model.topic_names import CONSUMER_OFFSETS
 from ottla.simulation.loop import let_pass
 from tests.cluster.controller.controllers import Cluster, eventually, with_cluster
 from tests.cluster.coordinator.group_world import GroupWorld
-from tests.cluster.world import ME, ManualClock, until
+from tests.cluster.world import ME, UPTIME_MS, ManualClock, until
 
 SESSION_MS = 1_000
 
@@ -60,8 +60,8 @@ def test_it_lasts_as_long_as_a_session_from_when_the_heartbeat_was_sent(
 
 
 def test_an_answer_that_comes_late_does_not_shorten_it(lease: Lease, clock: ManualClock) -> None:
-    lease.renew(500, answer())
-    lease.renew(0, answer())
+    lease.renew(UPTIME_MS + 500, answer())
+    lease.renew(UPTIME_MS, answer())
     clock.passed_ms = 1_499
     assert lease.is_held
 
@@ -69,18 +69,18 @@ def test_an_answer_that_comes_late_does_not_shorten_it(lease: Lease, clock: Manu
 def test_a_broker_that_was_fenced_first_notices_who_leads_now(
     lease: Lease, metadata: MetadataCache
 ) -> None:
-    lease.renew(0, answer(fenced=True, offset=7))
+    lease.renew(UPTIME_MS, answer(fenced=True, offset=7))
     assert not lease.is_held
     metadata.publish(ClusterImage(cluster_id="", metadata_offset=MetadataOffset(7)))
     assert lease.is_held
 
 
 def test_it_is_given_up_soon_after_the_session_has_ended(lease: Lease, clock: ManualClock) -> None:
-    lease.renew(0, answer())
+    lease.renew(UPTIME_MS, answer())
     lease.session_ended()
     clock.passed_ms = ENDED_SESSION_MS
     assert not lease.is_held
-    lease.renew(clock.passed_ms, answer())
+    lease.renew(clock.now_ms(), answer())
     assert lease.is_held
 
 

@@ -90,7 +90,7 @@ async def test_leader_drops_a_silent_follower_without_any_other_event(world):
     deadline_ms = partition.leader.deadline_ms()
     partition._tick_timer.ring_by(1)  # The event loop's time is not the test's.
 
-    world.clock.passed_ms = deadline_ms
+    world.clock.passed_ms += deadline_ms - world.clock.now_ms()
 
     await until(lambda: proposals)
     assert [member.broker_id for member in proposals[0].members] == [ME]

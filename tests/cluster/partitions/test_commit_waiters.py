@@ -11,7 +11,7 @@ from ottla.model.errors import StorageError, ThrottlingQuotaExceededError
 from ottla.model.ids import TopicPartition
 from ottla.runtime.purgatory import Outcome
 from ottla.runtime.system_clock import SystemClock
-from tests.cluster.world import ManualClock
+from tests.cluster.world import UPTIME_MS, ManualClock
 
 WEB, MAIL = TopicPartition("web", 0), TopicPartition("mail", 0)
 
@@ -24,7 +24,10 @@ class Writers:
 
     def watch(self, end_offset, *, key=WEB, deadline_ms=30_000):
         self.commits.watch(
-            key, end_offset, deadline_ms, lambda _, why: self.woken.append((end_offset, why))
+            key,
+            end_offset,
+            UPTIME_MS + deadline_ms,
+            lambda _, why: self.woken.append((end_offset, why)),
         )
 
     def sweep_at(self, now_ms):
@@ -106,7 +109,7 @@ async def test_capacity_is_bounded_and_returns_with_a_commit():
 
 async def test_cancelled_wait_does_not_disturb_the_commit():
     writers = Writers()
-    writers.commits.outcome(WEB, 1, 30_000).cancel()
+    writers.commits.outcome(WEB, 1, UPTIME_MS + 30_000).cancel()
     writers.watch(1)
 
     writers.commits.advance(WEB, 1)
