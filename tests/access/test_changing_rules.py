@@ -7,7 +7,7 @@ import logging
 import pytest
 
 from ottla.client import Consumer, Producer
-from ottla.model.acls import PatternType, Permission
+from ottla.model.acls import AclFilter, Operation, PatternType, Permission, ResourceType
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.errors import TopicAuthorizationError
 from ottla.v1.cluster_pb2 import ListRecentChangesResponse
@@ -15,6 +15,7 @@ from ottla.wire.messages.add_partitions_to_txn import (
     AddPartitionsToTxnRequest,
     AddPartitionsToTxnTopic,
 )
+from ottla.wire.messages.describe_acls import DescribeAclsRequest
 from ottla.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from tests.access import kafka_rows
 from tests.access.console_rows import CONSOLE_ROWS
@@ -81,6 +82,46 @@ async def test_permission_and_denial_apply_to_what_they_name(broker, changes, ap
     assert {await ROWS[name].is_served(broker) for name in REMEMBERING} == {applies}
     await broker.set_rules(rule("all topic"), permission._replace(permission=Permission.DENY))
     assert {await ROWS[name].is_served(broker) for name in REMEMBERING} == {not applies}
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"resource_type": ResourceType.GROUP},
+        {"name": "other"},
+        {"pattern_type": PatternType.LITERAL},
+        {"principal": "User:bob"},
+        {"host": "127.0.0.2"},
+        {"operation": Operation.WRITE},
+        {"permission": Permission.DENY},
+    ],
+    ids=lambda changes: next(iter(changes)),
+)
+async def test_filter_selects_the_rules_that_are_listed_and_deleted(broker, changes):
+    kept = rule("read topic")
+    selected = kept._replace(**changes)
+    await broker.set_rules(kept, selected)
+
+    assert await broker.admin.list_acls(AclFilter(**changes)) == [selected]
+    await broker.admin.delete_acls(AclFilter(**changes))
+    assert await broker.admin.list_acls() == [kept]
+
+
+async def test_kafka_client_lists_only_the_rules_that_its_filter_selects(broker):
+    await broker.set_rules(rule("read topic"), rule("read topic", principal="User:bob"))
+    request = DescribeAclsRequest(
+        resource_type_filter=ResourceType.ANY,
+        resource_name_filter=None,
+        pattern_type_filter=PatternType.ANY,
+        principal_filter="User:bob",
+        host_filter=None,
+        operation=Operation.ANY,
+        permission_type=Permission.ANY,
+    )
+
+    (resource,) = (await exchange(broker.admin_kafka, request, 3)).resources
+
+    assert [acl.principal for acl in resource.acls] == ["User:bob"]
 
 
 async def test_decision_for_one_user_is_not_reused_for_another(broker):

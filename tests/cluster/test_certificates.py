@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import urllib.request
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime, timedelta
@@ -11,10 +12,11 @@ from urllib.error import HTTPError
 
 import pytest
 
-from ottla.broker.certificate_watch import CertificateWatch
+from ottla.broker.certificate_watch import CertificateWatch, read_validities
 from ottla.broker.lifecycle import Broker
 from ottla.config.broker_config import broker_config
 from ottla.runtime.system_clock import SystemClock
+from ottla.security.certificate_files import CertificateFiles
 from ottla.security.certificates import Authority
 from ottla.security.expiry import DAY_MS, CertificateValidity
 from tests.cluster.world import until
@@ -86,3 +88,18 @@ def test_end_is_looked_for_when_it_comes() -> None:
 
     assert CertificateWatch([in_an_hour], SystemClock()).look() <= 3_600_000
     assert CertificateWatch([], SystemClock()).look() == DAY_MS
+
+
+async def test_renewed_certificate_ends_the_warning_and_is_announced_once(tmp_path):
+    files = CertificateFiles(broker_config(settings(tmp_path, days_ago=366)).tls)
+    renewals = asyncio.Queue()
+    watch = CertificateWatch(
+        read_validities(files), SystemClock(), files=files, renewed=lambda: renewals.put(None)
+    )
+    assert watch.why_useless() is not None
+    settings(tmp_path, days_ago=0)
+    os.utime(files.tls.certificate, (1, 1))  # both versions may be written in one tick
+
+    assert [await watch.reload() for _ in range(2)] == [True, False]
+
+    assert (watch.why_useless(), renewals.qsize()) == (None, 1)

@@ -9,6 +9,7 @@ from ottla.config.sources import load_broker_config
 from ottla.model.errors import ClusterAuthorizationError, InvalidConfigError
 from ottla.model.limits import BROKER_PROOF_LIFETIME_MS
 from ottla.security.broker_secret import BrokerSecret, create_secret_file, load_secret
+from tests.runtime.system_calls import ON_LINUX, syncs_and_renames
 
 OLD, NEW = "old-" * 8, "new-" * 8
 METHOD = "/ottla.v1.Controller/Submit"
@@ -89,6 +90,16 @@ def test_created_file_is_private_and_is_not_replaced(tmp_path):
 
     from_file(file).check(proof, METHOD, 1, wall_ms=NOW_MS)
     assert stat.S_IMODE(file.stat().st_mode) == 0o600
+
+
+@ON_LINUX
+def test_secret_is_whole_and_synced_before_it_gets_its_name(tmp_path):
+    file = tmp_path / "secret"
+
+    with syncs_and_renames(lambda: [each.read_text() for each in tmp_path.iterdir()]) as calls:
+        create_secret_file(file)
+
+    assert calls == [("sync", [file.read_text()]), ("rename", [file.read_text()])]
 
 
 def test_secret_from_the_environment_is_used_and_not_shown():

@@ -34,6 +34,43 @@ def test_oversized_certificate_file_is_rejected(tmp_path):
         files_in(tmp_path, padding_bytes=PEM_BYTES_MAX).to_brokers()
 
 
+def renew(file):
+    with file.open("ab") as stream:
+        stream.write(b"\n")
+
+
+@pytest.mark.parametrize("name", ["certificate", "key"])
+def test_each_change_of_a_file_is_loaded_once_for_all_its_users(tmp_path, name):
+    files = files_in(tmp_path)
+    file = getattr(files.tls, name)
+    users = [files.use(file.read_bytes) for _ in range(2)]
+    assert not files.reload()
+
+    for _ in range(2):
+        renew(file)
+
+        assert [files.reload(), files.reload()] == [True, False]
+        assert [newest() for newest in users] == [file.read_bytes()] * 2
+
+
+def test_failed_reload_changes_nothing_and_is_retried(tmp_path):
+    files = files_in(tmp_path)
+    certificate = files.use(files.tls.certificate.read_bytes)
+    files.to_brokers()
+    before, key = certificate(), files.tls.key.read_bytes()
+    renew(files.tls.certificate)
+    files.tls.key.unlink()
+
+    for _ in range(2):
+        with pytest.raises(InvalidConfigError):
+            files.reload()
+    assert certificate() == before
+
+    files.tls.key.write_bytes(key)
+    assert files.reload()
+    assert certificate() == before + b"\n"
+
+
 def test_expired_authority_issues_nothing():
     times = [datetime(2030, 1, 1, tzinfo=UTC)]
     authority = Authority.create("test", days=1, now=lambda: times[-1])

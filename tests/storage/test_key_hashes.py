@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from ottla.record.batch import RecordBatch, restamped
 from ottla.simulation.disk import SimulatedDisk
 from ottla.storage.compaction.aborted import AbortedTransactions
 from ottla.storage.compaction.batch_filter import BatchFilter
 from ottla.storage.compaction.key_hashes import FILE_NAME, KeyHashes
-from ottla.storage.compaction.latest_offsets import LatestOffsets
+from ottla.storage.compaction.latest_offsets import BYTES_PER_KEY, KEYS_MIN, LatestOffsets
 from ottla.storage.compaction.rules import CompactionRules
 from tests.storage.compacting import keyed
 
@@ -94,3 +96,47 @@ def test_damaged_hashes_do_not_count() -> None:
 
         disk.replace(DIRECTORY / FILE_NAME, whole[:position])
         assert KeyHashes(DIRECTORY, file_system=disk).of(OLD.header) is None
+
+
+@pytest.mark.parametrize(
+    ("bytes_max", "keys", "fits"),
+    [
+        (1, KEYS_MIN - 1, True),
+        (1, KEYS_MIN, False),
+        ((KEYS_MIN + 1) * BYTES_PER_KEY, KEYS_MIN, True),
+    ],
+)
+def test_table_takes_keys_exactly_up_to_its_bound(bytes_max, keys, fits):
+    """One entry of the table stands for records without a key."""
+    latest = LatestOffsets(start_offset=0, bytes_max=bytes_max)
+    rest = at(2, keyed(*((b"%d" % number, b"") for number in range(keys - 2))))
+
+    assert latest.add_all([OLD, rest], AbortedTransactions(())) is fits
+    assert latest.end_offset == (keys if fits else 2)
+
+
+class DiskThatListsOpenedFiles(SimulatedDisk):
+    def __post_init__(self):
+        super().__post_init__()
+        self.opened = []
+
+    def open(self, path, *, create=False):
+        self.opened.append(super().open(path, create=create))
+        return self.opened[-1]
+
+
+@pytest.mark.parametrize("end", [KeyHashes.finish, KeyHashes.close])
+def test_old_and_new_file_are_closed_whether_or_not_the_compaction_finishes(end):
+    disk = DiskThatListsOpenedFiles(1)
+    disk.make_directory(DIRECTORY)
+    disk.replace(DIRECTORY / FILE_NAME, b"")
+    disk.opened.clear()
+    hashes = KeyHashes(DIRECTORY, file_system=disk)
+    hashes.add(OLD.header, [b"a"] * 300_000, has_tombstones=False)  # more than is buffered
+
+    end(hashes)
+
+    old, new = disk.opened
+    for file in (old, new):
+        with pytest.raises(ValueError, match="is closed"):
+            file.read_at(0, 0)

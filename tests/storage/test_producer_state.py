@@ -408,6 +408,20 @@ def test_cleared_states_hold_nothing(states: ProducerStates) -> None:
     assert states.first_unstable_offset(Offset(0)) is None
 
 
+@pytest.mark.parametrize("by_snapshot", [False, True])
+def test_transaction_with_an_uncommitted_marker_is_forgotten_with_the_rest(states, by_snapshot):
+    snapshot = states.encode()
+    states.append(batch(0, offset=10, transactional=True))
+    states.end_transaction(marker(offset=20), coordinator_epoch=4, aborted=False)
+
+    if by_snapshot:
+        states.load(snapshot)
+    else:
+        states.clear()
+
+    assert states.first_unstable_offset(Offset(15)) is None
+
+
 def test_longest_silent_producer_without_a_transaction_makes_room() -> None:
     states = ProducerStates(expiration_ms=DAY_MS, producers_max=3)
     states.append(batch(0, producer=1, transactional=True))

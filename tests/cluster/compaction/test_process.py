@@ -108,7 +108,7 @@ async def test_process_that_hangs_is_killed_and_replaced(tmp_path):
 
 @pytest.mark.skipif(sys.platform != "linux", reason="other systems do not count reads")
 def test_reading_a_file_counts_as_progress():
-    before = bytes_read_by(os.getpid())
+    before = bytes_read_by(os.getpid()) or 0  # a process that was just forked has read nothing
 
     size_bytes = len(Path(__file__).read_bytes())
 

@@ -7,6 +7,7 @@ import errno
 
 import pytest
 
+from ottla.cluster.partitions.maintenance import RETENTION_WHILE_FULL_MS, Intervals, Maintenance
 from ottla.model.errors import DiskFullError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import CHECKPOINT_BYTES, RESTART_POINT_BYTES
@@ -143,6 +144,30 @@ async def test_retention_makes_room_on_a_full_disk(world: World) -> None:
 
     assert isinstance(refused, DiskFullError)
     assert (await world.appended(LARGE, name="old")).base_offset == 4
+
+
+@pytest.mark.parametrize(("is_full", "due_ms"), [(True, RETENTION_WHILE_FULL_MS), (False, 300_000)])
+async def test_retention_has_a_shorter_interval_on_a_full_disk(world, is_full, due_ms):
+    await fill(world, 3, retention_bytes=str(len(LARGE)), retention_ms="-1")
+    maintenance = Maintenance(
+        replicas=world.replicas,
+        logs=world.logs,
+        directory=world.directory,
+        flusher=world.flusher,
+        clock=world.clock,
+        log_thread=world.log_thread,
+        intervals=Intervals(retention_check_ms=300_000, checkpoint_ms=600_000),
+    )
+    if is_full:
+        world.directory.fail(DiskFullError("the disk is full"))
+    log_starts = []
+
+    for step_ms in (0, due_ms - 1, 1):
+        world.clock.passed_ms += step_ms
+        await maintenance.run_due()
+        log_starts.append(world.partition("old").log.log_start_offset)
+
+    assert log_starts == [0, 0, 2]
 
 
 async def test_deleted_topic_makes_room_on_a_disk_without_any(world: World) -> None:

@@ -7,6 +7,8 @@ import logging
 from concurrent.futures import Executor, Future
 from types import SimpleNamespace
 
+import pytest
+
 from ottla.cluster.partitions.verifier import START_DELAY_MS, Verifier
 from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
 from tests.storage.world import PARTITION, World
@@ -90,3 +92,18 @@ def test_round_over_a_sound_log_ends_and_is_logged_once_per_interval(caplog) -> 
     found_within(world, START_DELAY_MS + 120_000)
 
     assert caplog.messages == ["broker.logs_verified"]
+
+
+@pytest.mark.parametrize("damaged", [0, 1])
+def test_log_of_a_round_counts_the_damaged_partitions(caplog, damaged):
+    caplog.set_level(logging.INFO, logger="ottla")
+    world = World(segment_bytes=800)
+    world.append_each(60)
+    if damaged:
+        world.disk.flip_bit(world.file(0, ".log"), 65)
+
+    found_within(world, START_DELAY_MS + 60_000)
+
+    fields = caplog.records[-1].ottla_fields
+    assert (fields["partitions"], fields["damaged"]) == (1, damaged)
+    assert 0 <= fields["took_ms"] < 60_000

@@ -16,7 +16,7 @@ from ottla.record.batch import split_batches
 from ottla.storage.format import segment_file
 from tests.cluster.replication.copying import Pair
 from tests.cluster.replication.following import THIRD, Leading, turns
-from tests.cluster.world import DIRECTORY, ME, OTHER, batch, partition, until
+from tests.cluster.world import DIRECTORY, ME, OTHER, BusyReaders, batch, partition, until
 
 RATE = 2_000_000
 BATCH_BYTES = 100_000
@@ -65,6 +65,15 @@ def test_what_is_not_worth_a_message_is_not_given() -> None:
 
     assert rate.available(now_s=1 + 1e-6) == 0
     assert rate.wait_s() == pytest.approx(PORTION_BYTES / 10**9, rel=0.01)
+
+
+def test_rate_shows_its_limit():
+    rate = ByteRate()
+    assert "no limit" in repr(rate)
+
+    rate.limit(500, 0)
+
+    assert "500 bytes" in repr(rate)
 
 
 # --- The leader's side ----------------------------------------------------------------
@@ -190,6 +199,37 @@ async def test_follower_that_joins_passes_those_that_stay_throttled(leading, is_
         await follower.has(3, number)
 
     assert follower.end_offset(0) <= 1
+
+
+async def test_follower_that_joins_during_a_read_from_the_disk_is_not_throttled(leading):
+    await commit_alone(leading, 3)
+    leading.make_cold(segment_file(DIRECTORY / "orders-0", 0, ".log"))
+    busy = BusyReaders(leading.readers)
+    follower = leading.follower()
+    follower.begin(0, catching_up=True)
+    await turns()
+    await leading.change_partition("orders", 0, in_sync_replicas=(ME, OTHER))
+    follower.say(catch_up_bytes_per_second=1)
+    await turns()
+    assert follower.end_offset() == 0
+
+    busy.end()
+    await asyncio.wrap_future(leading.readers.submit(lambda: None))  # runs after the read
+    await turns()
+
+    assert follower.end_offset() == 3
+
+
+@pytest.mark.parametrize("is_in_sync", [True, False])
+async def test_throttle_does_not_delay_the_news_that_the_leader_has_resigned(leading, is_in_sync):
+    if not is_in_sync:
+        await commit_alone(leading, 3)
+    follower = await throttled_follower(leading, 0)
+
+    await leading.change_partition("orders", 0, leader=THIRD)
+    await turns()
+
+    assert any(entry.HasField("error") for entry in follower.entries)
 
 
 async def test_follower_that_left_the_in_sync_set_is_throttled_again(leading):

@@ -38,3 +38,14 @@ async def test_follower_that_has_acknowledged_is_sent_the_next_append_at_once(le
     await turns()
 
     assert len([each for each in follower.entries if each.records]) == 2
+
+
+async def test_acknowledgement_releases_the_append_that_waits_for_it(leading):
+    follower = await sent_one(leading)
+    leading.begin(("orders", 0, batch()), acks=1)
+    await turns()
+
+    follower.acknowledge(1)
+    await turns()
+
+    assert follower.end_offset() == 2

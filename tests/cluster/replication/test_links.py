@@ -362,3 +362,14 @@ async def test_acknowledgement_never_precedes_a_begin_that_needs_a_second_messag
 
     sizes = [(len(each.begin), len(each.acknowledgements)) for each in follower.calls[0].requests]
     assert sizes[1:] == [(PARTITIONS_PER_REQUEST_MAX, 0), (1, 1)]
+
+
+@with_follower
+async def test_link_shows_whether_its_call_is_open(follower):
+    link = (await follower.follow()).call
+    assert ": open, 1 partitions" in repr(link)
+
+    follower.calls[0].fail()
+    await let_pass(1)
+
+    assert ": closed" in repr(link)

@@ -3,6 +3,8 @@
 import asyncio
 from types import SimpleNamespace
 
+import pytest
+
 from ottla.cluster.replication.send_progress import SendProgress
 from ottla.cluster.replication.send_queue import ColdReads, SendQueue
 from ottla.cluster.replication.throttle import ByteRate
@@ -166,3 +168,20 @@ async def test_replica_that_catches_up_gets_less_than_twice_an_oversized_batch(w
     read = progress.read(max_bytes=len(batch()) - 1, minimum_one=True)
 
     assert len(read.records) == len(batch())
+
+
+@pytest.mark.parametrize(
+    ("lacking_bytes", "is_first", "is_sent"), [(0, False, True), (1, False, False), (1, True, True)]
+)
+async def test_read_from_the_disk_is_sent_if_it_fits_or_is_first_in_its_message(
+    world, lacking_bytes, is_first, is_sent
+):
+    await world.appended()
+    progress = SendProgress(world.partition(), FollowPartition(), IsrMember(OTHER, 1))
+    progress.cold_read = asyncio.Future()
+    progress.cold_read.set_result(progress.read_cold(max_bytes=MIB))
+
+    read = progress.read(max_bytes=len(batch()) - lacking_bytes, minimum_one=is_first)
+
+    assert len(read.records) == (len(batch()) if is_sent else 0)
+    assert progress.holds_read is not is_sent

@@ -224,6 +224,24 @@ def test_used_up_epochs_give_another_producer_id(coordinator: Coordinator) -> No
         coordinator.add(last)
 
 
+@pytest.mark.parametrize("is_used_up", [True, False])
+def test_retry_with_the_right_epoch_and_another_producer_id_is_fenced(coordinator, is_used_up):
+    current = last_epoch(coordinator) if is_used_up else coordinator.init()
+    coordinator.init(current=current)
+
+    with pytest.raises(ProducerFencedError):
+        coordinator.init(current=current._replace(producer_id=77))
+
+
+def test_previous_producer_id_is_fenced_at_an_epoch_of_its_successor(coordinator):
+    last = last_epoch(coordinator)
+    following = coordinator.init(current=last)
+    coordinator.init(current=following)
+
+    with pytest.raises(ProducerFencedError):
+        coordinator.init(current=last._replace(epoch=following.epoch))
+
+
 @pytest.mark.parametrize("fail_over", [True, False])
 def test_used_up_epochs_do_not_keep_a_transaction_from_ending(
     coordinator: Coordinator, *, fail_over: bool
