@@ -46,7 +46,6 @@ from ottla.storage.journal.journal import JournalSettings
 DESCRIPTORS: Final = 4
 """So few that files are closed and opened again all the time."""
 
-CHECKPOINT_INTERVAL_MS: Final = 2_500
 EXPIRY_INTERVAL_MS: Final = 1_000
 """Of old segments and of silent producers."""
 
@@ -213,7 +212,7 @@ def _config(machine: Machine) -> BrokerConfig:
             "group.consumer.heartbeat.interval.ms": "200",
             "group.consumer.assignment.interval.ms": "100",
             "transaction.state.log.num.partitions": "2",
-            "log.flush.offset.checkpoint.interval.ms": str(CHECKPOINT_INTERVAL_MS),
+            "log.flush.offset.checkpoint.interval.ms": str(settings.checkpoint_interval_ms),
             "log.retention.check.interval.ms": str(EXPIRY_INTERVAL_MS),
             "log.cleaner.backoff.ms": str(settings.compaction_backoff_ms),
             "log.disk.timeout.ms": str(settings.disk_timeout_ms),

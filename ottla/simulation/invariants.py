@@ -105,6 +105,11 @@ class Invariants:
         durable = ledger.durable.get(broker, Offset(0))
         if log.log_end_offset < durable:
             raise Violation("DurableSurvives", f"broker {broker}: {log}, {durable} was durable")
+        noted_end, epoch = ledger.last_durable.pop(broker, (None, None))
+        found = log.leader_epochs.epoch_at(Offset(durable - 1))
+        if noted_end == durable and None not in {epoch, found} and found != epoch:
+            what = f"offset {durable - 1} was durable in epoch {epoch}, and is of epoch {found}"
+            raise Violation("DurableSurvives", f"broker {broker}: {log}, {what}")
         end_offset = log.log_end_offset if ledger.write_caching else log.recovery_point
         ledger.durable[broker] = max(durable, end_offset)
 
@@ -211,13 +216,13 @@ class Invariants:
         """See what a log that was cut ends with."""
         self.ledger(topic_partition).opened(broker, log)
 
-    def durable(
-        self, broker: BrokerId, topic_partition: TopicPartition, end_offset: Offset
-    ) -> None:
+    def durable(self, broker: BrokerId, topic_partition: TopicPartition, log: PartitionLog) -> None:
         """Know what is safe."""
         ledger = self.ledger(topic_partition)
         if not ledger.write_caching:
-            ledger.durable[broker] = end_offset
+            ledger.durable[broker] = end_offset = log.durable_end_offset
+            epoch = log.leader_epochs.epoch_at(Offset(end_offset - 1))
+            ledger.last_durable[broker] = end_offset, epoch
 
     def proposed(self, topic_partition: TopicPartition, members: Collection[BrokerId]) -> None:
         """Know who may be in sync soon."""

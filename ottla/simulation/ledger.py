@@ -57,6 +57,8 @@ class Ledger:
         """The lowest and the highest high watermark that readers saw from each epoch's leader."""
         self.durable: dict[BrokerId, Offset] = {}
         """What each replica is known to have on disk."""
+        self.last_durable: dict[BrokerId, tuple[Offset, LeaderEpoch | None]] = {}
+        """That end as each replica reported it last, and the epoch of the record before it."""
         self.lossy: set[BrokerId] = set()
         """Who got an empty disk or lost what was not synced, and has not opened the log since."""
         self.lost_below: dict[BrokerId, Offset] = {}

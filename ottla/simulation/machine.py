@@ -44,6 +44,7 @@ class ClusterSettings:
     restart_point_bytes: int = RESTART_POINT_BYTES
     journal_file_bytes: Sequence[int] = (2_048, 4_096, 4_096)
     """Small, so that files are reused and the journal fills up; without any, logs are synced."""
+    checkpoint_interval_ms: int = 2_500
     disk_timeout_ms: int = 20_000
     compaction_backoff_ms: int = 15_000
     producer_expiration_ms: int | None = None
@@ -110,6 +111,8 @@ class Machine:
         """Called with each message of its node to the quorum, for a nemesis that waits for one."""
         self.notice_proposal: Callable[[BrokerId], None] | None = None
         """Called when it proposes an in-sync set, likewise."""
+        self.notice_truncation: Callable[[], None] | None = None
+        """Called when it has truncated a log, likewise."""
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.id}>"

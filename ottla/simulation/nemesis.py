@@ -9,6 +9,7 @@ all.
 kill                one broker; it comes back after milliseconds or seconds
 power loss          all brokers at once; they come back one by one
 crash               one broker, in the middle of an operation of its disk
+fresh truncation    one broker is cut off, and loses power soon after it has truncated a log
 pause               one broker hangs, for less or more than its session
 partition           one broker is cut off from the others, both ways
 one-way partition   from one broker nothing gets through to another, or to any
@@ -65,6 +66,7 @@ WEIGHTS: Final[Mapping[str, int]] = {
     "kill": 6,
     "power loss": 2,
     "crash": 3,
+    "fresh truncation": 2,
     "pause": 3,
     "partition": 4,
     "one-way partition": 3,
@@ -95,6 +97,7 @@ _UNCLEAN_ENDS: Final = frozenset(
         "kill",
         "power loss",
         "crash",
+        "fresh truncation",
         "full disk",
         "wipe",
         "wrong files",
@@ -131,6 +134,7 @@ class Nemesis:
             "kill": self._kill,
             "power loss": self._power_loss,
             "crash": self._crash,
+            "fresh truncation": self._fresh_truncation,
             "pause": self._pause,
             "partition": self._partition,
             "one-way partition": self._one_way,
@@ -175,7 +179,7 @@ class Nemesis:
                 machine.process.disk_hang.end()
             machine.disk_slow_ms = 0
             machine.disk.crash_at_operation = None
-            machine.eavesdrop = machine.notice_proposal = None
+            machine.eavesdrop = machine.notice_proposal = machine.notice_truncation = None
             self._mend(machine)
             if machine.process is not None and machine.process.paused:
                 machine.process.resume()
@@ -262,6 +266,25 @@ class Nemesis:
             disk = machine.disk
             disk.crash_at_operation = disk.operations + self._world.between(1, 30)
             self._start_later(machine)
+
+    def _fresh_truncation(self) -> None:
+        """Let a leader diverge, and die while what replaced its records is in the journal only."""
+        machine = self._world.random.choice(self._machines)
+
+        def cut_power() -> None:
+            if machine.process is not None:
+                self._count("kills", f"kills broker {machine.id}, which has just truncated a log")
+                machine.kill(power=True)
+                self._start_later(machine)
+
+        def truncated() -> None:
+            machine.notice_truncation = None
+            self._later((1, 300), cut_power)
+
+        machine.notice_truncation = truncated
+        self._count("partitions", f"cuts off broker {machine.id} until it has diverged")
+        self._cut_off(machine.id)
+        self._heal_later((1_500, 4_000))
 
     def _start_later(self, machine: BrokerMachine) -> None:
         def start() -> None:

@@ -519,13 +519,14 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         profile=replace(
             _SMALL,
             machinery=Machinery(plant=truncate_without_checkpoint),
-            weights={"partition": 2, "power loss": 1},
-            interval_ms=(500, 900),
-            pause_max_ms=(100, 300),
+            weights={"fresh truncation": 1},
+            interval_ms=(2_000, 3_000),
+            pause_max_ms=(40, 100),
             acks_all=0.0,
+            duration_ms=(12_000, 12_000),
         ),
         found_by=frozenset({"DurableSurvives", "LogMatching"}),
-        seeds_max=100,
+        seeds_max=40,
     ),
     "two-owners": PlantedFault(
         what="a partition is given to a member before another has given it up",

@@ -72,7 +72,7 @@ RECOVERY_MAX_MS: Final = 20_000
 COMPACTED_MAX_MS: Final = 8_000
 """After recovery, for a topic with :data:`COMPACTION_LAG_MAX_MS`."""
 COMPACTION_LAG_MAX_MS: Final = 1_500
-JOURNALS: Final = ((1_024, 1_024), (2_048, 4_096, 4_096), (32_768, 32_768), (4_096, 8_192), ())
+JOURNALS: Final = ((1_024, 1_024), (2_048, 4_096, 4_096), (32_768, 32_768), (16_384,) * 4, ())
 """The files of the brokers' journals, by the seed."""
 
 DISK_TIMEOUT_MS: Final = 2_000
@@ -166,6 +166,7 @@ class Scenario:
             segment_bytes=world.random.choice((1_024, 4_096, 1 << 20)),
             restart_point_bytes=1 if seed % 3 == 0 else RESTART_POINT_BYTES,
             journal_file_bytes=JOURNALS[seed % len(JOURNALS)],
+            checkpoint_interval_ms=2_500 if seed % 2 else 60_000,
             disk_timeout_ms=DISK_TIMEOUT_MS,
             compaction_backoff_ms=world.between(100, 500) if compacts else 3_000,
             producer_expiration_ms=world.random.choice((None, 2_000)),

@@ -60,7 +60,9 @@ class WatchedFollowing(Following):
     def _was_cut(self, error: StorageError | None) -> None:
         machine, log = self.machine, self._log
         machine.watcher.truncated(machine.id, self.topic_partition, log)
-        machine.watcher.durable(machine.id, self.topic_partition, log.durable_end_offset)
+        machine.watcher.durable(machine.id, self.topic_partition, log)
+        if machine.notice_truncation is not None:
+            machine.notice_truncation()
         super()._was_cut(error)
 
     def _report_difference(self, effect: following.CommittedDiffers) -> None:
@@ -158,7 +160,7 @@ class WatchedPartition(Partition):
     def flushed(self) -> None:
         machine = self.machine
         if not self.is_truncating:  # else some of it is about to go
-            machine.watcher.durable(machine.id, self.topic_partition, self.log.durable_end_offset)
+            machine.watcher.durable(machine.id, self.topic_partition, self.log)
         super().flushed()
 
 

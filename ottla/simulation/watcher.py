@@ -86,9 +86,7 @@ class Watcher(Protocol):
     ) -> None:
         """It did."""
 
-    def durable(
-        self, broker: BrokerId, topic_partition: TopicPartition, end_offset: Offset
-    ) -> None:
+    def durable(self, broker: BrokerId, topic_partition: TopicPartition, log: PartitionLog) -> None:
         """A log is safe on disk up to here."""
 
     def acknowledging(
