@@ -18,6 +18,7 @@ from ottla.client.blocking import Admin, Consumer, Producer
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import LEADERLESS_WAIT_MAX_MS
 from ottla.record.batch import split_batches
+from ottla.record.batch import split_batches
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.integration.cluster_requests import DEADLINE_S, QUICK
 from tests.integration.test_hot_copy import back_up
@@ -108,8 +109,11 @@ def test_records_that_a_leader_lost_unnoticed_are_kept_where_they_are_left(tmp_p
                 )
             )
         produce(cluster, 20)
+        segment = cluster.directory_of(3) / "web-0" / f"{0:020d}.log"
+        wait_until(lambda: len(split_batches(segment.read_bytes())) == 20)
         cluster.kill()
-        cut_last_batches(cluster.directory_of(3) / "web-0" / f"{0:020d}.log", 5)
+        cut_last_batches(segment, 5)
+        shutil.rmtree(cluster.directory_of(3) / "journal")  # or it would bring them back
         for broker_id in (1, 2, 3):
             cluster.brokers[broker_id].launch()
         for broker_id in (1, 2, 3):

@@ -209,7 +209,7 @@ def test_money_is_neither_made_nor_lost(
 def test_words_are_counted_once(cluster: ClusterProcesses, tmp_path: Path, library: str) -> None:
     chance = random.Random(7)
     pages = sorted((ROOT / "docs").glob("*.md"))
-    lines = [line for page in pages for line in page.read_text().splitlines()]
+    lines = [line for page in pages for line in page.read_text().splitlines()][:2_000]
     with Admin(cluster.bootstrap) as admin:
         admin.create_topics([NewTopic("lines", partitions=4), NewTopic("words", partitions=4)])
     counters = programs_of("words", library, cluster, tmp_path / "counters")

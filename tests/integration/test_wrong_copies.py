@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import shutil
 import struct
 import time
@@ -14,6 +15,7 @@ from ottla.client.admin.values import NewTopic
 from ottla.client.blocking import Admin, Consumer, Producer
 from ottla.model.ids import TopicPartition
 from ottla.testing.cluster_processes import ClusterProcesses
+from tests.chaos.cluster import wait_healed
 from tests.integration.cluster_requests import DEADLINE_S, QUICK
 
 pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(240)]
@@ -232,10 +234,13 @@ def test_group_whose_coordinator_has_a_damaged_log_gets_its_offsets_from_another
             (offsets,) = admin.describe_topics(["__consumer_offsets"])
         leader = offsets.partitions[0].leader
         successor = next(each for each in offsets.partitions[0].replicas if each != leader)
+        cluster.brokers[successor].stop()  # or it has the batch in memory for a moment
         (log,) = (cluster.directory_of(successor) / "__consumer_offsets-0").glob("*.log")
         with log.open("r+b") as file:
             file.seek(log.read_bytes().index(b"billing"))
             file.write(b"c")
+        cluster.brokers[successor].start()
+        asyncio.run(wait_healed(cluster.bootstrap, "__consumer_offsets"))
 
         cluster.brokers[leader].stop()
 
