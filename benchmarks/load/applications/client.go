@@ -43,6 +43,8 @@ func connect(ctx context.Context, number int) *client {
 		options = append(options, kgo.TransactionalID(name), kgo.MetadataMinAge(10*time.Millisecond))
 		c.kafka, c.perform = newKafkaClient(options...), c.transact
 	case "commit":
+		// A group of an earlier run has committed offsets beyond the end of the log.
+		name += time.Now().Format("-150405.000")
 		options = append(options, kgo.ConsumerGroup(name), kgo.ConsumeTopics(*topic), kgo.DisableAutoCommit())
 		c.kafka = newKafkaClient(options...)
 		c.perform = c.joinGroup(ctx)
