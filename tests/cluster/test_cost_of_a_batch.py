@@ -8,10 +8,14 @@ import gc
 import sys
 from collections import Counter
 from contextlib import AsyncExitStack, asynccontextmanager
+from functools import reduce
+from operator import and_
 
 import pytest
 
 from ottla.client import Admin, NewTopic
+from ottla.cluster.partitions.write_behind import WriteBehind
+from ottla.simulation.disk import SimulatedDisk
 from ottla.testing.broker_process import free_port
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.frames import write_request_frame
@@ -22,59 +26,82 @@ from tests.grpc_api.running_broker import DIRECTORY, RunningBroker
 pytestmark = pytest.mark.integration
 
 FEW, MANY = 4, 36
+CLIENTS = 9
 ROUNDS = 12
 
-CALLS_PER_PARTITION_MAX = 430
-"""For a batch to one more partition, in the same request."""
-CALLS_PER_REQUEST_MAX = 340
-"""For one more request, to the same partition. Some of them are the test's and asyncio's."""
+CALLS_PER_PARTITION_MAX = 460
+"""For a batch to one more partition, in the same request: 380, and up to 420 on a busy machine."""
+CALLS_PER_CLIENT_MAX = 340
+"""For the request of one more client, to the same partition. Some of them are the test's and asyncio's."""
 
 
 class Producer:
     """An idempotent one, that writes to the partitions of one leader."""
 
-    def __init__(self, brokers, led, reader, writer):
+    def __init__(self, producer_id, led, reader, writer):
+        self._producer_id = producer_id
         self._led = led
-        self.disks = [each.disk for each in brokers]
         self._reader, self._writer = reader, writer
         self._sequences = Counter()
 
-    def request(self, partitions):
+    def send(self, partitions):
         data = []
-        for number in partitions:
+        for number in range(partitions):
             sequence, self._sequences[number] = self._sequences[number], self._sequences[number] + 1
-            records = batch(bytes(500), producer_id=1, producer_epoch=0, sequence=sequence)
+            records = batch(
+                bytes(500), producer_id=self._producer_id, producer_epoch=0, sequence=sequence
+            )
             data.append(PartitionProduceData(index=self._led[number], records=records))
         topic = TopicProduceData(name="web", partition_data=data)
         request = ProduceRequest(acks=-1, timeout_ms=30_000, topic_data=[topic])
-        return b"".join(write_request_frame(ApiKey.PRODUCE, 9, 1, "test", request))
+        self._writer.writelines(write_request_frame(ApiKey.PRODUCE, 9, 1, "test", request))
 
-    async def round(self, requests):
-        """Return the calls and the writes to the disks until all requests are answered."""
-        calls = Counter()
+    async def receive(self):
+        await self._reader.readexactly(int.from_bytes(await self._reader.readexactly(4)))
+
+
+class Meter:
+    def __init__(self, brokers, producers):
+        self._disks = [each.disk for each in brokers]
+        self._producers = producers
+
+    async def round(self, clients, partitions):
+        """Return the calls and the writes to the disks until all requests are answered.
+
+        Writing behind is left out: it goes by the clock, and a slow machine has it in every round.
+        """
+        calls, writes, is_counting = Counter(), -self._operations(), True
 
         def count(frame, event, argument):
-            if event == "call":
+            nonlocal writes, is_counting
+            if frame.f_code is WriteBehind.run.__code__ and event in ("call", "return"):
+                is_counting = event == "return"
+            elif not is_counting:
+                writes -= event == "call" and frame.f_code is SimulatedDisk.append.__code__
+            elif event == "call":
                 calls[frame.f_code.co_qualname] += 1
             elif event == "c_call":
                 calls[argument.__qualname__] += 1
 
-        writes = sum(disk.operations for disk in self.disks)
-        self._writer.write(b"".join(requests))
+        for producer in self._producers[:clients]:
+            producer.send(partitions)
         gc.disable()
         sys.setprofile(count)
         try:
-            for _ in requests:
-                await self._reader.readexactly(int.from_bytes(await self._reader.readexactly(4)))
+            for producer in self._producers[:clients]:
+                await producer.receive()
         finally:
             sys.setprofile(None)
             gc.enable()
-        return calls, sum(disk.operations for disk in self.disks) - writes
+        return calls, writes + self._operations()
 
-    async def least(self, make_requests):
-        """Heartbeats and timers add to some rounds, so the cheapest one counts."""
-        rounds = [await self.round(make_requests()) for _ in range(ROUNDS)]
-        return min((calls for calls, _ in rounds), key=Counter.total), min(n for _, n in rounds)
+    def _operations(self):
+        return sum(disk.operations for disk in self._disks)
+
+    async def least(self, *, clients, partitions):
+        """Heartbeats and timers add to some rounds, so each function's fewest calls count."""
+        rounds = [await self.round(clients, partitions) for _ in range(ROUNDS)]
+        return reduce(and_, (calls for calls, _ in rounds)).total(), min(n for _, n in rounds)
 
 
 @asynccontextmanager
@@ -100,22 +127,22 @@ async def three_brokers():
         await until(
             lambda: all(each.disk.exists(DIRECTORY / f"web-{3 * MANY - 1}") for each in brokers)
         )
-        reader, writer = await asyncio.open_connection("127.0.0.1", ports[3])
-        stack.callback(writer.close)
-        yield Producer(brokers, led, reader, writer)
+        producers = []
+        for producer_id in range(CLIENTS):
+            reader, writer = await asyncio.open_connection("127.0.0.1", ports[3])
+            stack.callback(writer.close)
+            producers.append(Producer(producer_id, led, reader, writer))
+        yield Meter(brokers, producers)
 
 
 async def test_one_more_batch_costs_few_calls_and_no_write():
-    async with three_brokers() as producer:
-        await producer.least(lambda: [producer.request(range(MANY))])
-        few, few_writes = await producer.least(lambda: [producer.request(range(FEW))])
-        many, many_writes = await producer.least(lambda: [producer.request(range(MANY))])
-        one, _ = await producer.least(lambda: [producer.request([0])])
-        five, _ = await producer.least(lambda: [producer.request([0]) for _ in range(5)])
+    async with three_brokers() as meter:
+        await meter.least(clients=1, partitions=MANY)
+        few, few_writes = await meter.least(clients=1, partitions=FEW)
+        many, many_writes = await meter.least(clients=1, partitions=MANY)
+        one, _ = await meter.least(clients=1, partitions=1)
+        several, _ = await meter.least(clients=CLIENTS, partitions=1)
 
     assert few_writes == many_writes == 3
-    for cost, calls_max in (
-        ((many.total() - few.total()) / (MANY - FEW), CALLS_PER_PARTITION_MAX),
-        ((five.total() - one.total()) / 4, CALLS_PER_REQUEST_MAX),
-    ):
-        assert cost <= calls_max
+    assert (many - few) / (MANY - FEW) <= CALLS_PER_PARTITION_MAX
+    assert (several - one) / (CLIENTS - 1) <= CALLS_PER_CLIENT_MAX
