@@ -90,6 +90,8 @@ class Pipeline:
         self._waiting_bytes = 0
         self._loop = asyncio.get_running_loop()
         self._worker: asyncio.Task[None] | None = None
+        self._worker_appends = False
+        """Whether the worker's request is a Produce."""
         self._line: deque[_InLine] = deque()
         self._line_bytes = 0
         self._will_look_again = False
@@ -158,9 +160,21 @@ class Pipeline:
         Many send without asking for an acknowledgement and hang up at once; all that arrived
         counts, as in Kafka.
         """
-        unheard = [frame for frame in self._waiting if frame.api_key == ApiKey.PRODUCE]
+        unheard = deque(frame for frame in self._waiting if frame.api_key == ApiKey.PRODUCE)
+        appending = self._worker if self._worker_appends else None
+        if appending is None:
+            self.cancel()
+            self._append_unheard(unheard)
+            return
+        self._worker = None
         self.cancel()
-        self._append_unheard(deque(unheard))
+        self._worker = appending
+
+        def go_on(task: asyncio.Task[None]) -> None:
+            if not task.cancelled() and task.exception() is None:
+                self._append_unheard(unheard)
+
+        appending.add_done_callback(go_on)
 
     def _append_unheard(self, frames: deque[Frame]) -> None:
         """Append the first, then the others, without responses."""
@@ -171,9 +185,7 @@ class Pipeline:
 
         async def append() -> None:
             outcome = self._dispatch.begin(request, frame, self._connection)
-            response = outcome if isinstance(outcome, Begun) else await outcome
-            if isinstance(response, Begun):
-                asyncio.ensure_future(response.outstanding).cancel()
+            _discard(outcome if isinstance(outcome, Begun) else await outcome)
             request.finished()
             self._append_unheard(frames)
 
@@ -212,6 +224,7 @@ class Pipeline:
             if isinstance(outcome, Begun):
                 self._put_in_line(request, outcome)
             else:
+                self._worker_appends = frame.api_key == ApiKey.PRODUCE
                 self._start_worker(request, self._work(request, outcome))
 
     def _identify(self, principal: str | None) -> None:
@@ -238,6 +251,7 @@ class Pipeline:
     async def _work(self, request: Request, outcome: Awaitable[Message | None]) -> None:
         response = await outcome
         if self._is_cancelled:
+            _discard(response)
             request.abandon()
             return
         if isinstance(response, Begun):
@@ -311,3 +325,9 @@ class Pipeline:
     def _unmute(self) -> None:
         self._mute = None
         self.look_again()
+
+
+def _discard(response: object) -> None:
+    """Stop waiting for the acknowledgement of a response that nobody will read."""
+    if isinstance(response, Begun):
+        asyncio.ensure_future(response.outstanding).cancel()

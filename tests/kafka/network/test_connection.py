@@ -396,6 +396,30 @@ async def test_what_a_client_sent_before_it_hung_up_is_appended(
     await until(lambda: slow.requested == [0, 1, 2, 3, 4, 5])
 
 
+async def test_produce_under_way_when_its_client_hangs_up_is_appended_before_the_next(
+    make: MakeServer,
+) -> None:
+    checking, checked, appended = asyncio.Event(), asyncio.Event(), []
+
+    async def check_and_append(request: ProduceRequest) -> None:
+        checking.set()
+        await checked.wait()
+        appended.append(request.timeout_ms)
+
+    kafka_server = await make(produce=answering(check_and_append))
+    client = await kafka_server.connect()
+    client.produce(timeout_ms=1)
+    client.produce(timeout_ms=2)
+    await checking.wait()
+    client.writer.close()
+    await until(lambda: kafka_server.counted.connections == {"PLAINTEXT": 0})
+
+    checked.set()
+
+    await until(lambda: 2 in appended)
+    assert appended == [1, 2]
+
+
 async def test_bug_in_what_is_appended_for_a_client_that_has_gone_is_reported(
     make: MakeServer, caplog: pytest.LogCaptureFixture
 ) -> None:
