@@ -18,7 +18,6 @@ from ottla.client.blocking import Admin, Consumer, Producer
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import LEADERLESS_WAIT_MAX_MS
 from ottla.record.batch import split_batches
-from ottla.record.batch import split_batches
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.integration.cluster_requests import DEADLINE_S, QUICK
 from tests.integration.test_hot_copy import back_up
