@@ -32,7 +32,7 @@ ROUNDS = 12
 CALLS_PER_PARTITION_MAX = 460
 """For a batch to one more partition, in the same request: 380, and up to 420 on a busy machine."""
 CALLS_PER_CLIENT_MAX = 340
-"""For the request of one more client, to the same partition. Some of them are the test's and asyncio's."""
+"""For the request of one more client, to the same partition: 290, with those of the test."""
 
 
 class Producer:

@@ -71,11 +71,7 @@ def read_journal(data_directory: Path, *, file_system: FileSystem) -> JournalCon
         else:
             contents.unused.append(path)
     contents.files.sort(key=lambda file: file.end_number)
-    bodies: dict[int, memoryview] = {}
-    for entry in entries:
-        # A release that failed may have left an empty entry whose number was used again.
-        if entry.body is not None and entry.number >= first and not bodies.get(entry.number):
-            bodies[entry.number] = entry.body
+    bodies = _bodies_from(first, entries)
     for number in sorted(bodies):
         for part in parts_in(bodies[number]):
             contents.parts.setdefault(part.key, []).append(part)
@@ -85,3 +81,13 @@ def read_journal(data_directory: Path, *, file_system: FileSystem) -> JournalCon
     if missing is not None:
         contents.damage = f"entry {missing} in {directory} is damaged, and later ones are sound"
     return contents
+
+
+def _bodies_from(first: int, entries: list[Entry]) -> dict[int, memoryview]:
+    """Return the bodies of the entries from number ``first`` on, by their numbers."""
+    bodies: dict[int, memoryview] = {}
+    for entry in entries:
+        # A release that failed may have left an empty entry whose number was used again.
+        if entry.body is not None and entry.number >= first and not bodies.get(entry.number):
+            bodies[entry.number] = entry.body
+    return bodies
