@@ -16,7 +16,7 @@ One thread writes and releases, another may grow meanwhile. All three wait for t
 from __future__ import annotations
 
 import errno
-import os
+import secrets
 from collections import deque
 from collections.abc import Sequence
 from contextlib import suppress
@@ -42,7 +42,7 @@ _ZEROS: Final = bytes(32 * KIB)
 class JournalSettings(Struct, frozen=True, kw_only=True):
     """How a new journal is made."""
 
-    token: bytes = field(default_factory=lambda: os.urandom(TOKEN_BYTES))
+    token: bytes = field(default_factory=lambda: secrets.token_bytes(TOKEN_BYTES))
     file_bytes: Sequence[int] = JOURNAL_FILE_BYTES
     """The sizes of its files, in the order in which they are added."""
 
