@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from asyncio.subprocess import PIPE, Process
 from collections.abc import AsyncGenerator, Callable
 from contextlib import suppress
 from pathlib import Path
@@ -31,6 +30,7 @@ from ottla.model.limits import (
     COMPACTION_EXIT_MS,
     COMPACTION_STALL_MS,
 )
+from ottla.runtime.child_process import ChildProcess
 
 
 class DoesCompactions(Protocol):
@@ -72,8 +72,8 @@ class CompactionProcess:
         """``bytes_read`` measures the progress of a process between its reports."""
         self._stall_ms = stall_ms
         self._bytes_read = bytes_read
-        self._process: Process | None = None
-        self._killed: Process | None = None
+        self._process: ChildProcess | None = None
+        self._killed: ChildProcess | None = None
         self._gives_way = False
         """Whether the process was told to, which it cannot take back."""
 
@@ -86,10 +86,8 @@ class CompactionProcess:
         except OSError as error:
             yield JobFailed(reason=f"the process that compacts could not be started: {error}")
             return
-        assert process.stdin is not None
         self._gives_way |= job.gives_way
-        with suppress(ConnectionError):
-            process.stdin.write(encode_job(job))
+        process.send(encode_job(job))
         while True:
             try:
                 line = await self._next_line(process, job)
@@ -107,8 +105,7 @@ class CompactionProcess:
             yield report
             if isinstance(report, GroupCompacted):
                 if report.is_new:
-                    with suppress(ConnectionError):
-                        process.stdin.write(GO_ON)
+                    process.send(GO_ON)
             elif not isinstance(report, KeysRead):
                 return
 
@@ -117,16 +114,11 @@ class CompactionProcess:
         process, self._process = self._process, None
         self._gives_way = False
         if process is not None:
-            with suppress(ProcessLookupError):
-                process.kill()
             self._killed = process
-            with suppress(TimeoutError):
-                async with asyncio.timeout(COMPACTION_EXIT_MS / 1000):
-                    await process.wait()
+            await process.kill(wait_s=COMPACTION_EXIT_MS / 1000)
 
-    async def _next_line(self, process: Process, job: CompactionJob) -> bytes:
+    async def _next_line(self, process: ChildProcess, job: CompactionJob) -> bytes:
         """Wait for a report while the process reads; raises :exc:`TimeoutError` if it stalls."""
-        assert process.stdout is not None
         read_bytes = self._bytes_read(process.pid)
         while True:
             limit_s = silence_max_s(
@@ -134,7 +126,7 @@ class CompactionProcess:
             )
             with suppress(TimeoutError):
                 async with asyncio.timeout(limit_s):
-                    return await process.stdout.readline()
+                    return await process.read_line()
             before, read_bytes = read_bytes, self._bytes_read(process.pid)
             if read_bytes == before:
                 raise TimeoutError(
@@ -142,13 +134,13 @@ class CompactionProcess:
                     "check the disk"
                 )
 
-    async def _started(self) -> Process:
+    async def _started(self) -> ChildProcess:
+        if self._process is not None and self._process.returncode is not None:
+            await self.stop()
         if self._killed is not None and self._killed.returncode is None:
             raise OSError(
                 f"its killed predecessor {self._killed.pid} has not exited; check the disk"
             )
         if self._process is None:
-            self._process = await asyncio.create_subprocess_exec(
-                sys.executable, "-P", "-m", worker.__name__, stdin=PIPE, stdout=PIPE
-            )
+            self._process = await ChildProcess.start([sys.executable, "-P", "-m", worker.__name__])
         return self._process

@@ -31,6 +31,7 @@ from ottla.cluster.compaction.worker import (
 from ottla.model.limits import MIB
 from ottla.model.replacing import replace
 from tests.cluster.compactions import LOG, job_in
+from tests.cluster.world import until
 
 
 async def reports_of(process: CompactionProcess, job: CompactionJob) -> list[Report]:
@@ -88,13 +89,23 @@ async def test_process_that_was_killed_is_started_again(tmp_path: Path) -> None:
     await process.stop()
 
 
+async def test_process_that_died_between_jobs_costs_no_job(tmp_path):
+    process = CompactionProcess()
+    await reports_of(process, job_in(tmp_path))
+    os.kill(process._process.pid, signal.SIGKILL)
+    await until(lambda: process._process.returncode is not None)
+
+    assert isinstance((await reports_of(process, job_in(tmp_path)))[-1], JobFinished)
+    await process.stop()
+
+
 async def test_process_that_hangs_is_killed_and_replaced(tmp_path):
     progress = count()
     process = CompactionProcess(stall_ms=10, bytes_read=lambda _: next(progress))
     reports = process.run(job_in(tmp_path))
     assert isinstance(await anext(reports), KeysRead)  # its start takes longer than the limit
     hanging = process._process
-    hanging.send_signal(signal.SIGSTOP)
+    os.kill(hanging.pid, signal.SIGSTOP)
     progress = repeat(1)
 
     *_, last = [report async for report in reports]

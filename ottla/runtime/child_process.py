@@ -1,0 +1,70 @@
+"""A child process of a broker, which exchanges lines with it on standard input and output.
+
+It is not started by the event loop. uvloop calls ``fork``, which runs gRPC's fork handlers; with
+calls under way, about one child in sixty then crashes before it executes its program.
+:mod:`subprocess` uses ``vfork`` on Linux, which runs no handlers.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import subprocess
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Final, Self
+
+_EXIT_POLL_S: Final = 0.005
+
+
+class ChildProcess:
+    """See the module. Used on the event loop."""
+
+    def __init__(
+        self,
+        process: subprocess.Popen[bytes],
+        reader: asyncio.StreamReader,
+        writer: asyncio.StreamWriter,
+    ) -> None:
+        self._process = process
+        self._reader = reader
+        self._writer = writer
+        self.pid: Final = process.pid
+
+    @classmethod
+    async def start(cls, command: Sequence[str]) -> Self:
+        """Run ``command``; raises :exc:`OSError` if it cannot be started."""
+        ours, theirs = socket.socketpair()
+        with theirs:
+            reader, writer = await asyncio.open_unix_connection(sock=ours)
+            try:
+                process = subprocess.Popen(command, stdin=theirs, stdout=theirs)  # noqa: ASYNC220, S603
+            except OSError:
+                writer.close()
+                raise
+        return cls(process, reader, writer)
+
+    @property
+    def returncode(self) -> int | None:
+        """The exit status; ``None`` while it runs."""
+        return self._process.poll()
+
+    def send(self, line: bytes) -> None:
+        """Send a line, unless the process is gone; :meth:`read_line` reports that."""
+        if not self._writer.is_closing():
+            self._writer.write(line)
+
+    async def read_line(self) -> bytes:
+        """Return the next line; it lacks its newline if the process is gone."""
+        with suppress(ConnectionError):
+            return await self._reader.readline()
+        return b""
+
+    async def kill(self, *, wait_s: float) -> None:
+        """Kill the process, and wait at most so long for its exit."""
+        self._process.kill()
+        self._writer.close()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(wait_s):
+                while self.returncode is None:  # noqa: ASYNC110 -- there is no portable event
+                    await asyncio.sleep(_EXIT_POLL_S)
