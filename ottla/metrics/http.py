@@ -211,7 +211,11 @@ async def _receive(
     while True:
         event = connection.next_event()
         if event is h11.NEED_DATA:
-            if connection.they_are_waiting_for_100_continue and body_max:
+            if (
+                connection.they_are_waiting_for_100_continue
+                and body_max
+                and not writer.is_closing()
+            ):
                 go_on = h11.InformationalResponse(status_code=100, headers=[])
                 writer.write(connection.send(go_on) or b"")
             connection.receive_data(await reader.read(_READ_BYTES))
@@ -233,6 +237,8 @@ async def _send(
     connection: h11.Connection, writer: asyncio.StreamWriter, response: Response, *, with_body: bool
 ) -> None:
     """Write a whole response and wait, within bounds, until the reader has taken it."""
+    if writer.is_closing():
+        raise ConnectionResetError("the reader is gone")  # uvloop's write raises RuntimeError
     if connection.our_state not in {h11.IDLE, h11.SEND_RESPONSE}:
         return
     head = h11.Response(

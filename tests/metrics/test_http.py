@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import socket
+import struct
 from collections.abc import AsyncIterator
 
 import pytest
+import uvloop
 
 from ottla.metrics.http import HttpServer
 from ottla.metrics.registry import BrokerMetrics
@@ -169,3 +172,24 @@ async def test_stop_drops_connections_that_wait_for_their_next_request(port: Por
 
     assert await reader.read() == b""
     writer.close()
+
+
+def test_scraper_that_resets_its_connection_is_no_error_on_uvloop(caplog):
+    async def scrape_and_reset():
+        asked = asyncio.Event()
+
+        def reset():
+            scraper.close()
+            asked.set()
+
+        metrics = BrokerMetrics(version="1", node_id=0)
+        server = HttpServer(metrics=metrics, health=lambda: None, readiness=reset)
+        scraper = socket.create_connection(("127.0.0.1", await server.start("127.0.0.1", 0)))
+        scraper.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        scraper.sendall(b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n")
+        await asked.wait()
+        await server.stop()
+
+    uvloop.run(scrape_and_reset())
+
+    assert not caplog.records
