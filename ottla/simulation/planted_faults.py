@@ -381,7 +381,8 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             weights=_COORDINATORS_DIE,
             interval_ms=(300, 500),
         ),
-        found_by=frozenset({"NoLostWrite", "CommittedOffsetIsKept"}),
+        # The lost commit also raised the producer's epoch, which the next coordinator rejects.
+        found_by=frozenset({"NoLostWrite", "CommittedOffsetIsKept", "OnlySuccessorsFence"}),
         seeds_max=80,
     ),
     "torn-transaction": PlantedFault(

@@ -140,6 +140,7 @@ async def put_together(**settings: str) -> dict[str, object]:
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(300)
 async def test_each_setting_reaches_the_part_that_works_by_it() -> None:
     base, again = await put_together(), await put_together()
     by_chance = {path for path in base.keys() | again.keys() if base.get(path) != again.get(path)}

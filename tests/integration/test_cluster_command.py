@@ -218,12 +218,13 @@ async def test_client_cannot_speak_for_a_broker(ready: dict[str, Any], certifica
     assert rejected.value.code().name == ClusterAuthorizationError.status
 
 
-async def test_client_gets_nowhere_on_services_between_brokers(
+def test_client_gets_nowhere_on_services_between_brokers(
     ready: dict[str, Any], certificates: Path
 ) -> None:
     target = ready["brokers"][0]["grpc"]
     follower = replication_pb2.FollowerIdentity(cluster_id="", broker_id=1, broker_epoch=0)
-    async with grpc.aio.secure_channel(target, client_credentials(certificates)) as channel:
+    # Not grpc.aio: if the stream ends before the write, that replaces the status with its own.
+    with grpc.secure_channel(target, client_credentials(certificates)) as channel:
         calls = {
             quorum_pb2_grpc.QuorumStub(channel).Link: quorum_pb2.QuorumFrame(
                 hello=quorum_pb2.QuorumHello(
@@ -242,7 +243,7 @@ async def test_client_gets_nowhere_on_services_between_brokers(
             ),
         }
         for call, first in calls.items():
-            assert "ottla certs create" in await refusal(call, first)
+            assert "ottla certs create" in refusal(call, first)
 
 
 async def test_client_is_not_told_lags_as_if_it_were_a_coordinator(
@@ -254,14 +255,13 @@ async def test_client_is_not_told_lags_as_if_it_were_a_coordinator(
             await lags_pb2_grpc.LagsStub(channel).MeasureLags(lags_pb2.MeasureLagsRequest())
 
 
-async def refusal(call: Any, first: object) -> str:
+def refusal(call: Any, first: object) -> str:
     """Open a stream with one message; return what comes back until it ends, the status included."""
-    stream = call(timeout=10)
+    stream = call(iter([first]), timeout=10)
     said = []
-    with suppress(grpc.aio.AioRpcError, asyncio.InvalidStateError):  # it may end before the write
-        await stream.write(first)
-        said = [str(answer) async for answer in stream]
-    return f"{said} {await stream.details()}"
+    with suppress(grpc.RpcError):
+        said.extend(map(str, stream))
+    return f"{said} {stream.details()}"
 
 
 async def test_certificate_of_another_authority_gets_nowhere(
