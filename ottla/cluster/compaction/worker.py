@@ -209,7 +209,7 @@ def main() -> None:
     parent = os.getppid()
     try:
         serve(sys.stdin.buffer, sys.stdout.buffer, is_orphaned=lambda: os.getppid() != parent)
-    except (BrokenPipeError, OrphanedError):
+    except (ConnectionError, OrphanedError):
         sys.exit(1)
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import signal
+import socket
+import subprocess
 import sys
 from itertools import count, repeat
 from pathlib import Path
@@ -18,6 +20,7 @@ from ottla.cluster.compaction.messages import (
     JobFinished,
     KeysRead,
     Report,
+    encode_job,
 )
 from ottla.cluster.compaction.process import CompactionProcess, bytes_read_by, silence_max_s
 from ottla.cluster.compaction.worker import (
@@ -97,6 +100,17 @@ async def test_process_that_died_between_jobs_costs_no_job(tmp_path):
 
     assert isinstance((await reports_of(process, job_in(tmp_path)))[-1], JobFinished)
     await process.stop()
+
+
+def test_process_whose_broker_died_with_reports_unread_ends_quietly(tmp_path):
+    ours, theirs = socket.socketpair()
+    with ours, theirs:
+        command = [sys.executable, "-m", "ottla.cluster.compaction.worker"]
+        process = subprocess.Popen(command, stdin=theirs, stdout=theirs, stderr=subprocess.PIPE)
+        ours.sendall(encode_job(job_in(tmp_path, next_offset=9)))
+        ours.recv(1)
+
+    assert process.communicate()[1] == b""
 
 
 async def test_process_that_hangs_is_killed_and_replaced(tmp_path):
