@@ -37,8 +37,9 @@ class ChildProcess:
         ours, theirs = socket.socketpair()
         with theirs:
             reader, writer = await asyncio.open_unix_connection(sock=ours)
+            end = theirs.fileno()
             try:
-                process = subprocess.Popen(command, stdin=theirs, stdout=theirs)  # noqa: ASYNC220, S603
+                process = subprocess.Popen(command, stdin=end, stdout=end)  # noqa: ASYNC220, S603
             except OSError:
                 writer.close()
                 raise
