@@ -1,6 +1,6 @@
 """Where requests wait: for an offset to be reached, or for their time to run out.
 
-An ``acks=all`` produce waits until the high watermark reaches the end of its batch; a long
+A deletion of records waits until the low watermark reaches its offset; a long
 poll waits until one of its partitions has changed. Both are a *waiter*: some
 (key, threshold) pairs, of which one is enough, and a deadline.
 

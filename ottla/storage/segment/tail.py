@@ -5,7 +5,7 @@
                    |<----------- the tail ------>|
 
 The journal, followers and consumers take batches from the tail, without a system call and without
-checking them again. Whoever reads the segment as a file sees all of it, written or not.
+checking them again. A read through the file interface includes the unwritten batches.
 
 One thread holds, writes, trims and uses :meth:`SegmentFile.read_tail`. Other threads may read as
 from any file: the lists of the tail only grow, and a trim replaces them together.
