@@ -40,7 +40,7 @@ from ottla.console.topic_changes import (
     enlarge_topic,
 )
 from ottla.console.topics import change_topic, topic_page, topics_page
-from ottla.metrics.asgi import Application
+from ottla.http.asgi import Application
 from ottla.model.errors import (
     AuthenticationError,
     GroupIdNotFoundError,

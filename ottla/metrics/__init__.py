@@ -1,1 +1,1 @@
-"""Counters, gauges and histograms, and the HTTP port that shows them."""
+"""Counters, gauges and histograms, and their text for Prometheus."""

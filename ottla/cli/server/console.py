@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from ottla.client.settings import ConnectionOptions
     from ottla.config.broker_config import BrokerConfig
     from ottla.console.clients import Reach
-    from ottla.metrics.asgi import Application
+    from ottla.http.asgi import Application
 
 
 def console_of(config: BrokerConfig, broker: Broker) -> Application:

@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from ottla.metrics.asgi import Message, Receive, Send
-from ottla.metrics.http import HttpServer
+from ottla.http.asgi import Message, Receive, Send
+from ottla.http.server import HttpServer
 from ottla.metrics.registry import BrokerMetrics
 from ottla.model.limits import HTTP_BODY_BYTES_MAX
-from tests.metrics.test_http import body, status
+from tests.http.test_server import body, status
 
 OK: dict[str, Any] = {
     "type": "http.response.start",

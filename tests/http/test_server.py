@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator
 import pytest
 import uvloop
 
-from ottla.metrics.http import HttpServer
+from ottla.http.server import HttpServer
 from ottla.metrics.registry import BrokerMetrics
 from ottla.model.limits import HTTP_CONNECTIONS_MAX, HTTP_REQUEST_BYTES_MAX
 

@@ -22,7 +22,7 @@ from typing import Final, NamedTuple
 
 import h11
 
-from ottla.metrics.asgi import Application, Exchange
+from ottla.http.asgi import Application, Exchange
 from ottla.metrics.registry import CONTENT_TYPE, BrokerMetrics
 from ottla.model.limits import (
     HTTP_BODY_BYTES_MAX,
