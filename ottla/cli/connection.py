@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import functools
 import shlex
+import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields
 from pathlib import Path
@@ -17,7 +18,8 @@ from typing import TYPE_CHECKING, Any, Final, Literal, TypeVar, cast
 
 import click
 
-from ottla.client.profile import Profile, client_files, completed, load_profile
+from ottla.client.profile import Profile, client_files, load_profile
+from ottla.model.errors import InvalidConfigError
 
 if TYPE_CHECKING:
     from ottla.client.settings import ConnectionOptions
@@ -89,15 +91,29 @@ class Connection:
             "username": self.user,
         }
         given.update({name: value for name, value in named.items() if value is not None})
-        return Profile(completed(given, load_profile(self.profile).values))
+        return load_profile(self.profile, given=given)
 
 
 def _password_of(user: str) -> str:
     """Ask a person for a password.
 
-    There is no option for it: other users of the machine see the arguments of a command.
+    There is no option for it: other users of the machine see the arguments of a command. Without
+    a terminal the prompt would read standard input, and send a line of the data as the password.
     """
+    if not _has_terminal():
+        raise InvalidConfigError(
+            f"user {user!r} has no password, and there is no terminal to ask for it; set "
+            "OTTLA_PASSWORD, or use a profile of that user"
+        )
     return str(click.prompt(f"Password of {user}", hide_input=True, err=True))
+
+
+def _has_terminal() -> bool:
+    try:
+        with Path("/dev/tty").open("rb"):
+            return True
+    except OSError:
+        return sys.stdin is not None and sys.stdin.isatty()
 
 
 def options_to_reach(servers: Sequence[str], tls: TlsConfig, profile: Path | None = None) -> str:

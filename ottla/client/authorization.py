@@ -98,6 +98,9 @@ class TokenAuthorization:
             raise AuthenticationError(
                 f"no token came within {SUPPLY_TIME_MAX_S} s from what gives this client tokens"
             ) from None
+        token = token.strip()
+        if not (token.isascii() and token.isprintable()):
+            raise AuthenticationError("the token has characters other than printable ASCII")
         self.header = f"Bearer {token}"
         now_s = time.time()
         left_s = (token_end_s(token) or now_s + TOKEN_LIFETIME_S) - now_s

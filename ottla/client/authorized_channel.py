@@ -15,10 +15,13 @@ from ottla.client.authorization import Authorization
 
 
 class AuthorizedChannel:
-    """What stubs need of a channel, with the client's authorization in the metadata."""
+    """What stubs need of a channel, with authorization and client id in the metadata."""
 
-    def __init__(self, channel: grpc.aio.Channel, authorization: Authorization) -> None:
+    def __init__(
+        self, channel: grpc.aio.Channel, authorization: Authorization | None, client_id: str | None
+    ) -> None:
         self._authorization = authorization
+        self._fixed = () if client_id is None else (("client-id-bin", client_id.encode()),)
         self.unary_unary = self._with_metadata(channel.unary_unary)
         self.unary_stream = self._with_metadata(channel.unary_stream)
         self.stream_unary = self._with_metadata(channel.stream_unary)
@@ -29,7 +32,9 @@ class AuthorizedChannel:
             begin = method(*arguments, **keywords)
 
             def call(*arguments: Any, **keywords: Any) -> Any:  # noqa: ANN401 -- gRPC's
-                metadata = (("authorization", self._authorization.header),)
+                metadata: tuple[tuple[str, str | bytes], ...] = self._fixed
+                if self._authorization is not None:
+                    metadata += (("authorization", self._authorization.header),)
                 return begin(*arguments, metadata=metadata, **keywords)
 
             return call

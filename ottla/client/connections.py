@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -22,7 +23,7 @@ from ottla.client.authorization import authorization_of
 from ottla.client.authorized_channel import AuthorizedChannel
 from ottla.client.proxies import Proxies
 from ottla.client.settings import ConnectionSettings
-from ottla.model.limits import KIB, REQUEST_BYTES_MAX
+from ottla.model.limits import GRPC_METADATA_BYTES_MAX, KIB, REQUEST_BYTES_MAX
 from ottla.security.tls import channel_credentials
 from ottla.v1.access_pb2_grpc import AccessControlStub
 from ottla.v1.cluster_pb2_grpc import ClusterStub
@@ -56,6 +57,10 @@ PING_TIMEOUT_MS: Final = 1_500
 """A broker that hangs, or is cut off, is given up after both, with all that waits for it. Only
 connections with something under way are pinged, and both ends do it without Python."""
 
+_FITS_USER_AGENT: Final = re.compile(r"[ -'*-~]*")
+"""A client id of printable ASCII without parentheses is a comment in the user agent, which costs
+nothing per call. Any other is metadata of its own."""
+
 
 @dataclass(frozen=True, slots=True)
 class BrokerConnection:
@@ -82,9 +87,13 @@ class Connections:
     def __init__(self, settings: ConnectionSettings) -> None:
         forks.check_usable()
         self._credentials = _channel_credentials(settings) if settings.uses_tls else None
+        fits = _FITS_USER_AGENT.fullmatch(settings.client_id) is not None
+        self._client_id = None if fits else settings.client_id
+        comment = settings.client_id if fits else ""
         self._options: list[tuple[str, int | str]] = [
             ("grpc.max_send_message_length", REQUEST_BYTES_MAX),
             ("grpc.max_receive_message_length", RESPONSE_BYTES_MAX),
+            ("grpc.max_metadata_size", GRPC_METADATA_BYTES_MAX),
             ("grpc.initial_reconnect_backoff_ms", RECONNECT_BACKOFF_MIN_MS),
             ("grpc.min_reconnect_backoff_ms", settings.connect_timeout_ms),
             ("grpc.max_reconnect_backoff_ms", RECONNECT_BACKOFF_MAX_MS),
@@ -93,7 +102,7 @@ class Connections:
             ("grpc.http2.max_pings_without_data", 0),
             # Otherwise clients of one process share sockets, and one's failures delay another.
             ("grpc.use_local_subchannel_pool", 1),
-            ("grpc.primary_user_agent", f"ottla-python/{__version__} ({settings.client_id})"),
+            ("grpc.primary_user_agent", f"ottla-python/{__version__} ({comment})"),
         ]
         self._authorization = authorization_of(settings)
         self._proxies = Proxies.of(os.environ)
@@ -134,8 +143,8 @@ class Connections:
             else grpc.aio.secure_channel(target, self._credentials, options=options)
         )
         called: Any = channel
-        if self._authorization is not None:
-            called = AuthorizedChannel(channel, self._authorization)
+        if self._authorization is not None or self._client_id is not None:
+            called = AuthorizedChannel(channel, self._authorization, self._client_id)
         return BrokerConnection(
             address=address,
             channel=channel,

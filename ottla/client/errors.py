@@ -25,14 +25,18 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from typing import Any, Generic, TypeVar
+from typing import Any, Final, Generic, TypeVar
 
 from ottla.model.errors import (
+    AuthenticationError,
+    ClusterAuthorizationError,
+    GroupAuthorizationError,
     MetadataError,
     OffsetOutOfRangeError,
     OttlaError,
     RefusedError,
     RetriableError,
+    TopicAuthorizationError,
 )
 from ottla.model.ids import TopicPartition
 
@@ -150,6 +154,16 @@ class PartialFailureError(OttlaError, Generic[Result]):
         self.results = results
         sentences = "; ".join(f"{name}: {error}" for name, error in errors.items())
         super().__init__(f"{len(errors)} of {len(errors) + len(results)} failed: {sentences}")
+
+
+ACCESS_REFUSALS: Final = (
+    AccessDeniedError,
+    AuthenticationError,
+    ClusterAuthorizationError,
+    GroupAuthorizationError,
+    TopicAuthorizationError,
+)
+"""Final for one request, but not for a running client: credentials and rules change."""
 
 
 def error_of_task(task: asyncio.Task[Any], client: str) -> OttlaError | None:

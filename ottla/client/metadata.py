@@ -130,7 +130,7 @@ class MetadataCache:
                 await asyncio.sleep(delay_ms / 1000)
 
     async def run(self) -> None:
-        """Keep the snapshot current until cancelled. Raises only :exc:`AccessDeniedError`."""
+        """Keep the snapshot current until cancelled."""
         self._runs = True
         tasks = [asyncio.create_task(work) for work in (self._watch.run(), self._poll())]
         try:
@@ -166,8 +166,6 @@ class MetadataCache:
                     )
                     if self._watch.is_live and _have_leaders_changed(before, self.snapshot.topics):
                         self._watch.move()
-            except AccessDeniedError:
-                raise
             except OttlaError:
                 # A caller that needs the answer has a deadline of its own; we go on.
                 self._requested.set()

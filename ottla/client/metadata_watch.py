@@ -19,7 +19,7 @@ from typing import Final
 from ottla.client.addresses import Address
 from ottla.client.backoff import Backoff
 from ottla.client.connections import Connections
-from ottla.client.errors import AccessDeniedError, BrokerUnavailableError
+from ottla.client.errors import BrokerUnavailableError
 from ottla.client.settings import ConnectionSettings
 from ottla.client.stream_tasks import StreamTasks
 from ottla.model.errors import OttlaError, UnsupportedVersionError
@@ -83,7 +83,7 @@ class MetadataWatch:
         self._end(_MOVED)
 
     async def run(self) -> None:
-        """Watch until cancelled. Raises only :exc:`AccessDeniedError`."""
+        """Watch until cancelled."""
         backoff = Backoff(self._settings.retry_backoff_ms, self._settings.retry_backoff_max_ms)
         failures = 0
         while True:
@@ -93,8 +93,6 @@ class MetadataWatch:
                 await self._changed.wait()
                 continue
             reason = await self._watch_one(topics)
-            if isinstance(reason, AccessDeniedError):
-                raise reason
             if reason is _CHANGED or reason is _MOVED:
                 continue
             self._turn += 1

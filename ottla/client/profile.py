@@ -19,7 +19,9 @@ does not get the password of this one: see :func:`completed`.
 
 from __future__ import annotations
 
+import codecs
 import os
+import re
 import stat
 import time
 import tomllib
@@ -126,9 +128,12 @@ class Profile:
 
 
 def load_profile(
-    name: str | None = None, *, environment: Mapping[str, str] = os.environ
+    name: str | None = None,
+    *,
+    environment: Mapping[str, str] = os.environ,
+    given: Mapping[str, Any] | None = None,
 ) -> Profile:
-    """Return the profile of a name or file, with what the environment says on top.
+    """Return the profile of a name or file, overridden by the environment and then by ``given``.
 
     ``None`` is that of ``$OTTLA_PROFILE``; without one, the environment is all there is.
 
@@ -137,7 +142,9 @@ def load_profile(
     """
     chosen = name or environment.get(PROFILE_VARIABLE)
     of_file = _read(profile_file(chosen, environment)) if chosen else {}
-    return Profile(completed(dict(_from_environment(environment)), of_file))
+    # From the top down, so that $OTTLA_PASSWORD goes with a given user and not with the file's.
+    above = completed(given or {}, dict(_from_environment(environment)))
+    return Profile(completed(above, of_file))
 
 
 def profile_file(name: str, environment: Mapping[str, str] = os.environ) -> Path:
@@ -154,7 +161,7 @@ def completed(given: Mapping[str, Any], below: Mapping[str, Any]) -> dict[str, A
     """Return what was ``given``, and of the values ``below`` what is missing.
 
     What proves who somebody is stays together: a password below is not for another user, a token is
-    not for who has a name, and a key is not for another certificate.
+    not for who has a name, and a key is not for another certificate. Files for TLS turn it on.
     """
     left_out: set[str] = set()
     if "token" in given or "token_location" in given:
@@ -165,6 +172,8 @@ def completed(given: Mapping[str, Any], below: Mapping[str, Any]) -> dict[str, A
             left_out.add("password")
     if "ssl_certificate_location" in given:
         left_out.add("ssl_key_location")
+    if any(name in given for name in _FILES[:3]):
+        left_out.add("security_protocol")
     return {**{name: below[name] for name in below if name not in left_out}, **given}
 
 
@@ -237,13 +246,14 @@ def _read(file: Path) -> dict[str, Any]:
         with file.open("rb") as stream:
             status = os.fstat(stream.fileno())
             content = stream.read(PROFILE_BYTES_MAX)
-        values = tomllib.loads(content.decode())
+        values = tomllib.loads(content.removeprefix(codecs.BOM_UTF8).decode())
     except OSError as error:
         raise InvalidConfigError(f"cannot read the profile {file}: {error.strerror}") from error
-    except ValueError:
-        # What the parser says may repeat a secret.
+    except ValueError as error:
+        # The parser's message may repeat a secret.
         raise InvalidConfigError(
-            f'the profile {file} is not TOML; write lines such as username = "billing"'
+            f"line {_line_of(error, content)} of the profile {file} is not valid TOML; write lines "
+            'such as username = "billing", in UTF-8'
         ) from None
     for name, value in values.items():
         if name not in _KEYS:
@@ -258,6 +268,14 @@ def _read(file: Path) -> dict[str, Any]:
         if name in values:
             values[name] = file.parent / Path(values[name]).expanduser()
     return values
+
+
+def _line_of(error: ValueError, content: bytes) -> int:
+    """Return the line at which decoding or parsing failed."""
+    if isinstance(error, UnicodeDecodeError):
+        return error.object.count(b"\n", 0, error.start) + 1
+    found = re.search(r"\(at line (\d+), column \d+\)$", str(error))
+    return int(found[1]) if found else len(content.splitlines())
 
 
 def _check_private(file: Path, status: os.stat_result) -> None:

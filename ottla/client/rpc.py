@@ -18,6 +18,7 @@ from google.rpc import status_pb2
 from ottla.client.addresses import Address
 from ottla.client.errors import AccessDeniedError, BrokerUnavailableError
 from ottla.model.errors import (
+    AuthenticationError,
     InvalidRequestError,
     MessageTooLargeError,
     OttlaError,
@@ -46,6 +47,8 @@ BrokerUnavailableError."""
 _TOO_LARGE: Final = "larger than max"
 """gRPC refuses messages and calls that are too many with the same status, and other words."""
 
+_METADATA_TOO_LARGE: Final = "metadata size exceeds hard limit"
+
 
 async def call(
     method: grpc.aio.UnaryUnaryMultiCallable[Request, Response],
@@ -70,6 +73,11 @@ def error_from_status(error: grpc.aio.AioRpcError, address: Address) -> OttlaErr
         return RequestTimedOutError(
             f"{address} did not answer in time, and may still do what it was asked; "
             "it hangs, or waits for a broker that does"
+        )
+    if _METADATA_TOO_LARGE in (error.details() or ""):
+        return AuthenticationError(
+            f"the token or password and the client id are too large for {address} "
+            f"({error.details()}); use shorter ones"
         )
     kind = _ERRORS_BY_STATUS.get(error.code(), BrokerUnavailableError)
     if error.code() is grpc.StatusCode.RESOURCE_EXHAUSTED and _TOO_LARGE in (error.details() or ""):

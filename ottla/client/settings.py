@@ -19,17 +19,19 @@ from typing import Any, Final, Literal, TypedDict, TypeVar
 
 from ottla.client.addresses import parse_addresses
 from ottla.client.partitioners import Partitioner
-from ottla.client.profile import PROFILE_VARIABLE, completed, load_profile
+from ottla.client.profile import PROFILE_VARIABLE, load_profile
 from ottla.model.errors import InvalidConfigError
 from ottla.model.limits import (
     BATCH_BYTES_MAX,
     BROKER_RACK_CHARACTERS_MAX,
+    CLIENT_ID_BYTES_MAX,
     FETCH_CREDIT_BYTES_MAX,
     FETCH_PARTITION_BYTES_DEFAULT,
     FETCH_RESPONSE_BYTES_DEFAULT,
     FETCH_RESPONSE_BYTES_MAX,
     FETCH_WAIT_MAX_MS,
     GIB,
+    GRPC_METADATA_BYTES_MAX,
     KIB,
     MIB,
     PRODUCE_TIMEOUT_MAX_MS,
@@ -142,7 +144,7 @@ class ConnectionSettings:
     it names the others."""
 
     client_id: str = "ottla-python"
-    """Shown in brokers' logs, as part of the user agent."""
+    """The name by which [quotas](operations.md#quotas) and groups know this client."""
 
     request_timeout_ms: int = 30_000
     """How long one request may take before it counts as lost and is tried again."""
@@ -206,10 +208,9 @@ class ConnectionSettings:
         _check_range("retry_backoff_max_ms", self.retry_backoff_max_ms, 1, DAY_MS)
         _check_range("metadata_max_age_ms", self.metadata_max_age_ms, 1, DAY_MS)
         _check_member("security_protocol", self.security_protocol, (None, "PLAINTEXT", "SSL"))
-        if not self.client_id.isascii() or not self.client_id.isprintable():
-            raise InvalidConfigError(
-                f"client_id is {self.client_id!r}; use printable ASCII characters"
-            )
+        _check_text("client_id", self.client_id, CLIENT_ID_BYTES_MAX)
+        _check_text("username", self.username, GRPC_METADATA_BYTES_MAX)
+        _check_text("password", self.password, GRPC_METADATA_BYTES_MAX)
         if (self.ssl_certificate_location is None) != (self.ssl_key_location is None):
             raise InvalidConfigError(
                 "ssl_certificate_location and ssl_key_location go together; give both or neither"
@@ -487,7 +488,7 @@ def read_settings(
         profile = os.environ.get(PROFILE_VARIABLE)
     if profile:
         given = {name: value for name, value in options.items() if value is not None}
-        options = {**options, **completed(given, load_profile(str(profile)).options())}
+        options = {**options, **load_profile(str(profile), given=given).options(), **given}
     settings = kind(**options)  # type: ignore[arg-type]  # names checked above, values next
     settings.validate()
     return settings
@@ -498,6 +499,15 @@ def _check_range(name: str, value: float, least: float, most: float) -> None:
         raise InvalidConfigError(f"{name} is {value!r}; it takes a number")
     if not least <= value <= most:
         raise InvalidConfigError(f"{name} is {value}; it takes a number from {least} to {most}")
+
+
+def _check_text(name: str, value: str | None, bytes_max: int) -> None:
+    try:
+        size = len(str(value).encode())
+    except UnicodeEncodeError:
+        raise InvalidConfigError(f"{name} is not valid Unicode; specify it in UTF-8") from None
+    if size > bytes_max:
+        raise InvalidConfigError(f"{name} has {size} bytes; use at most {bytes_max}")
 
 
 def _check_member(name: str, value: object, members: tuple[object, ...]) -> None:

@@ -489,6 +489,34 @@ Clocks that are synchronized at all differ by far less."""
 BROKER_SECRET_FILE_BYTES_MAX: Final = 4_096
 """A rotation needs two secrets of 64 characters."""
 
+TOKEN_KEYS_REFRESH_MS: Final = 300_000
+"""The age at which a token provider's keys are fetched again, so that withdrawn keys expire."""
+
+TOKEN_KEYS_KEPT_MS: Final = 24 * 3_600_000
+"""How long the last keys stay in force while fetching fails: longer than a provider's outage, but
+blocking the broker's way to the provider must not keep a stolen key valid for ever."""
+
+TOKEN_KEYS_PAUSE_MS: Final = 5_000
+"""Between two fetches, because any client can cause one with a token of an unknown key."""
+
+TOKEN_KEYS_FETCH_TIMEOUT_MS: Final = 5_000
+TOKEN_KEYS_BYTES_MAX: Final = 1 * MIB
+"""Of one fetch. A key with its certificate has about 2 KiB."""
+
+TOKEN_KEYS_STALE_WAIT_MS: Final = 500
+"""How long a fetch of stale keys may delay new tokens of known keys. A healthy provider responds
+sooner, so a broker that was idle does not accept a key that has been withdrawn meanwhile."""
+
+TOKENS_REMEMBERED_MAX: Final = 10_000
+"""Tokens whose signature need not be checked again; gRPC clients send theirs with every call."""
+
+GRPC_METADATA_BYTES_MAX: Final = 72 * KIB
+"""All headers of a gRPC call: the largest token that a Kafka listener accepts, and gRPC's default
+of 8 KiB for the rest."""
+
+CLIENT_ID_BYTES_MAX: Final = 2**15 - 1
+"""The longest string in a request header of Kafka's protocol."""
+
 ACCESS_DECISIONS_REMEMBERED_MAX: Final = 100_000
 """Until the rules change: one for each principal, address, operation and resource in use."""
 

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import os
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
+from ottla.cli.connection import Connection
 from ottla.client.profile import Profile, completed, load_profile
 from ottla.client.settings import BOOTSTRAP_DEFAULT, ConnectionSettings, read_settings
 from ottla.model.errors import InvalidConfigError
@@ -140,3 +143,68 @@ def test_librdkafka_asks_for_a_token_when_it_needs_one(tmp_path: Path) -> None:
     assert callback("")[0] == "first"
     token.write_text("second\n")
     assert callback("")[0] == "second"
+
+
+@pytest.mark.parametrize(
+    ("variables", "user", "password"),
+    [
+        ({"OTTLA_PASSWORD": "variable"}, "ann", "variable"),
+        ({"OTTLA_PASSWORD": "variable"}, "billing", "variable"),
+        ({"OTTLA_USER": "bob", "OTTLA_PASSWORD": "bob's"}, "ann", None),
+        ({"OTTLA_USER": "bob", "OTTLA_PASSWORD": "bob's"}, "billing", "hunter2"),
+        ({"OTTLA_TOKEN": "token"}, "billing", "hunter2"),
+        ({}, "ann", None),
+    ],
+)
+def test_given_user_gets_the_first_password_that_is_not_another_users(
+    tmp_path, variables, user, password
+):
+    file = written(tmp_path, BILLING)
+
+    values = load_profile(str(file), environment=variables, given={"username": user}).values
+
+    assert (values["username"], values.get("password")) == (user, password)
+    assert "token" not in values
+
+
+def test_command_and_client_take_the_password_variable_beside_a_profile(tmp_path, monkeypatch):
+    profile = str(written(tmp_path, BILLING))
+    monkeypatch.setenv("OTTLA_PASSWORD", "variable")
+
+    options = {"profile": profile, "username": "ann"}
+    assert read_settings(ConnectionSettings, BOOTSTRAP_DEFAULT, options).password == "variable"
+    assert Connection(profile=profile, user="ann").options()["password"] == "variable"
+
+
+@pytest.mark.integration
+@pytest.mark.slow
+def test_command_without_a_terminal_does_not_take_its_input_for_a_password():
+    command = [sys.executable, "-m", "ottla", "--user", "ann", "produce", "orders"]
+
+    done = subprocess.run(
+        command,
+        input="a record\n",
+        capture_output=True,
+        text=True,
+        start_new_session=True,
+        check=False,
+    )
+
+    assert done.returncode != 0
+    assert "OTTLA_PASSWORD" in done.stderr
+
+
+def test_given_authority_turns_tls_on_although_the_profile_has_none(tmp_path):
+    profile = str(written(tmp_path, 'security_protocol = "PLAINTEXT"'))
+    options = {"profile": profile, "ssl_ca_location": "ca.pem"}
+
+    assert read_settings(ConnectionSettings, BOOTSTRAP_DEFAULT, options).uses_tls
+
+
+@pytest.mark.parametrize("line", [b"password = secret\n", b'password = "secret', b"# \xe9\n"])
+def test_syntax_error_names_its_line(tmp_path, line):
+    file = written(tmp_path, "")
+    file.write_bytes(b'\xef\xbb\xbf# prod\nusername = "ann"\n' + line)
+
+    with pytest.raises(InvalidConfigError, match="line 3 of the profile"):
+        load_profile(str(file), environment={})

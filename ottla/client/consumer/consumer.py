@@ -48,6 +48,7 @@ from ottla.client.settings import (
 from ottla.client.tracing import client_spans
 from ottla.model.errors import (
     InvalidRequestError,
+    OttlaError,
     RequestTimedOutError,
 )
 from ottla.model.ids import TopicPartition
@@ -143,7 +144,7 @@ class Consumer:
             with suppress(TimeoutError):
                 async with asyncio.timeout(timeout_ms / 1000):
                     for reader in list(fetcher.readers.values()):
-                        while reader.position is None and reader.blocked_by is None:
+                        while reader.position is None and _hindrance(fetcher, reader) is None:
                             await fetcher.wait_for_updates()
 
     async def stop(self) -> None:
@@ -217,6 +218,10 @@ class Consumer:
 
         The partition stays where it is until the application seeks elsewhere, while the others go
         on; if there are none, every call raises again.
+
+        A refused login or a missing right (``AuthenticationError``, ``AccessDeniedError``,
+        ``TopicAuthorizationError``, ``GroupAuthorizationError``) is raised once, and every 30 s
+        while it lasts. The consumer retries by itself, and continues where it was.
         """
         fetcher = self._usable()
         records_max = self._settings.max_poll_records if max_records is None else max_records
@@ -622,8 +627,8 @@ class Consumer:
             async with asyncio.timeout(timeout_ms / 1000):
                 for reader in readers:
                     while reader.position is None:
-                        if reader.blocked_by is not None:
-                            raise reader.blocked_by.with_traceback(None)
+                        if (hindrance := _hindrance(fetcher, reader)) is not None:
+                            raise hindrance.with_traceback(None)
                         await fetcher.wait_for_updates()
                         self._usable()
         except TimeoutError:
@@ -645,6 +650,11 @@ class Consumer:
 
 _A_WHILE_MS = 60_000
 """How long ``batches`` waits at a time; it waits again if nothing has come."""
+
+
+def _hindrance(fetcher: Fetcher, reader: PartitionReader) -> OttlaError | None:
+    """Return why the reader's position was not found."""
+    return reader.blocked_by or fetcher.refusals.of(reader.topic_partition)
 
 
 def _now_ms() -> float:

@@ -11,6 +11,9 @@ belongs; it is called whenever something about the partition changed, and comes 
     * being looked up: it has no position yet, or the one it had is out of range;
     * paused, or blocked by an error until the application seeks elsewhere.
 
+A refused login or a missing right blocks nothing: the partition backs off, and the application gets
+the error through :mod:`ottla.client.consumer.refusals`.
+
 A follower that fails a partition is left, and what that means is for the leader to say: that an
 offset is out of range, that the disk failed. Leader and follower go on where the other ended, so
 nothing is read twice or left out.
@@ -30,7 +33,7 @@ import asyncio
 import logging
 import random
 from collections import OrderedDict
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Hashable
 from typing import Any, Final
 
 from ottla.client.backoff import backoff_delay_ms
@@ -39,8 +42,9 @@ from ottla.client.consumer.partition_reader import PartitionReader
 from ottla.client.consumer.positions import PositionFinder
 from ottla.client.consumer.read_replicas import ReadReplicas
 from ottla.client.consumer.record import ConsumerRecord
+from ottla.client.consumer.refusals import Refusals
 from ottla.client.consumer.stream import FetchStream
-from ottla.client.errors import LogTruncatedError, error_of_task
+from ottla.client.errors import ACCESS_REFUSALS, LogTruncatedError, error_of_task
 from ottla.client.metadata import MetadataCache, patience_ms
 from ottla.client.offset_lookup import OffsetLookup
 from ottla.client.rpc import error_from_message
@@ -97,7 +101,10 @@ class Fetcher:
         self.failure: OttlaError | None = None
         """Why the consumer can do nothing more."""
         self.readers: dict[TopicPartition, PartitionReader] = {}
-        self.positions = PositionFinder(lookup, metadata, settings, found=self._position_found)
+        self.refusals = Refusals()
+        self.positions = PositionFinder(
+            lookup, metadata, settings, found=self._position_found, refused=self.note_refusal
+        )
         self._connections = connections
         self._metadata = metadata
         self._settings = settings
@@ -175,6 +182,7 @@ class Fetcher:
         self._damaged.pop(reader, None)
         self._disk_failures.pop(reader, None)
         self._replicas.forget(partition)
+        self.refusals.clear(partition)
         for timers in (self._timers, self._leases):
             timer = timers.pop(reader, None)
             if timer is not None:
@@ -188,6 +196,7 @@ class Fetcher:
         self.positions.forget(reader)
         self._blocked.discard(reader)
         self._disk_failures.pop(reader, None)
+        self.refusals.clear(reader.topic_partition)
         self._detach(reader)
         reader.seek(offset)
         if offset is None:
@@ -252,6 +261,8 @@ class Fetcher:
         """
         if self.failure is not None:
             raise self.failure.with_traceback(None)
+        if self.refusals.unraised:
+            raise self.refusals.take().with_traceback(None)
         if not self._blocked:
             return
         stuck = [each for each in self._blocked if not each.has_buffered and not each.is_silent]
@@ -261,6 +272,11 @@ class Fetcher:
                 reader.is_error_raised = True
                 assert reader.blocked_by is not None
                 raise reader.blocked_by.with_traceback(None)
+
+    def note_refusal(self, source: Hashable, error: OttlaError) -> None:
+        """Report to the application that a partition or a call was refused, and is retried."""
+        self.refusals.note(source, error, self._now_ms())
+        self._tell()
 
     async def wait_for_updates(self) -> None:
         """Wait until there may be records, positions or errors that were not there before."""
@@ -351,6 +367,7 @@ class Fetcher:
             self._metadata.request_refresh()
 
     def _position_found(self, reader: PartitionReader) -> None:
+        self.refusals.clear(reader.topic_partition)
         failures = self._failures.get(reader, 0)
         if failures > 1 and reader.blocked_by is None:
             # Found before, and still the broker refused to read there.
@@ -412,7 +429,10 @@ class Fetcher:
             self.metadata_updated()
             return
         _log.info(FETCH_STREAM_ENDED, extra={"broker_id": broker_id, "reason": str(reason)})
-        if not reason.retriable:
+        if isinstance(reason, ACCESS_REFUSALS):
+            for reader in readers:
+                self.note_refusal(reader.topic_partition, reason)
+        elif not reason.retriable:
             # The broker refuses to serve us at all: that is for the application to know.
             self.fail(reason)
             return
@@ -434,6 +454,7 @@ class Fetcher:
         if fetched.error.code:
             self._fetch_failed(reader, error_from_message(fetched.error))
             return
+        self.refusals.clear(partition)
         reader.high_watermark = fetched.high_watermark
         if not fetched.batches:
             self._take_name(reader, fetched)
@@ -483,6 +504,9 @@ class Fetcher:
         if isinstance(error, OffsetOutOfRangeError):
             self.positions.find(reader, is_unproven=reader.give_up_proof())
             self.route(reader)
+        elif isinstance(error, ACCESS_REFUSALS):
+            self.note_refusal(reader.topic_partition, error)
+            self._back_off(reader, failures)
         elif error.retriable and not self._disk_stays_failed(reader, error):
             if error.refreshes_metadata:
                 self._metadata.request_refresh()

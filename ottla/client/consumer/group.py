@@ -17,7 +17,9 @@ An application that has records and does not come back for ``max_poll_interval_m
 dead: the member leaves, so that others can go on, and joins again when it comes back.
 
 Only the consumer's start is impatient: a member that cannot join at all raises why. A member that
-was one goes on trying for as long as the application likes.
+was one, or that subscribes later, goes on trying for as long as the application likes. That holds
+for refused logins and missing rights, too. After ``request_timeout_ms`` without an accepted
+heartbeat, a refused member gives up its partitions, because the group will give them to others.
 """
 
 from __future__ import annotations
@@ -36,6 +38,7 @@ from ottla.client.consumer.group_commits import GroupCommits
 from ottla.client.consumer.group_member import GroupMember, Subscription
 from ottla.client.consumer.rebalance_listener import Listening, RebalanceListener
 from ottla.client.coordinators import GroupCoordinator
+from ottla.client.errors import ACCESS_REFUSALS
 from ottla.client.group_offsets import ConsumerGroupMetadata, OffsetAndMetadata, stable_offsets
 from ottla.client.metadata import MetadataCache
 from ottla.client.settings import ConsumerSettings
@@ -79,6 +82,10 @@ LISTENER_LATE: Final = "group_listener_late"
 
 _JOINS_ANEW: Final = (UnknownMemberIdError, FencedMemberEpochError, GroupIdNotFoundError)
 """Where the member was one. A group without members and offsets is soon forgotten altogether."""
+
+_HEARTBEATS: Final = "heartbeats"
+_OFFSETS: Final = "committed offsets"
+"""Sources of refusals."""
 
 
 class GroupSession:
@@ -151,11 +158,7 @@ class GroupSession:
         Raises the :exc:`OttlaError` that keeps the member out of the group, after
         ``request_timeout_ms`` if it might still pass.
         """
-        self._tasks.append(self._fetcher.spawn(self._run(), name="ottla-consumer-group"))
-        if self._settings.enable_auto_commit:
-            self._tasks.append(
-                self._fetcher.spawn(self._commit_regularly(), name="ottla-consumer-commits")
-            )
+        self._spawn_tasks()
         joined = asyncio.ensure_future(self._joined.wait())
         try:
             while not joined.done():
@@ -168,6 +171,18 @@ class GroupSession:
             joined.cancel()
         # Not before: a listener may use the consumer, which has to be running then.
         self._is_started.set()
+
+    def start_in_background(self) -> None:
+        """Join when that is possible; the consumer is running already."""
+        self._is_started.set()
+        self._spawn_tasks()
+
+    def _spawn_tasks(self) -> None:
+        self._tasks.append(self._fetcher.spawn(self._run(), name="ottla-consumer-group"))
+        if self._settings.enable_auto_commit:
+            self._tasks.append(
+                self._fetcher.spawn(self._commit_regularly(), name="ottla-consumer-commits")
+            )
 
     async def stop(self, *, is_settled: bool) -> None:
         """Commit if that was asked for, call the listener, and leave.
@@ -275,7 +290,7 @@ class GroupSession:
         """Stay in the group until the coordinator or the application ends that."""
         reconciling = may_go_unretrieved(asyncio.ensure_future(self._reconcile()))
         backoff = Backoff(self._settings.retry_backoff_ms, self._settings.retry_backoff_max_ms)
-        began_s = time.monotonic()
+        began_s = accepted_s = time.monotonic()
         try:
             while not self._is_overdue():
                 if reconciling.done():
@@ -284,7 +299,10 @@ class GroupSession:
                     response = await self._beat(reconciling)
                 except OttlaError as error:
                     self._member.report()
-                    self._check_patience(error, began_s)
+                    if isinstance(error, ACCESS_REFUSALS) and self._is_started.is_set():
+                        self._heartbeat_refused(error, accepted_s)
+                    else:
+                        self._check_patience(error, began_s)
                     if not backoff.failures:
                         _log.info(
                             HEARTBEAT_FAILED,
@@ -295,6 +313,8 @@ class GroupSession:
                 if response is None:
                     continue
                 backoff.succeeded()
+                accepted_s = time.monotonic()
+                self._fetcher.refusals.clear(_HEARTBEATS)
                 if self._member.answered(response):
                     self._target_changed.set()
                 if self._member.is_joined:
@@ -302,6 +322,15 @@ class GroupSession:
         finally:
             reconciling.cancel()
             await asyncio.wait((reconciling,))
+
+    def _heartbeat_refused(self, error: OttlaError, accepted_s: float) -> None:
+        """Report a refusal; raise if the member must give up its partitions."""
+        self._fetcher.note_refusal(_HEARTBEATS, error)
+        waited_ms = (time.monotonic() - accepted_s) * 1000
+        if self._member.is_joined and waited_ms > self._settings.request_timeout_ms:
+            raise FencedMemberEpochError(
+                f"no heartbeat was accepted for {waited_ms:.0f} ms: {error}"
+            )
 
     def _check_patience(self, error: OttlaError, began_s: float) -> None:
         """Raise ``error`` if there is no use, or no time, in waiting for it to pass."""
@@ -388,6 +417,8 @@ class GroupSession:
                 self._speak.set()
             if taken := self._member.to_take():
                 await self._take(taken)
+            else:
+                self._fetcher.refusals.clear(_OFFSETS)
 
     async def _revoke(self, partitions: Sequence[TopicPartition]) -> None:
         for partition in partitions:
@@ -419,7 +450,15 @@ class GroupSession:
     async def _take(self, partitions: Sequence[TopicPartition]) -> None:
         wanted = {partition: self._member.target[partition] for partition in partitions}
         self._metadata.want({partition.topic for partition in partitions})
-        committed = await self._committed_offsets(partitions)
+        try:
+            committed = await self._committed_offsets(partitions)
+        except ACCESS_REFUSALS as error:
+            # Retried with the target of that time, which may no longer have the refused topic.
+            self._fetcher.note_refusal(_OFFSETS, error)
+            await asyncio.sleep(self._settings.retry_backoff_max_ms / 1000)
+            self._target_changed.set()
+            return
+        self._fetcher.refusals.clear(_OFFSETS)
         target = self._member.target
         taken = [each for each, topic_id in wanted.items() if target.get(each) == topic_id]
         if not taken:

@@ -18,7 +18,7 @@ from typing import Final
 
 from ottla.client.backoff import Backoff
 from ottla.client.consumer.partition_reader import PartitionReader
-from ottla.client.errors import LogTruncatedError, NoOffsetError
+from ottla.client.errors import ACCESS_REFUSALS, LogTruncatedError, NoOffsetError
 from ottla.client.metadata import MetadataCache, patience_ms
 from ottla.client.offset_lookup import EARLIEST, LATEST, OffsetFound, OffsetLookup
 from ottla.client.settings import ConsumerSettings
@@ -39,6 +39,7 @@ class PositionFinder:
         metadata: refreshed when a leader does not answer.
         settings: policy and times.
         found: called when a reader has a position, or was blocked because there is none.
+        refused: called when a lookup lacked the login or the right; it is retried.
     """
 
     def __init__(
@@ -48,11 +49,13 @@ class PositionFinder:
         settings: ConsumerSettings,
         *,
         found: Callable[[PartitionReader], None],
+        refused: Callable[[TopicPartition, OttlaError], None],
     ) -> None:
         self._lookup = lookup
         self._metadata = metadata
         self._settings = settings
         self._found = found
+        self._refused = refused
         self._pending: dict[TopicPartition, PartitionReader] = {}
         self._begin: dict[TopicPartition, int] = {}
         self._lost: dict[TopicPartition, LogTruncatedError] = {}
@@ -126,7 +129,9 @@ class PositionFinder:
                 self._settle(reader, earliest[partition], latest[partition])
                 continue
             error = failures.get(partition) or more_failures[partition]
-            if self._is_hopeless(partition, error):
+            if isinstance(error, ACCESS_REFUSALS):
+                self._refused(partition, error)
+            elif self._is_hopeless(partition, error):
                 reader.block(error)
                 self._done(reader)
 

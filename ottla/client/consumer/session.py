@@ -91,7 +91,7 @@ class ConsumerSession:
             self.group.subscribe(subscription, listener)
         else:
             group = self._join(subscription, listener)
-            self.fetcher.spawn(group.start(), name="ottla-consumer-joins")
+            group.start_in_background()
 
     def coordinator_for(self, purpose: str) -> GroupCoordinator:
         """Return the group's coordinator; raise :exc:`InvalidRequestError` without a group."""

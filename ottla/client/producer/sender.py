@@ -29,7 +29,7 @@ from typing import Any, Final
 
 from ottla.client.backoff import backoff_delay_ms
 from ottla.client.connections import Connections
-from ottla.client.errors import AccessDeniedError, error_of_task
+from ottla.client.errors import error_of_task
 from ottla.client.metadata import MetadataCache
 from ottla.client.producer.accumulator import Accumulator
 from ottla.client.producer.delivery import ProducerBatch
@@ -261,9 +261,6 @@ class Sender:
             self._broker_failures[broker_id] = 0
         failures = self._broker_failures.get(broker_id, 0)
         self._broker_failures[broker_id] = failures + 1
-        if isinstance(reason, AccessDeniedError):
-            self.fail(reason)
-            return
         self._metadata.request_refresh()
         with self._accumulator.lock:
             queues = self._take_back(broker_id, stream, reason)

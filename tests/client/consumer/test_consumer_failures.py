@@ -255,13 +255,21 @@ async def test_assigned_partition_that_does_not_exist_is_reported(cluster: FakeC
             await consumer.getmany(timeout_ms=10_000)
 
 
-async def test_client_that_is_refused_gets_an_error_in_every_call(cluster: FakeCluster) -> None:
-    cluster.closed_with = grpc.StatusCode.UNAUTHENTICATED
+@pytest.mark.parametrize("status", ["UNAUTHENTICATED", "PERMISSION_DENIED"])
+async def test_refused_stream_is_raised_once_each_time_and_reading_continues(cluster, status):
     async with reading(cluster, "web") as consumer:
-        with pytest.raises(AccessDeniedError):
-            await consumer.getone()
-        with pytest.raises(AccessDeniedError):
-            consumer.seek(WEB_0, 0)
+        for offset in range(2):
+            cluster.closed_with = grpc.StatusCode[status]
+            cluster.break_fetch_streams()
+            with pytest.raises(AccessDeniedError):
+                await consumer.getone()
+            retried = cluster.calls["FetchStream"] + 2
+            await until(lambda: cluster.calls["FetchStream"] >= retried)  # noqa: B023
+            assert await consumer.getmany() == {}
+
+            cluster.closed_with = None
+            await fill(cluster, 1, start=offset)
+            assert (await consumer.getone()).offset == offset
 
 
 async def test_crash_inside_fails_the_consumer_with_its_cause(cluster: FakeCluster) -> None:

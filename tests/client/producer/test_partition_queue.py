@@ -18,6 +18,7 @@ from ottla.model.errors import (
     OttlaError,
     OutOfOrderSequenceError,
     RequestTimedOutError,
+    TopicAuthorizationError,
 )
 from ottla.model.ids import TopicPartition
 from ottla.record.batch import read_header
@@ -93,6 +94,27 @@ def desk() -> Desk:
     assert desk.send() == [0]
     desk.acknowledge(0)
     return desk
+
+
+def test_batches_without_the_right_to_write_use_up_one_epoch_at_most(desk):
+    desk.add(6)
+    while sent := desk.send():
+        for serial in sent:
+            desk.refuse(serial, TopicAuthorizationError)
+    desk.add()
+
+    assert desk.send() == [7]
+    assert desk.numbers(7) == (1, 0)
+
+
+def test_sequence_numbers_of_a_batch_that_may_be_in_the_log_are_not_reused(desk):
+    desk.add()
+    desk.lose(*desk.send())
+    desk.refuse(*desk.send(), TopicAuthorizationError)
+    desk.add()
+
+    assert desk.send() == [2]
+    assert desk.numbers(2) == (1, 0)
 
 
 def test_only_one_batch_is_in_flight_until_the_first_is_acknowledged() -> None:

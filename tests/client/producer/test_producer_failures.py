@@ -309,7 +309,7 @@ async def test_others_are_not_drawn_into_the_refusal_of_a_stream(cluster: FakeCl
     assert cluster.calls["ProduceStream"] <= 3
 
 
-async def test_client_that_is_not_let_in_fails_clearly_and_for_good(cluster: FakeCluster) -> None:
+async def test_refused_stream_fails_its_records_but_not_the_producer(cluster: FakeCluster) -> None:
     async with eager(cluster) as producer:
         await producer.send_and_wait("web", b"x")
         cluster.closed_with = grpc.StatusCode.PERMISSION_DENIED
@@ -318,9 +318,8 @@ async def test_client_that_is_not_let_in_fails_clearly_and_for_good(cluster: Fak
 
         with pytest.raises(AccessDeniedError):
             await handle
-        with pytest.raises(AccessDeniedError):
-            await producer.send("web", b"z")
         cluster.closed_with = None
+        assert (await producer.send_and_wait("web", b"z")).offset == 1
 
 
 async def test_stopping_is_bounded_by_the_delivery_timeout(cluster: FakeCluster) -> None:
