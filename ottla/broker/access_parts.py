@@ -41,13 +41,17 @@ def markers_for_clients(
 
 
 def know_callers(
-    calls: Calls, config: BrokerConfig, metadata: MetadataCache, quotas: QuotasService
+    calls: Calls,
+    config: BrokerConfig,
+    metadata: MetadataCache,
+    quotas: QuotasService,
+    tokens: TokenVerifier | None,
 ) -> None:
     """Have gRPC find out who calls, and bound the connections of each."""
     calls.connections = Connections(quotas, per_host_max=config.connections.connections_per_ip_max)
     calls.callers = Callers(
         _passwords(metadata),
-        _tokens(config),
+        tokens,
         checks_users=config.access.is_enforced or config.access.grpc_requires_user,
         requires_user=config.access.grpc_requires_user,
         session_max_ms=config.access.session_max_ms,
@@ -63,19 +67,22 @@ def for_grpc(services: Services) -> Services:
     )
 
 
-def sasl_of(config: BrokerConfig, metadata: MetadataCache) -> Sasl | None:
+def sasl_of(
+    config: BrokerConfig, metadata: MetadataCache, tokens: TokenVerifier | None
+) -> Sasl | None:
     """Return how clients of Kafka's protocol prove who they are, where listeners ask for that."""
     if not any(listener.has_sasl for listener in config.listeners.kafka):
         return None
     from ottla.security.sasl import mechanisms  # noqa: PLC0415 -- few brokers do
 
     return Sasl(
-        mechanisms(_passwords(metadata), _tokens(config), config.access.mechanisms),
+        mechanisms(_passwords(metadata), tokens, config.access.mechanisms),
         config.access.session_max_ms,
     )
 
 
-def _tokens(config: BrokerConfig) -> TokenVerifier | None:
+def tokens_of(config: BrokerConfig) -> TokenVerifier | None:
+    """Return what checks tokens; both protocols share it, and so the provider's keys."""
     if config.access.tokens is None:
         return None
     from ottla.security.tokens import TokenVerifier  # noqa: PLC0415 -- few brokers do

@@ -1,20 +1,20 @@
 """Who calls by gRPC: the name in a certificate, or a user that sends its password with each call.
 
 A password comes in the call's metadata as HTTP has it (``authorization: Basic ...``), which every
-gRPC client can send, and over TLS only by clients that care for it.
+gRPC client can send, and over TLS only by clients that care for it. The client id that quotas name
+is the metadata ``client-id-bin``, or else the first comment in the user agent.
 """
 
 from __future__ import annotations
 
 import base64
-import binascii
 import time
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from ottla.cluster.api.access import CLIENT_ID, Caller
-from ottla.model.errors import AuthenticationError
-from ottla.model.limits import ACCESS_DECISIONS_REMEMBERED_MAX
+from ottla.model.errors import AuthenticationError, AuthenticationUnavailableError
+from ottla.model.limits import ACCESS_DECISIONS_REMEMBERED_MAX, USER_NAME_CHARACTERS_MAX
 from ottla.runtime.logging import Event, emit
 from ottla.security.identity import ANONYMOUS
 from ottla.security.passwords import Passwords
@@ -28,6 +28,7 @@ LOGGED_IN: Final = Event("access.logged_in")
 """A client has proved who it is."""
 
 _AUTHORIZATION: Final = "authorization"
+_CLIENT_ID: Final = "client-id-bin"
 _USER_AGENT: Final = "user-agent"
 _BASIC: Final = "basic"
 _BEARER: Final = "bearer"
@@ -63,7 +64,7 @@ class Callers:
     ) -> None:
         """With ``requires_user`` a client that shows nothing is refused.
 
-        Without ``checks_users`` nothing depends on a user, and one that a client names is ignored.
+        Without ``checks_users`` only quotas depend on the user, and a failed login is anonymous.
         """
         self._checks_users = checks_users
         self._tokens = tokens
@@ -75,21 +76,24 @@ class Callers:
     async def caller_of(self, context: Context) -> Identified:
         """Return who makes a call.
 
-        Raises :exc:`AuthenticationError` if the password is wrong, or missing where one is needed.
+        Raises:
+            AuthenticationError: the password or token is wrong, or missing where one is needed.
+            AuthenticationUnavailableError: the token cannot be checked now.
         """
         host = host_of(context.peer())
-        authorization: str | bytes | None = None
-        for key, value in context.invocation_metadata() or ():
-            if key == _AUTHORIZATION and self._checks_users:
-                authorization = value
-            elif key == _USER_AGENT:
-                CLIENT_ID.set(_client_id(str(value)))
-        if authorization is not None:
-            user, proof_ends_s = await self._user(authorization)
-            ends_s = session_end_s(
-                time.time(), proof_ends_s=proof_ends_s, session_max_ms=self._session_max_ms
-            )
-            return Identified(self._noted(Caller(f"User:{user}", host)), ends_s)
+        metadata: dict[str, str | bytes] = dict(context.invocation_metadata() or ())
+        CLIENT_ID.set(_client_id(metadata))
+        if _AUTHORIZATION in metadata:
+            try:
+                user, proof_ends_s = await self._user(metadata[_AUTHORIZATION])
+            except (AuthenticationError, AuthenticationUnavailableError):
+                if self._checks_users:
+                    raise
+            else:
+                ends_s = session_end_s(
+                    time.time(), proof_ends_s=proof_ends_s, session_max_ms=self._session_max_ms
+                )
+                return Identified(self._noted(Caller(f"User:{user}", host)), ends_s)
         principal = _certified(context.auth_context())
         if principal == ANONYMOUS and self._requires_user:
             raise AuthenticationError(
@@ -111,6 +115,7 @@ class Callers:
         """Return who it is, and when that ends."""
         text = authorization if isinstance(authorization, str) else authorization.decode("latin-1")
         scheme, _, encoded = text.partition(" ")
+        encoded = encoded.strip()
         if scheme.lower() == _BEARER and self._tokens is not None:
             return await self._tokens.verify(encoded)
         if scheme.lower() != _BASIC:
@@ -119,15 +124,28 @@ class Callers:
                 "and its password (Basic)"
             )
         try:
-            user, _, password = base64.b64decode(encoded, validate=True).decode().partition(":")
-        except (binascii.Error, UnicodeDecodeError):
+            login = base64.b64decode(encoded, validate=True).decode()
+        except ValueError:
             raise AuthenticationError("the authorization of the call cannot be read") from None
-        self._passwords.check(user, password)
-        return user, None
+        # Both a name and a password may contain colons, so any colon may be the separator.
+        head = login[: USER_NAME_CHARACTERS_MAX + 1]
+        known = [
+            (login[:index], login[index + 1 :])
+            for index, character in enumerate(head)
+            if character == ":" and self._passwords.has_user(login[:index])
+        ]
+        if not known and not self._checks_users:
+            raise AuthenticationError("no such user")  # at once: no client gets this error
+        user, _, password = login.partition(":")
+        return self._passwords.first_match(known or [(user, password)]), None
 
 
-def _client_id(user_agent: str) -> str:
-    """Return what stands in the first brackets, where ``ottla.client`` puts its ``client_id``."""
+def _client_id(metadata: Mapping[str, str | bytes]) -> str:
+    if isinstance(given := metadata.get(_CLIENT_ID), bytes):
+        return given.decode(errors="replace")
+    user_agent = str(metadata.get(_USER_AGENT, ""))
+    if user_agent.startswith("grpc-"):
+        return ""  # the comment is gRPC's own, and names the platform
     return user_agent.partition("(")[2].partition(")")[0]
 
 

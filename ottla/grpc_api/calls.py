@@ -22,6 +22,7 @@ from ottla.metrics.instruments import Instruments
 from ottla.metrics.registry import OK
 from ottla.model.errors import (
     AuthenticationError,
+    AuthenticationUnavailableError,
     BrokerNotAvailableError,
     OttlaError,
     ThrottlingQuotaExceededError,
@@ -29,6 +30,7 @@ from ottla.model.errors import (
 from ottla.model.limits import GRPC_CALLS_MAX
 from ottla.runtime.broker_memory import BrokerMemory
 from ottla.runtime.logging import Event, Severity, emit
+from ottla.security.passwords import logged_reason
 
 AUTHENTICATION_FAILED: Final = Event("grpc.authentication_failed", Severity.WARNING)
 """A client did not prove who it is; ``reason`` says what was wrong."""
@@ -154,9 +156,9 @@ class Call:
         try:
             caller, self._session_ends_s = await self._calls.callers.caller_of(self._context)
             CALLER.set(caller)
-        except AuthenticationError as error:
-            host = host_of(self._context.peer())
-            emit(AUTHENTICATION_FAILED, about=(host, str(error)), client=host, reason=str(error))
+        except (AuthenticationError, AuthenticationUnavailableError) as error:
+            host, reason = host_of(self._context.peer()), logged_reason(error)
+            emit(AUTHENTICATION_FAILED, about=(host, reason), client=host, reason=reason)
             return error
         return None
 

@@ -33,6 +33,9 @@ Message = Any
 
 M = TypeVar("M")
 
+BARE_TOKEN_VERSION: Final = -1
+"""Stands for a ``SaslAuthenticate`` without header; see :mod:`ottla.kafka.security.sasl`."""
+
 
 class DisconnectError(OttlaError):
     """The connection must be closed: no response can have the error."""

@@ -1,7 +1,7 @@
 """Checks passwords against what the metadata log keeps of them, and makes what it keeps.
 
-The functions of SCRAM (RFC 5802) are :mod:`hashlib`'s; the exchange of messages is scramp's
-(:mod:`ottla.security.sasl`).
+Names and passwords are taken as their UTF-8 bytes, without normalization, as in Kafka. The messages
+of SCRAM (RFC 5802) are in :mod:`ottla.security.scram`.
 """
 
 from __future__ import annotations
@@ -10,10 +10,10 @@ import hashlib
 import hmac
 import secrets
 from collections import OrderedDict
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
-from ottla.model.errors import AuthenticationError
+from ottla.model.errors import AuthenticationError, OttlaError
 from ottla.model.users import ScramCredential, ScramMechanism, UserMechanism
 
 ITERATIONS: Final = 4096
@@ -24,8 +24,19 @@ _CHECKED_MAX: Final = 10_000
 
 Credentials = Mapping[UserMechanism, ScramCredential]
 
-WRONG: Final = "user or password is wrong"
-"""Does not say which, so that names cannot be tried out."""
+
+class WrongCredentialsError(AuthenticationError):
+    """A client does not learn what was wrong, so that it cannot find out which names exist."""
+
+    def __init__(self, cause: str) -> None:
+        """``cause`` is for the broker's log."""
+        super().__init__("user or password is wrong")
+        self.cause = cause
+
+
+def logged_reason(error: OttlaError) -> str:
+    """Return what the broker's log says about a failed login."""
+    return f"{error}: {error.cause}" if isinstance(error, WrongCredentialsError) else str(error)
 
 
 def credential_for(
@@ -59,46 +70,69 @@ class Passwords:
         """``credentials`` returns those that hold now."""
         self._credentials = credentials
         self._key = secrets.token_bytes(32)
+        self._decoy_keys = {
+            each: secrets.token_bytes(hashlib.new(each.digest).digest_size)
+            for each in ScramMechanism
+        }
         self._checked: OrderedDict[bytes, ScramCredential] = OrderedDict()
         """What was right before, because finding that out takes milliseconds: the password's
         fingerprint with a key of this process, and the credential that it was right for."""
 
     def check(self, user: str, password: str) -> None:
-        """Raise :exc:`AuthenticationError` unless it is the user's password."""
-        found = self.credential(user)
-        # Without such a user it takes as long, so that the time does not reveal which names exist.
-        mechanism, credential = found or (
-            ScramMechanism.SHA_256,
-            self.decoy(user, ScramMechanism.SHA_256),
-        )
-        fingerprint = hmac.digest(self._key, f"{user}\0{password}".encode(), "sha256")
-        if self._checked.get(fingerprint) == credential:
-            return
-        salted = _salted(password, mechanism, credential.salt, credential.iterations)
-        expected = credential_of_salted(
-            salted, mechanism, credential.salt, credential.iterations
-        ).stored_key
-        if not hmac.compare_digest(expected, credential.stored_key):
-            raise AuthenticationError(WRONG)
-        if len(self._checked) >= _CHECKED_MAX:
-            self._checked.popitem(last=False)
-        self._checked[fingerprint] = credential
+        """Raise :exc:`WrongCredentialsError` unless it is a password of the user."""
+        self.first_match([(user, password)])
+
+    def first_match(self, logins: Sequence[tuple[str, str]]) -> str:
+        """Return the user of the first pair of user and password that is right.
+
+        A user may have another password for each mechanism, and either counts. Raises
+        :exc:`WrongCredentialsError`.
+        """
+        attempts = [
+            (user, password, mechanism, self.credential_or_decoy(user, mechanism))
+            for user, password in logins
+            for mechanism in ScramMechanism
+        ]
+        for user, password, _, credential in attempts:
+            if self._checked.get(self._fingerprint(user, password)) == credential:
+                return user
+        for user, password, mechanism, credential in attempts:
+            salt, iterations = credential.salt, credential.iterations
+            salted = _salted(password, mechanism, salt, iterations)
+            expected = credential_of_salted(salted, mechanism, salt, iterations).stored_key
+            if hmac.compare_digest(expected, credential.stored_key):
+                if len(self._checked) >= _CHECKED_MAX:
+                    self._checked.popitem(last=False)
+                self._checked[self._fingerprint(user, password)] = credential
+                return user
+        raise WrongCredentialsError(self.why_wrong(logins[0][0]))
+
+    def has_user(self, user: str) -> bool:
+        """Whether the user has a password."""
+        credentials = self._credentials()
+        return any(UserMechanism(user, each) in credentials for each in ScramMechanism)
+
+    def why_wrong(self, user: str, mechanism: ScramMechanism | None = None) -> str:
+        """Return why a login failed. An unknown name is left out: it may be a misplaced secret."""
+        if not self.has_user(user):
+            return "no such user"
+        if mechanism is not None and UserMechanism(user, mechanism) not in self._credentials():
+            return f"user {user!r} has no {mechanism.title} credential"
+        return f"wrong password for user {user!r}"
+
+    def credential_or_decoy(self, user: str, mechanism: ScramMechanism) -> ScramCredential:
+        """Return what to check a password with; an unknown user's check takes as long."""
+        found = self._credentials().get(UserMechanism(user, mechanism))
+        return self.decoy(user, mechanism) if found is None else found
 
     def decoy(self, user: str, mechanism: ScramMechanism) -> ScramCredential:
         """Return a credential that no password fits, with the same salt whenever it is wanted."""
-        salt = hmac.digest(self._key, user.encode(), "sha256")[:_SALT_BYTES]
-        key = secrets.token_bytes(hashlib.new(mechanism.digest).digest_size)
+        salt = hmac.digest(self._key, f"{mechanism.title} {user}".encode(), "sha256")[:_SALT_BYTES]
+        key = self._decoy_keys[mechanism]
         return ScramCredential(salt, key, key, ITERATIONS)
 
-    def credential(
-        self, user: str, mechanism: ScramMechanism | None = None
-    ) -> tuple[ScramMechanism, ScramCredential] | None:
-        """Return how a user proves its password, by one mechanism or by any."""
-        credentials = self._credentials()
-        for each in ScramMechanism if mechanism is None else (mechanism,):
-            if (credential := credentials.get(UserMechanism(user, each))) is not None:
-                return each, credential
-        return None
+    def _fingerprint(self, user: str, password: str) -> bytes:
+        return hmac.digest(self._key, f"{user}\0{password}".encode(), "sha256")
 
 
 def _salted(password: str, mechanism: ScramMechanism, salt: bytes, iterations: int) -> bytes:

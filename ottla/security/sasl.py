@@ -4,29 +4,29 @@
 
     mechanism ──► exchange ──step()──► answer ──► … ──► user
 
-There is an :class:`~ottla.security.session.Exchange` for each attempt. For whatever is wrong with a
-user or its password it raises :exc:`AuthenticationError`, always with the same words.
+There is an :class:`~ottla.security.session.Exchange` for each attempt. It raises
+:exc:`AuthenticationError`, with the same words for an unknown user as for a wrong password.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Collection
-from typing import Final
-
-from scramp import ScramException
-from scramp import ScramMechanism as Scram
+from typing import TYPE_CHECKING, Final
 
 from ottla.model.errors import AuthenticationError
-from ottla.model.users import ScramCredential, ScramMechanism
-from ottla.security.passwords import WRONG, Passwords
+from ottla.model.users import ScramMechanism
+from ottla.security.passwords import Passwords
+from ottla.security.scram import ACTS_FOR_ANOTHER, ScramExchange
 from ottla.security.session import Mechanisms
-from ottla.security.tokens import TokenVerifier
+
+if TYPE_CHECKING:
+    from ottla.security.tokens import TokenVerifier
 
 PLAIN: Final = "PLAIN"
 OAUTHBEARER: Final = "OAUTHBEARER"
 
-_BEARER: Final = re.compile(rb"\x01auth=[Bb]earer ([A-Za-z0-9._~+/=-]+)\x01")
+_BEARER: Final = re.compile(rb"\x01auth=(?i:bearer) +([A-Za-z0-9._~+/=-]+)\x01")
 
 
 class PlainExchange:
@@ -45,55 +45,10 @@ class PlainExchange:
         except ValueError:
             raise AuthenticationError("the message of PLAIN cannot be read") from None
         if identity not in ("", user):
-            raise AuthenticationError("a client cannot act for another user; leave authzid empty")
+            raise AuthenticationError(ACTS_FOR_ANOTHER)
         self._passwords.check(user, password)
         self.user = user
         return b""
-
-
-class ScramExchange:
-    """A user that proves its password without sending it (RFC 5802), as scramp does it."""
-
-    ends_s: float | None = None
-    failure: AuthenticationError | None = None
-
-    def __init__(self, passwords: Passwords, mechanism: ScramMechanism) -> None:
-        self._passwords = passwords
-        self._mechanism = mechanism
-        self._server = Scram(mechanism.title).make_server(self._credential)
-        self._claimed = ""
-        """Who the client says that it is."""
-        self._is_known = True
-        self._has_begun = False
-        self.user: str | None = None
-
-    async def step(self, message: bytes) -> bytes:
-        try:
-            text = message.decode()
-            if not self._has_begun:
-                self._has_begun = True
-                self._server.set_client_first(text)
-                return str(self._server.get_server_first()).encode()
-            self._server.set_client_final(text)
-            answer = str(self._server.get_server_final()).encode()
-        except (ScramException, UnicodeDecodeError):
-            raise AuthenticationError(WRONG) from None
-        if not self._is_known:
-            raise AuthenticationError(WRONG)
-        self.user = self._claimed
-        return answer
-
-    def _credential(self, user: str) -> tuple[bytes, bytes, bytes, int]:
-        self._claimed = user
-        found = self._passwords.credential(user, self._mechanism)
-        credential: ScramCredential
-        if found is None:
-            # The exchange goes on as if there were such a user, and fails at its end.
-            self._is_known = False
-            credential = self._passwords.decoy(user, self._mechanism)
-        else:
-            credential = found[1]
-        return credential
 
 
 class BearerExchange:

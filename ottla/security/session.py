@@ -26,7 +26,8 @@ class Exchange(Protocol):
     async def step(self, message: bytes) -> bytes:
         """Take a message of the client and return the answer.
 
-        Raises :exc:`~ottla.model.errors.AuthenticationError` for what proves nothing.
+        Raises :exc:`~ottla.model.errors.AuthenticationError` for what proves nothing, and
+        :exc:`~ottla.model.errors.AuthenticationUnavailableError` if that cannot be decided now.
         """
 
 
@@ -55,7 +56,15 @@ def session_end_s(
 class SaslSession:
     """The proof of one connection."""
 
-    __slots__ = ("ends_s", "exchange", "has_failed", "mechanisms", "principal", "session_max_ms")
+    __slots__ = (
+        "ends_s",
+        "exchange",
+        "expects_bare_token",
+        "has_failed",
+        "mechanisms",
+        "principal",
+        "session_max_ms",
+    )
 
     def __init__(self, sasl: Sasl) -> None:
         self.mechanisms, self.session_max_ms = sasl
@@ -65,5 +74,7 @@ class SaslSession:
         """When the client has to prove it again, since 1970; ``None``: never."""
         self.exchange: Exchange | None = None
         """The attempt under way."""
+        self.expects_bare_token = False
+        """The attempt began with ``SaslHandshake`` version 0: its messages have no headers."""
         self.has_failed = False
         """An attempt has failed: the connection is to be closed."""

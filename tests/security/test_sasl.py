@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import hashlib
+
 import pytest
 from scramp import ScramClient
 
 from ottla.model.errors import AuthenticationError
 from ottla.model.users import ScramMechanism, UserMechanism
-from ottla.security.passwords import Passwords, credential_for
+from ottla.security.passwords import Passwords, credential_for, credential_of_salted, logged_reason
 from ottla.security.sasl import mechanisms
 from ottla.security.session import session_end_s
+from tests.security.scram_client import scram_login
 
 NAMES = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 
@@ -110,3 +113,80 @@ def test_only_enabled_mechanisms_are_offered_and_tokens_need_a_provider():
 )
 def test_session_expires_with_the_earlier_of_its_limits(proof_ends_s, session_max_ms, expected):
     assert session_end_s(100, proof_ends_s=proof_ends_s, session_max_ms=session_max_ms) == expected
+
+
+async def by_scram(users, user="ann", password="first", **variant):
+    exchange = users.mechanisms["SCRAM-SHA-256"]()
+    await scram_login(exchange.step, user, password, **variant)
+    return exchange.user
+
+
+@pytest.mark.parametrize(
+    "variant",
+    [
+        {"header": "n,a=ann,"},
+        {"header": "n,a=ann,", "final_header": "n,,"},
+        {"header": "y,,"},
+        {"extensions": ",trace=1"},
+        {"final_nonce": "{client}{both}"},
+    ],
+)
+async def test_scram_variant_of_a_real_client_needs_the_right_password(variant):
+    users = Users()
+
+    assert await by_scram(users, **variant) == "ann"
+    with pytest.raises(AuthenticationError, match="password is wrong"):
+        await by_scram(users, password="guess", **variant)
+
+
+@pytest.mark.parametrize(
+    ("variant", "reason"),
+    [
+        ({"header": "n,a=bob,"}, "another user"),
+        ({"header": "p=tls-unique,,"}, "channel binding"),
+        ({"header": "x,,"}, "malformed"),
+        ({"final_header": "y,,"}, "another header"),
+        ({"extensions": ",tokenauth=true"}, "delegation tokens"),
+        ({"final_nonce": "{client}"}, "nonce"),
+        ({"final_nonce": "other{both}"}, "nonce"),
+        ({"final_nonce": "{both}{client}"}, "nonce"),
+    ],
+)
+async def test_scram_message_that_is_rejected_has_a_reason_of_its_own(variant, reason):
+    with pytest.raises(AuthenticationError, match=reason):
+        await by_scram(Users(), **variant)
+
+
+async def test_scram_accepts_a_short_salt():
+    users, kind = Users(), ScramMechanism.SHA_256
+    salted = hashlib.pbkdf2_hmac("sha256", b"first", b"s", 4096)
+    users.credentials[UserMechanism("ann", kind)] = credential_of_salted(salted, kind, b"s", 4096)
+
+    assert await by_scram(users) == "ann"
+
+
+@pytest.mark.parametrize(
+    ("user", "cause"),
+    [
+        ("eve", "no such user"),
+        ("bob", "wrong password for user 'bob'"),
+        ("ann", "user 'ann' has no SCRAM-SHA-256 credential"),
+    ],
+)
+async def test_only_the_log_tells_why_a_password_was_rejected(user, cause):
+    users = Users()
+    users.set_password("ann", "first", kinds=[ScramMechanism.SHA_512])
+
+    with pytest.raises(AuthenticationError) as raised:
+        await by_scram(users, user)
+
+    assert str(raised.value) == "user or password is wrong"
+    assert logged_reason(raised.value) == f"user or password is wrong: {cause}"
+
+
+async def test_plain_accepts_the_password_of_either_scram_mechanism():
+    users, kind = Users(), ScramMechanism.SHA_512
+    users.credentials[UserMechanism("ann", kind)] = credential_for("second", kind)
+
+    for password in ("first", "second", "first", "second"):
+        assert await users.log_in("PLAIN", "ann", password) == "ann"

@@ -9,6 +9,8 @@ No size is trusted. The first eight bytes of a request say how large it is, whic
 version; with these the size is refused or accepted before anything is allocated, and even then the
 buffer grows only as bytes come. Only a connection that has sent large requests before gets the
 memory for the next one at once.
+
+During a login by ``SaslHandshake`` version 0, frames are bare tokens: a size and the bytes.
 """
 
 from __future__ import annotations
@@ -19,14 +21,17 @@ from typing import Final
 
 import msgspec
 
-from ottla.kafka.handling import DisconnectError
+from ottla.kafka.handling import BARE_TOKEN_VERSION, DisconnectError
 from ottla.model.limits import (
     KAFKA_FRAME_GROWTH,
     KAFKA_RECEIVE_BYTES,
     KAFKA_TRUSTED_REQUEST_BYTES_MAX,
+    KAFKA_UNKNOWN_CLIENT_BYTES_MAX,
 )
 from ottla.runtime.memory import unfilled
 from ottla.runtime.request_memory import Claim
+from ottla.security.session import SaslSession
+from ottla.wire.api_keys import ApiKey
 
 SIZE_BYTES: Final = 4
 START_BYTES: Final = 8
@@ -34,6 +39,8 @@ START_BYTES: Final = 8
 _START: Final = Struct(">ihh")
 _FRAME_BYTES_MIN: Final = 8
 """Kind, version and correlation id."""
+
+_BARE_TOKEN: Final = (int(ApiKey.SASL_AUTHENTICATE), BARE_TOKEN_VERSION)
 
 _CAPACITY_MIN: Final = 2_048
 
@@ -70,6 +77,7 @@ class FrameReader:
         "_check_size",
         "_claim",
         "_filled",
+        "_sasl",
         "_shared",
         "_size",
         "_start",
@@ -78,13 +86,20 @@ class FrameReader:
     )
 
     def __init__(
-        self, shared: memoryview, claim: Claim, *, bytes_max: int, check_size: CheckSize
+        self,
+        shared: memoryview,
+        claim: Claim,
+        *,
+        bytes_max: int,
+        check_size: CheckSize,
+        sasl: SaslSession | None = None,
     ) -> None:
         """``shared`` is used by other readers between two calls."""
         self._shared = shared
         self._claim = claim
         self._bytes_max = bytes_max
         self._check_size = check_size
+        self._sasl = sasl
         self._start = b""
         """The first bytes of a request, if there are too few to know its size."""
         self._size = 0
@@ -150,6 +165,8 @@ class FrameReader:
             view = memoryview(self._start + view[:end])
             end = len(view)
             self._start = b""
+        if self._sasl is not None and self._sasl.expects_bare_token:
+            return self._cut_token(view[:end])
         while end - position >= START_BYTES:
             size, api_key, api_version = _START.unpack_from(view, position)
             if not _FRAME_BYTES_MIN <= size <= self._bytes_max:
@@ -164,6 +181,24 @@ class FrameReader:
             self.frames.append(Frame(api_key, api_version, content, size))
         if position < end:
             self._start = bytes(view[position:end])
+        return True
+
+    def _cut_token(self, received: memoryview) -> bool:
+        """Take or begin one bare token; the client awaits its response before it sends more."""
+        if len(received) < SIZE_BYTES:
+            self._start = bytes(received)
+            return True
+        size, token = int.from_bytes(received[:SIZE_BYTES]), received[SIZE_BYTES:]
+        if size > KAFKA_UNKNOWN_CLIENT_BYTES_MAX:
+            raise DisconnectError(
+                f"a SASL token of {size} bytes is larger than {KAFKA_UNKNOWN_CLIENT_BYTES_MAX}"
+            )
+        if len(token) > size:
+            raise DisconnectError("the client sent more before its SASL token had a response")
+        if len(token) < size:
+            return self._begin(size, _BARE_TOKEN, token)
+        self._claim.add(size)
+        self.frames.append(Frame(*_BARE_TOKEN, memoryview(token.tobytes()), size))
         return True
 
     def _begin(self, size: int, api: tuple[int, int], begun: memoryview) -> bool:

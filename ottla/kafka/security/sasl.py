@@ -2,6 +2,13 @@
 
 The state of a connection is in its :class:`~ottla.security.session.SaslSession`. Before the client
 is known nothing else is served but ``ApiVersions``: see :func:`check_session`.
+
+After version 0 of the handshake, both sides send the mechanism's messages as *bare tokens*: a size
+and the bytes. Each is handled as a ``SaslAuthenticate`` of the version :data:`BARE_TOKEN_VERSION`.
+A bare token has no error code, so a failure closes the connection.
+
+A login that cannot be checked now closes the connection in all versions: clients retry after that,
+whereas many give up after an error code.
 """
 
 from __future__ import annotations
@@ -9,14 +16,16 @@ from __future__ import annotations
 import time
 from typing import Final
 
-from ottla.kafka.handling import Api, DisconnectError, RequestContext
+from ottla.kafka.handling import BARE_TOKEN_VERSION, Api, DisconnectError, RequestContext
 from ottla.model.errors import (
     AuthenticationError,
+    AuthenticationUnavailableError,
     IllegalSaslStateError,
     OttlaError,
     UnsupportedMechanismError,
 )
 from ottla.runtime.logging import Event, Severity, emit
+from ottla.security.passwords import logged_reason
 from ottla.security.session import SaslSession, session_end_s
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.sasl_authenticate import (
@@ -51,7 +60,7 @@ def check_session(session: SaslSession, api_key: int) -> None:
 
 
 class SaslHandshakeHandler:
-    api = Api(ApiKey.SASL_HANDSHAKE, 1, 1)
+    api = Api(ApiKey.SASL_HANDSHAKE, 0, 1)
 
     async def __call__(
         self, context: RequestContext, request: SaslHandshakeRequest
@@ -65,6 +74,9 @@ class SaslHandshakeHandler:
                 "listener with SASL, or security.protocol=PLAINTEXT or SSL",
             )
             return SaslHandshakeResponse(error_code=IllegalSaslStateError.code)
+        if context.api_version == 0 and session.principal is not None:
+            _failed(context, "logging in again on a connection needs SaslHandshake version 1")
+            return SaslHandshakeResponse(error_code=IllegalSaslStateError.code)
         begin = session.mechanisms.get(request.mechanism)
         if begin is None:
             _failed(context, f"mechanism {request.mechanism[:50]!r} is not served")
@@ -73,6 +85,7 @@ class SaslHandshakeHandler:
                 error_code=UnsupportedMechanismError.code, mechanisms=list(session.mechanisms)
             )
         session.exchange = begin()
+        session.expects_bare_token = context.api_version == 0
         return SaslHandshakeResponse(mechanisms=list(session.mechanisms))
 
 
@@ -86,7 +99,7 @@ class SaslAuthenticateHandler:
         session = context.connection.sasl
         if session is None or session.exchange is None:
             error = IllegalSaslStateError("SaslHandshake comes first, on a listener with SASL")
-            return _refused(error)
+            return _refused(context, error)
         try:
             answer = await session.exchange.step(bytes(request.auth_bytes))
             if session.exchange.failure is not None:
@@ -100,10 +113,12 @@ class SaslAuthenticateHandler:
                     listener=context.connection.listener,
                     client=context.connection.client,
                 )
+        except AuthenticationUnavailableError as error:
+            raise DisconnectError(str(error)) from None
         except AuthenticationError as error:
             session.has_failed = True
-            _failed(context, str(error))
-            return _refused(error)
+            _failed(context, logged_reason(error))
+            return _refused(context, error)
         return SaslAuthenticateResponse(
             auth_bytes=answer,
             session_lifetime_ms=(
@@ -123,6 +138,7 @@ class SaslAuthenticateHandler:
             session_max_ms=session.session_max_ms,
         )
         session.exchange = None
+        session.expects_bare_token = False
 
 
 def _failed(context: RequestContext, reason: str) -> None:
@@ -136,5 +152,7 @@ def _failed(context: RequestContext, reason: str) -> None:
     )
 
 
-def _refused(error: OttlaError) -> SaslAuthenticateResponse:
+def _refused(context: RequestContext, error: OttlaError) -> SaslAuthenticateResponse:
+    if context.api_version == BARE_TOKEN_VERSION:
+        raise DisconnectError(str(error))
     return SaslAuthenticateResponse(error_code=error.code, error_message=str(error))

@@ -11,6 +11,7 @@ from ottla.kafka.handling import DisconnectError
 from ottla.kafka.network.framing import FrameReader
 from ottla.model.limits import KAFKA_RECEIVE_BYTES
 from ottla.runtime.request_memory import RequestMemory
+from ottla.security.session import Sasl, SaslSession
 
 BYTES_MAX = 10 << 20
 
@@ -24,7 +25,7 @@ def frame(size: int, *, api_key: int = 0, seed: int = 0) -> bytes:
 class Receiving:
     """A reader that is given bytes as a socket gives them."""
 
-    def __init__(self, memory: RequestMemory | None = None) -> None:
+    def __init__(self, memory: RequestMemory | None = None, sasl=None) -> None:
         self.memory = memory or RequestMemory(None)
         self.resumed = False
         self.checked: list[tuple[int, int, int]] = []
@@ -34,6 +35,7 @@ class Receiving:
             self.claim,
             bytes_max=BYTES_MAX,
             check_size=lambda *requested: self.checked.append(requested),
+            sasl=sasl,
         )
 
     def _resume(self) -> None:
@@ -173,3 +175,25 @@ def test_request_waits_for_memory_and_goes_on_when_there_is_some() -> None:
     assert receiving.resumed
     assert receiving.feed(content[KAFKA_RECEIVE_BYTES:])
     assert receiving.taken() == [content[4:]]
+
+
+def receiving_tokens():
+    session = SaslSession(Sasl({}))
+    session.expects_bare_token = True
+    return Receiving(sasl=session)
+
+
+@pytest.mark.parametrize("at_most", [1, 3, 5, KAFKA_RECEIVE_BYTES])
+def test_bare_tokens_of_any_size_are_received_whole(at_most):
+    receiving = receiving_tokens()
+
+    for token in (b"", b"\x01", b"\0a\0b", bytes(range(256)) * 10):
+        receiving.feed(len(token).to_bytes(4) + token, at_most=at_most)
+        assert receiving.taken() == [token]
+        assert not receiving.reader.is_within_a_request
+
+
+@pytest.mark.parametrize("content", [b"\0\1\0\1", b"\xff\xff\xff\xff", b"\0\0\0\1ab"])
+def test_bare_token_that_is_too_large_or_followed_by_more_is_rejected(content):
+    with pytest.raises(DisconnectError, match="SASL token"):
+        receiving_tokens().feed(content)
