@@ -32,48 +32,41 @@ class ConfigsServicer(configs_pb2_grpc.ConfigsServicer):
         self, request: configs_pb2.DescribeConfigsRequest, context: Context
     ) -> configs_pb2.DescribeConfigsResponse:
         async with self._calls.call("DescribeConfigs", context):
-            return await self._describe(request)
+            results = self._configs.describe_configs(
+                [
+                    (_resource(requested.resource), list(requested.keys))
+                    for requested in request.resources
+                ]
+            )
+            response = configs_pb2.DescribeConfigsResponse()
+            for requested, result in zip(request.resources, results, strict=True):
+                answer = response.resources.add(resource=requested.resource)
+                if isinstance(result, OttlaError):
+                    answer.error.CopyFrom(to_message(result))
+                else:
+                    answer.entries.extend(map(_entry, result))
+            return response
 
     async def AlterConfigs(
         self, request: configs_pb2.AlterConfigsRequest, context: Context
     ) -> configs_pb2.AlterConfigsResponse:
         async with self._calls.call("AlterConfigs", context):
-            return await self._alter(request)
-
-    async def _describe(
-        self, request: configs_pb2.DescribeConfigsRequest
-    ) -> configs_pb2.DescribeConfigsResponse:
-        results = self._configs.describe_configs(
-            [
-                (_resource(requested.resource), list(requested.keys))
-                for requested in request.resources
-            ]
-        )
-        response = configs_pb2.DescribeConfigsResponse()
-        for requested, result in zip(request.resources, results, strict=True):
-            answer = response.resources.add(resource=requested.resource)
-            if isinstance(result, OttlaError):
-                answer.error.CopyFrom(to_message(result))
-            else:
-                answer.entries.extend(map(_entry, result))
-        return response
-
-    async def _alter(
-        self, request: configs_pb2.AlterConfigsRequest
-    ) -> configs_pb2.AlterConfigsResponse:
-        results = await self._configs.alter_configs(
-            [
-                (_resource(requested.resource), [_change(change) for change in requested.changes])
-                for requested in request.resources
-            ],
-            validate_only=request.validate_only,
-        )
-        response = configs_pb2.AlterConfigsResponse()
-        for requested, result in zip(request.resources, results, strict=True):
-            answer = response.resources.add(resource=requested.resource)
-            if result is not None:
-                answer.error.CopyFrom(to_message(result))
-        return response
+            results = await self._configs.alter_configs(
+                [
+                    (
+                        _resource(requested.resource),
+                        [_change(change) for change in requested.changes],
+                    )
+                    for requested in request.resources
+                ],
+                validate_only=request.validate_only,
+            )
+            response = configs_pb2.AlterConfigsResponse()
+            for requested, result in zip(request.resources, results, strict=True):
+                answer = response.resources.add(resource=requested.resource)
+                if result is not None:
+                    answer.error.CopyFrom(to_message(result))
+            return response
 
 
 def _resource(resource: configs_pb2.ConfigResource) -> ConfigResource:

@@ -63,7 +63,8 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
         self, request: groups_pb2.FindCoordinatorRequest, context: Context
     ) -> groups_pb2.FindCoordinatorResponse:
         async with self._calls.call("FindCoordinator", context):
-            return await self._find_coordinator(request)
+            broker_id = await self._groups.coordinator_of(request.group_id)
+            return coordinator_response(self._cluster.image, broker_id, self._listener)
 
     async def Heartbeat(
         self, request: groups_pb2.GroupHeartbeatRequest, context: Context
@@ -75,25 +76,103 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
         self, request: groups_pb2.CommitOffsetsRequest, context: Context
     ) -> groups_pb2.CommitOffsetsResponse:
         async with self._calls.call("CommitOffsets", context):
-            return await self._commit_offsets(request)
+            _check_count(len(request.partitions))
+            results = await self._groups.submit(
+                CommitOffsets(
+                    group_id=request.group_id,
+                    member_id=request.member_id,
+                    generation_or_member_epoch=request.member_epoch if request.member_id else -1,
+                    offsets=[
+                        OffsetToCommit(
+                            topic_partition=TopicPartition(one.topic, one.partition),
+                            offset=Offset(one.offset),
+                            leader_epoch=LeaderEpoch(one.leader_epoch)
+                            if one.HasField("leader_epoch")
+                            else NO_LEADER_EPOCH,
+                            metadata=one.metadata,
+                        )
+                        for one in request.partitions
+                    ],
+                    transaction=_transaction_in(request),
+                )
+            )
+            response = groups_pb2.CommitOffsetsResponse()
+            for requested, error in zip(request.partitions, results, strict=True):
+                answer = response.partitions.add(
+                    topic=requested.topic, partition=requested.partition
+                )
+                if error is not None:
+                    answer.error.CopyFrom(to_message(error))
+            return response
 
     async def FetchOffsets(
         self, request: groups_pb2.FetchOffsetsRequest, context: Context
     ) -> groups_pb2.FetchOffsetsResponse:
         async with self._calls.call("FetchOffsets", context):
-            return await self._fetch_offsets(request)
+            _check_count(len(request.partitions))
+            committed = await self._groups.submit(
+                FetchOffsets(
+                    group_id=request.group_id,
+                    partitions=[
+                        TopicPartition(one.topic, one.partition) for one in request.partitions
+                    ]
+                    or None,
+                    require_stable=request.require_stable,
+                )
+            )
+            response = groups_pb2.FetchOffsetsResponse()
+            for one in committed:
+                answer = response.partitions.add(
+                    topic=one.topic_partition.topic,
+                    partition=one.topic_partition.partition,
+                    offset=one.offset,
+                    metadata=one.metadata,
+                    commit_timestamp_ms=one.commit_timestamp_ms,
+                )
+                if one.leader_epoch != NO_LEADER_EPOCH:
+                    answer.leader_epoch = one.leader_epoch
+                if one.error is not None:
+                    answer.error.CopyFrom(to_message(one.error))
+            return response
 
     async def DeleteOffsets(
         self, request: groups_pb2.DeleteOffsetsRequest, context: Context
     ) -> groups_pb2.DeleteOffsetsResponse:
         async with self._calls.call("DeleteOffsets", context):
-            return await self._delete_offsets(request)
+            _check_count(len(request.partitions))
+            results: Sequence[OttlaError | None] = await self._groups.submit(
+                DeleteOffsets(
+                    group_id=request.group_id,
+                    partitions=[
+                        TopicPartition(one.topic, one.partition) for one in request.partitions
+                    ],
+                )
+            )
+            response = groups_pb2.DeleteOffsetsResponse()
+            for requested, error in zip(request.partitions, results, strict=True):
+                answer = response.partitions.add(
+                    topic=requested.topic, partition=requested.partition
+                )
+                if error is not None:
+                    answer.error.CopyFrom(to_message(error))
+            return response
 
     async def ListGroups(
         self, request: groups_pb2.ListGroupsRequest, context: Context
     ) -> groups_pb2.ListGroupsResponse:
         async with self._calls.call("ListGroups", context):
-            return await self._list_groups(request)
+            listings = await self._groups.list_groups(
+                ListGroups(states=tuple(request.states), types=tuple(request.types))
+            )
+            response = groups_pb2.ListGroupsResponse()
+            for one in listings:
+                response.groups.add(
+                    group_id=one.group_id,
+                    type=one.group_type.value,
+                    state=one.state,
+                    protocol_type=one.protocol_type,
+                )
+            return response
 
     async def DescribeGroup(
         self, request: groups_pb2.DescribeGroupRequest, context: Context
@@ -107,12 +186,6 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
         async with self._calls.call("DeleteGroup", context):
             await self._groups.submit(DeleteGroup(group_id=request.group_id))
             return groups_pb2.DeleteGroupResponse()
-
-    async def _find_coordinator(
-        self, request: groups_pb2.FindCoordinatorRequest
-    ) -> groups_pb2.FindCoordinatorResponse:
-        broker_id = await self._groups.coordinator_of(request.group_id)
-        return coordinator_response(self._cluster.image, broker_id, self._listener)
 
     async def _heartbeat(
         self, request: groups_pb2.GroupHeartbeatRequest, host: str, call: Call
@@ -147,96 +220,6 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
                 response.assignment.topics.add(
                     topic_id=topic_id.bytes, partitions=partitions, topic=names.get(topic_id, "")
                 )
-        return response
-
-    async def _commit_offsets(
-        self, request: groups_pb2.CommitOffsetsRequest
-    ) -> groups_pb2.CommitOffsetsResponse:
-        _check_count(len(request.partitions))
-        results = await self._groups.submit(
-            CommitOffsets(
-                group_id=request.group_id,
-                member_id=request.member_id,
-                generation_or_member_epoch=request.member_epoch if request.member_id else -1,
-                offsets=[
-                    OffsetToCommit(
-                        topic_partition=TopicPartition(one.topic, one.partition),
-                        offset=Offset(one.offset),
-                        leader_epoch=LeaderEpoch(one.leader_epoch)
-                        if one.HasField("leader_epoch")
-                        else NO_LEADER_EPOCH,
-                        metadata=one.metadata,
-                    )
-                    for one in request.partitions
-                ],
-                transaction=_transaction_in(request),
-            )
-        )
-        response = groups_pb2.CommitOffsetsResponse()
-        for requested, error in zip(request.partitions, results, strict=True):
-            answer = response.partitions.add(topic=requested.topic, partition=requested.partition)
-            if error is not None:
-                answer.error.CopyFrom(to_message(error))
-        return response
-
-    async def _fetch_offsets(
-        self, request: groups_pb2.FetchOffsetsRequest
-    ) -> groups_pb2.FetchOffsetsResponse:
-        _check_count(len(request.partitions))
-        committed = await self._groups.submit(
-            FetchOffsets(
-                group_id=request.group_id,
-                partitions=[TopicPartition(one.topic, one.partition) for one in request.partitions]
-                or None,
-                require_stable=request.require_stable,
-            )
-        )
-        response = groups_pb2.FetchOffsetsResponse()
-        for one in committed:
-            answer = response.partitions.add(
-                topic=one.topic_partition.topic,
-                partition=one.topic_partition.partition,
-                offset=one.offset,
-                metadata=one.metadata,
-                commit_timestamp_ms=one.commit_timestamp_ms,
-            )
-            if one.leader_epoch != NO_LEADER_EPOCH:
-                answer.leader_epoch = one.leader_epoch
-            if one.error is not None:
-                answer.error.CopyFrom(to_message(one.error))
-        return response
-
-    async def _delete_offsets(
-        self, request: groups_pb2.DeleteOffsetsRequest
-    ) -> groups_pb2.DeleteOffsetsResponse:
-        _check_count(len(request.partitions))
-        results: Sequence[OttlaError | None] = await self._groups.submit(
-            DeleteOffsets(
-                group_id=request.group_id,
-                partitions=[TopicPartition(one.topic, one.partition) for one in request.partitions],
-            )
-        )
-        response = groups_pb2.DeleteOffsetsResponse()
-        for requested, error in zip(request.partitions, results, strict=True):
-            answer = response.partitions.add(topic=requested.topic, partition=requested.partition)
-            if error is not None:
-                answer.error.CopyFrom(to_message(error))
-        return response
-
-    async def _list_groups(
-        self, request: groups_pb2.ListGroupsRequest
-    ) -> groups_pb2.ListGroupsResponse:
-        listings = await self._groups.list_groups(
-            ListGroups(states=tuple(request.states), types=tuple(request.types))
-        )
-        response = groups_pb2.ListGroupsResponse()
-        for one in listings:
-            response.groups.add(
-                group_id=one.group_id,
-                type=one.group_type.value,
-                state=one.state,
-                protocol_type=one.protocol_type,
-            )
         return response
 
 

@@ -47,7 +47,8 @@ class LogServicer(log_pb2_grpc.LogServicer):
         self, request: log_pb2.ProduceRequest, context: Context
     ) -> log_pb2.ProduceResponse:
         async with self._calls.call("Produce", context):
-            return await self._produce(request)
+            begun = await begin_produce(self._services.produce, request, self._clock)
+            return await begun.response()
 
     # The stubs know streams as generators only; reading and writing through the context, as the two
     # streams here do, is the other form that grpc.aio serves.
@@ -83,23 +84,61 @@ class LogServicer(log_pb2_grpc.LogServicer):
         self, request: log_pb2.ListOffsetsRequest, context: Context
     ) -> log_pb2.ListOffsetsResponse:
         async with self._calls.call("ListOffsets", context):
-            return await self._list_offsets(request)
+            results = await self._services.offsets.list_offsets(
+                [
+                    _offset_to_find(requested, read_committed=request.read_committed)
+                    for requested in request.partitions
+                ]
+            )
+            response = log_pb2.ListOffsetsResponse()
+            for requested, result in zip(request.partitions, results, strict=True):
+                answer = response.partitions.add(
+                    topic=requested.topic, partition=requested.partition
+                )
+                if isinstance(result, OttlaError):
+                    answer.error.CopyFrom(to_message(result))
+                    answer.offset, answer.timestamp_ms = NO_OFFSET, NO_TIMESTAMP_MS
+                else:
+                    answer.offset, answer.timestamp_ms = result.offset, result.timestamp_ms
+                    answer.leader_epoch = result.leader_epoch
+            return response
 
     async def DeleteRecords(
         self, request: log_pb2.DeleteRecordsRequest, context: Context
     ) -> log_pb2.DeleteRecordsResponse:
         async with self._calls.call("DeleteRecords", context):
-            return await self._delete_records(request)
+            results = await self._services.offsets.delete_records(
+                [
+                    (
+                        TopicPartition(requested.topic, requested.partition),
+                        Offset(requested.before_offset),
+                    )
+                    for requested in request.partitions
+                ]
+            )
+            response = log_pb2.DeleteRecordsResponse()
+            for requested, result in zip(request.partitions, results, strict=True):
+                answer = response.partitions.add(
+                    topic=requested.topic, partition=requested.partition
+                )
+                if isinstance(result, OttlaError):
+                    answer.error.CopyFrom(to_message(result))
+                    answer.log_start_offset = NO_OFFSET
+                else:
+                    answer.log_start_offset = result
+            return response
 
     async def InitProducerId(
         self, request: log_pb2.InitProducerIdRequest, context: Context
     ) -> log_pb2.InitProducerIdResponse:
         async with self._calls.call("InitProducerId", context):
-            return await self._init_producer_id(request)
-
-    async def _produce(self, request: log_pb2.ProduceRequest) -> log_pb2.ProduceResponse:
-        begun = await begin_produce(self._services.produce, request, self._clock)
-        return await begun.response()
+            if request.HasField("producer_id") != request.HasField("producer_epoch"):
+                raise InvalidRequestError("give producer_id and producer_epoch, or neither of them")
+            current = None
+            if request.HasField("producer_id"):
+                current = ProducerId(request.producer_id), ProducerEpoch(request.producer_epoch)
+            producer_id, epoch = await self._services.producer_ids.init_producer_id(current)
+            return log_pb2.InitProducerIdResponse(producer_id=producer_id, producer_epoch=epoch)
 
     def _reservation(self, context: Context, *, structured: bool) -> Reservation:
         """Return the memory for the responses of a call, which is released when that has ended."""
@@ -126,59 +165,6 @@ class LogServicer(log_pb2_grpc.LogServicer):
         )
         reservation.keep(response.ByteSize())
         return response
-
-    async def _list_offsets(
-        self, request: log_pb2.ListOffsetsRequest
-    ) -> log_pb2.ListOffsetsResponse:
-        results = await self._services.offsets.list_offsets(
-            [
-                _offset_to_find(requested, read_committed=request.read_committed)
-                for requested in request.partitions
-            ]
-        )
-        response = log_pb2.ListOffsetsResponse()
-        for requested, result in zip(request.partitions, results, strict=True):
-            answer = response.partitions.add(topic=requested.topic, partition=requested.partition)
-            if isinstance(result, OttlaError):
-                answer.error.CopyFrom(to_message(result))
-                answer.offset, answer.timestamp_ms = NO_OFFSET, NO_TIMESTAMP_MS
-            else:
-                answer.offset, answer.timestamp_ms = result.offset, result.timestamp_ms
-                answer.leader_epoch = result.leader_epoch
-        return response
-
-    async def _delete_records(
-        self, request: log_pb2.DeleteRecordsRequest
-    ) -> log_pb2.DeleteRecordsResponse:
-        results = await self._services.offsets.delete_records(
-            [
-                (
-                    TopicPartition(requested.topic, requested.partition),
-                    Offset(requested.before_offset),
-                )
-                for requested in request.partitions
-            ]
-        )
-        response = log_pb2.DeleteRecordsResponse()
-        for requested, result in zip(request.partitions, results, strict=True):
-            answer = response.partitions.add(topic=requested.topic, partition=requested.partition)
-            if isinstance(result, OttlaError):
-                answer.error.CopyFrom(to_message(result))
-                answer.log_start_offset = NO_OFFSET
-            else:
-                answer.log_start_offset = result
-        return response
-
-    async def _init_producer_id(
-        self, request: log_pb2.InitProducerIdRequest
-    ) -> log_pb2.InitProducerIdResponse:
-        if request.HasField("producer_id") != request.HasField("producer_epoch"):
-            raise InvalidRequestError("give producer_id and producer_epoch, or neither of them")
-        current = None
-        if request.HasField("producer_id"):
-            current = ProducerId(request.producer_id), ProducerEpoch(request.producer_epoch)
-        producer_id, epoch = await self._services.producer_ids.init_producer_id(current)
-        return log_pb2.InitProducerIdResponse(producer_id=producer_id, producer_epoch=epoch)
 
 
 def _offset_to_find(

@@ -57,84 +57,64 @@ class TopicsServicer(topics_pb2_grpc.TopicsServicer):
         self, request: topics_pb2.CreateTopicsRequest, context: Context
     ) -> topics_pb2.CreateTopicsResponse:
         async with self._calls.call("CreateTopics", context):
-            return await self._create_topics(request)
+            results = await self._topics.create_topics(
+                [
+                    NewTopic(
+                        topic.name,
+                        topic.partitions or None,
+                        topic.replication_factor or None,
+                        dict(topic.configs),
+                    )
+                    for topic in request.topics
+                ],
+                validate_only=request.validate_only,
+                timeout_ms=request.timeout_ms,
+            )
+            response = topics_pb2.CreateTopicsResponse()
+            for topic, result in zip(request.topics, results, strict=True):
+                answer = response.topics.add(name=topic.name)
+                if isinstance(result, OttlaError):
+                    answer.error.CopyFrom(to_message(result))
+                else:
+                    answer.topic_id = (result.topic_id or NO_UUID).bytes
+                    answer.partitions = result.partitions
+                    answer.replication_factor = result.replication_factor
+            return response
 
     async def DeleteTopics(
         self, request: topics_pb2.DeleteTopicsRequest, context: Context
     ) -> topics_pb2.DeleteTopicsResponse:
         async with self._calls.call("DeleteTopics", context):
-            return await self._delete_topics(request)
+            results = await self._topics.delete_topics(list(request.names))
+            response = topics_pb2.DeleteTopicsResponse()
+            for name, result in zip(request.names, results, strict=True):
+                answer = response.topics.add(name=name)
+                if result is not None:
+                    answer.error.CopyFrom(to_message(result))
+            return response
 
     async def CreatePartitions(
         self, request: topics_pb2.CreatePartitionsRequest, context: Context
     ) -> topics_pb2.CreatePartitionsResponse:
         async with self._calls.call("CreatePartitions", context):
-            return await self._create_partitions(request)
+            results = await self._topics.create_partitions(
+                [NewPartitions(topic.name, topic.partitions) for topic in request.topics],
+                validate_only=request.validate_only,
+            )
+            response = topics_pb2.CreatePartitionsResponse()
+            for topic, result in zip(request.topics, results, strict=True):
+                answer = response.topics.add(name=topic.name)
+                if result is not None:
+                    answer.error.CopyFrom(to_message(result))
+            return response
 
     async def DescribeTopics(
         self, request: topics_pb2.DescribeTopicsRequest, context: Context
     ) -> topics_pb2.DescribeTopicsResponse:
         async with self._calls.call("DescribeTopics", context):
-            return await self._describe_topics(request)
-
-    async def _create_topics(
-        self, request: topics_pb2.CreateTopicsRequest
-    ) -> topics_pb2.CreateTopicsResponse:
-        results = await self._topics.create_topics(
-            [
-                NewTopic(
-                    topic.name,
-                    topic.partitions or None,
-                    topic.replication_factor or None,
-                    dict(topic.configs),
-                )
-                for topic in request.topics
-            ],
-            validate_only=request.validate_only,
-            timeout_ms=request.timeout_ms,
-        )
-        response = topics_pb2.CreateTopicsResponse()
-        for topic, result in zip(request.topics, results, strict=True):
-            answer = response.topics.add(name=topic.name)
-            if isinstance(result, OttlaError):
-                answer.error.CopyFrom(to_message(result))
-            else:
-                answer.topic_id = (result.topic_id or NO_UUID).bytes
-                answer.partitions = result.partitions
-                answer.replication_factor = result.replication_factor
-        return response
-
-    async def _delete_topics(
-        self, request: topics_pb2.DeleteTopicsRequest
-    ) -> topics_pb2.DeleteTopicsResponse:
-        results = await self._topics.delete_topics(list(request.names))
-        response = topics_pb2.DeleteTopicsResponse()
-        for name, result in zip(request.names, results, strict=True):
-            answer = response.topics.add(name=name)
-            if result is not None:
-                answer.error.CopyFrom(to_message(result))
-        return response
-
-    async def _create_partitions(
-        self, request: topics_pb2.CreatePartitionsRequest
-    ) -> topics_pb2.CreatePartitionsResponse:
-        results = await self._topics.create_partitions(
-            [NewPartitions(topic.name, topic.partitions) for topic in request.topics],
-            validate_only=request.validate_only,
-        )
-        response = topics_pb2.CreatePartitionsResponse()
-        for topic, result in zip(request.topics, results, strict=True):
-            answer = response.topics.add(name=topic.name)
-            if result is not None:
-                answer.error.CopyFrom(to_message(result))
-        return response
-
-    async def _describe_topics(
-        self, request: topics_pb2.DescribeTopicsRequest
-    ) -> topics_pb2.DescribeTopicsResponse:
-        found = self._topics.describe_topics(
-            list(request.names), include_internal=request.include_internal
-        )
-        return topics_pb2.DescribeTopicsResponse(
-            topics=[describe(name, result) for name, result in found]
-        )
+            found = self._topics.describe_topics(
+                list(request.names), include_internal=request.include_internal
+            )
+            return topics_pb2.DescribeTopicsResponse(
+                topics=[describe(name, result) for name, result in found]
+            )
