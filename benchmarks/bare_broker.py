@@ -23,7 +23,7 @@ from typing import Any, Final
 from uuid import UUID
 
 from ottla.model.limits import FOLLOWER_CACHED_BYTES
-from ottla.record.batch import read_header, restamp_in_place
+from ottla.record.batch import BASE_BYTES, STAMPED, read_header
 from ottla.runtime.files import Buffer
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.codec import read_request
@@ -60,7 +60,7 @@ class Log:
 
     def append(self, batch: memoryview) -> None:
         """Give it its offsets, and write it."""
-        restamp_in_place(batch, 0, base_offset=self.offsets[-1], leader_epoch=0)
+        STAMPED.pack_into(batch, 0, self.offsets[-1], len(batch) - BASE_BYTES, 0)
         self.positions.append(self.positions[-1] + self.file.write(batch))
         self.offsets.append(read_header(batch).next_offset)
 

@@ -14,8 +14,8 @@ and consumers fetch. The layout is Kafka's record batch, version 2, big-endian:
 
 The checksum begins at the attributes. So the leader can write base offset and leader epoch, which
 only it knows, into a batch that passes through, and the producer's checksum still guards the
-records all the way to the consumer. :func:`restamped` and :func:`restamp_in_place` do that; code
-that changes anything else must make a new checksum, as :func:`with_log_append_time` does.
+records all the way to the consumer. :func:`restamped` does that; code that changes anything else
+must make a new checksum, as :func:`with_log_append_time` does.
 
 Nothing here looks behind the header: see :mod:`ottla.record.records` for that.
 """
@@ -59,9 +59,6 @@ CHECKED: Final = Struct(">hiqqqhii")
 """The header from the attributes on."""
 _OUTLINE: Final = Struct(">qi4xbI2xi")
 """Base offset, length, magic, checksum and last offset delta."""
-_BASE_OFFSET: Final = Struct(">q")
-_LEADER_EPOCH: Final = Struct(">i")
-_LEADER_EPOCH_POSITION: Final = 12
 _CODECS: Final = tuple(sorted(Codec))
 _new_tuple: Final = tuple.__new__
 """Makes a named tuple without its constructor, which is written in Python."""
@@ -318,14 +315,6 @@ def restamped(
     """
     stamp = STAMPED.pack(base_offset, batch.header.batch_length, leader_epoch)
     return stamp, batch.view[STAMPED_BYTES:]
-
-
-def restamp_in_place(
-    buffer: bytearray | memoryview, position: int, *, base_offset: int, leader_epoch: int
-) -> None:
-    """Give the batch at ``position`` its place in the log, within a buffer that may be written."""
-    _BASE_OFFSET.pack_into(buffer, position, base_offset)
-    _LEADER_EPOCH.pack_into(buffer, position + _LEADER_EPOCH_POSITION, leader_epoch)
 
 
 def with_log_append_time(batch: RecordBatch, *, now_ms: int) -> RecordBatch:

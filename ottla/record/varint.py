@@ -48,12 +48,6 @@ def encode(number: int) -> bytes:
     return bytes(encoded)
 
 
-def encoded_bytes(number: int) -> int:
-    """Return how many bytes :func:`encode` makes of a number that fits 64 bits."""
-    folded = (number << 1) ^ (number >> 63)
-    return max(1, (folded.bit_length() + 6) // 7)
-
-
 def read_varint(buffer: bytes | memoryview, position: int) -> tuple[int, int]:
     """Read a number of 32 bits at ``position``; return it with the position after it.
 

@@ -75,7 +75,7 @@ from ottla.model.ids import (
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.log_condition import LogCondition
 from ottla.model.replacing import replace
-from ottla.record.batch import restamp_in_place, split_batches
+from ottla.record.batch import restamped, split_batches
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.log.producer_state import ProducerEntry
 from tests.cluster.no_quotas import NoQuotas
@@ -164,12 +164,10 @@ class ListedLogs:
         if part.topic_partition not in self.batches:
             return UnknownTopicOrPartitionError(f"no partition {part.topic_partition}")
         end = base = self.ends.get(part.topic_partition, 0)
-        content = bytearray().join(batch.view for batch in part.batches)
-        position = 0
+        content = b""
         for batch in part.batches:
-            restamp_in_place(content, position, base_offset=end, leader_epoch=0)
+            content += b"".join(restamped(batch, base_offset=end, leader_epoch=0))
             end += batch.header.last_offset_delta + 1
-            position += batch.header.size_bytes
         self.batches[part.topic_partition] += content
         self.ends[part.topic_partition] = end
         return PartitionAppended(Offset(base), Offset(end), -1, Offset(0))

@@ -17,7 +17,6 @@ from ottla.record.batch import (
     computed_crc,
     crc_matches,
     read_header,
-    restamp_in_place,
     restamped,
     split_batches,
     with_header,
@@ -236,17 +235,6 @@ def test_restamping_leaves_the_checksum_valid_and_the_records_uncopied(
         base_offset=base_offset, partition_leader_epoch=leader_epoch
     )
     assert crc_matches(stamped)
-
-
-@given(base_offset=OFFSETS, leader_epoch=EPOCHS)
-def test_restamping_in_place_gives_the_same_bytes(base_offset: int, leader_epoch: int) -> None:
-    first, second = batch(b"a"), batch(b"b")
-    buffer = bytearray(bytes(first.view) + bytes(second.view))
-
-    restamp_in_place(buffer, len(first.view), base_offset=base_offset, leader_epoch=leader_epoch)
-
-    stamped = restamped(second, base_offset=base_offset, leader_epoch=leader_epoch)
-    assert buffer == bytes(first.view) + b"".join(stamped)
 
 
 def test_log_append_time_replaces_every_timestamp_and_gets_a_checksum() -> None:

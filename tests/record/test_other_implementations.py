@@ -23,7 +23,6 @@ from kafka.record.memory_records import MemoryRecords as KafkaPythonMemoryRecord
 from ottla.record.batch import (
     RecordBatch,
     crc_matches,
-    restamp_in_place,
     restamped,
     split_batches,
     with_log_append_time,
@@ -158,9 +157,7 @@ def read_by_us(batches: bytes) -> list[Record]:
 
 def without_epoch(batch: bytes) -> bytes:
     """Set what clients fill in as they like and the leader overwrites."""
-    unified = bytearray(batch)
-    restamp_in_place(unified, 0, base_offset=0, leader_epoch=0)
-    return bytes(unified)
+    return b"".join(restamped(RecordBatch.at(batch), base_offset=0, leader_epoch=0))
 
 
 @EACH

@@ -11,7 +11,6 @@ from ottla.record.varint import (
     ONE_BYTE_DECODED,
     SMALL_ENCODED,
     encode,
-    encoded_bytes,
     read_varint,
     read_varlong,
 )
@@ -53,11 +52,6 @@ def test_a_varlong_reads_back(number: int) -> None:
     encoded = encode(number)
 
     assert read_varlong(b"\xff" + encoded + b"\xff", 1) == (number, 1 + len(encoded))
-
-
-@given(number=INT64)
-def test_the_size_is_known_without_encoding(number: int) -> None:
-    assert encoded_bytes(number) == len(encode(number))
 
 
 def test_every_small_number_is_in_the_table_at_its_own_place() -> None:

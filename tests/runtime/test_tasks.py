@@ -1,13 +1,12 @@
-"""No task or thread of the broker ends unnoticed, and stopping them takes a bounded time."""
+"""No task of the broker ends unnoticed, and stopping them takes a bounded time."""
 
 from __future__ import annotations
 
 import asyncio
-import threading
 
 import pytest
 
-from ottla.runtime.tasks import TaskEndedError, TaskSupervisor, start_thread
+from ottla.runtime.tasks import TaskSupervisor
 
 
 class Fatal:
@@ -138,78 +137,19 @@ async def test_task_that_returns_when_it_is_stopped_is_not_fatal(
     assert fatal.calls == []
 
 
-async def test_all_tasks_are_stopped_at_once(tasks: TaskSupervisor, fatal: Fatal) -> None:
-    for number in range(5):
-        tasks.run_until_stopped(f"task {number}", forever())
-
-    assert await tasks.stop_all(timeout_ms=1000) == ()
-    assert (tasks.names, fatal.calls) == ((), [])
-
-
-async def test_task_that_will_not_stop_is_named_and_not_waited_for(tasks: TaskSupervisor) -> None:
+async def test_task_that_will_not_stop_is_not_waited_for(tasks: TaskSupervisor) -> None:
     release = asyncio.Event()
     task = tasks.run_until_stopped("stubborn", stubborn(release))
     await asyncio.sleep(0)
 
-    assert await tasks.stop_all(timeout_ms=1) == ("stubborn",)
+    assert not await tasks.stop_task(task, timeout_ms=1)
     release.set()
     await ended(task)
 
 
-async def test_task_that_stops_all_is_not_waited_for_by_itself(tasks: TaskSupervisor) -> None:
-    stopped: list[tuple[str, ...]] = []
-
-    async def stop() -> None:
-        stopped.append(await tasks.stop_all(timeout_ms=1000))
-
-    tasks.run_until_stopped("other", forever())
-    await ended(tasks.run("stopper", stop()))
-
-    assert stopped == [()]
-
-
-async def test_no_task_is_started_after_all_were_stopped(tasks: TaskSupervisor) -> None:
-    await tasks.stop_all(timeout_ms=1000)
-
-    with pytest.raises(TaskEndedError, match="late is not started"):
-        tasks.run("late", nothing())
-
-
 async def test_running_tasks_have_names(tasks: TaskSupervisor) -> None:
-    tasks.run_until_stopped("b", forever())
-    tasks.run_until_stopped("a", forever())
+    running = [tasks.run_until_stopped(name, forever()) for name in "ba"]
 
     assert tasks.names == ("a", "b")
-    await tasks.stop_all(timeout_ms=1000)
-
-
-def test_thread_that_raises_is_fatal(fatal: Fatal) -> None:
-    def work() -> None:
-        raise KeyError("a bug")
-
-    start_thread("flusher", work, fatal=fatal).join()
-
-    assert fatal.summary == [("flusher", "KeyError")]
-
-
-def test_thread_may_return(fatal: Fatal) -> None:
-    ran = threading.Event()
-
-    start_thread("flusher", ran.set, fatal=fatal).join()
-
-    assert ran.is_set()
-    assert fatal.calls == []
-
-
-def test_thread_does_not_keep_the_process_alive(fatal: Fatal) -> None:
-    release = threading.Event()
-
-    def work() -> None:
-        release.wait()
-
-    thread = start_thread("flusher", work, fatal=fatal)
-
-    assert thread.daemon
-    assert thread.name == "flusher"
-    release.set()
-    thread.join()
+    for task in running:
+        await tasks.stop_task(task, timeout_ms=1000)

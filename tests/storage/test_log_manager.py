@@ -485,7 +485,6 @@ def test_deleted_log_is_gone_at_once_and_its_files_after_the_delay(disk: Simulat
     deleted = DATA / "web-0.00000000000000000000000000000007-delete"
     assert manager.get(WEB) is None
     assert disk.exists(deleted)
-    assert manager.next_removal_ms() == 1060
     assert manager.take_due_removals(now_ms=1059) == []
     for removal in manager.take_due_removals(now_ms=1060):
         removal.run()

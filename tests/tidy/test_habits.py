@@ -32,7 +32,6 @@ NOT_CODE = {
 UNFINISHED = re.compile(r"\b(" + "TO" + "DO|FIX" + "ME|XX" + r"X)\b")
 
 MAY_CATCH_EVERYTHING = {
-    PACKAGE / "runtime" / "tasks.py",
     PACKAGE / "simulation" / "threads.py",
     PACKAGE / "kafka" / "network" / "pipeline.py",  # a handler's bug is logged as an incident
 }

@@ -54,14 +54,6 @@ class Receiver(Protocol):
         """Take a message that arrived on a link; one of an earlier link is dropped."""
 
 
-class NoPeers:
-    """The transport of a quorum of one voter without observers: it is never asked to send."""
-
-    def send(self, peer: BrokerId, message: Message) -> None:
-        """Fail: there is no peer to send to."""
-        raise AssertionError(f"{message} for {peer}, which does not exist")
-
-
 class Links:
     """The present link of each peer."""
 

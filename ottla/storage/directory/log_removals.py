@@ -40,10 +40,6 @@ class LogRemovals:
         self._added += 1
         heappush(self._heap, (removal.due_ms, self._added, removal))
 
-    def next_due_ms(self) -> int | None:
-        """Return when the next one is due; ``None`` if none waits."""
-        return self._heap[0][0] if self._heap else None
-
     def take_due(self, now_ms: int) -> Sequence[Removal]:
         """Hand out those that are due, in that order."""
         due = []

@@ -91,3 +91,10 @@ class Network(Generic[MessageT]):
 
     def busy_directions(self) -> list[tuple[int, int]]:
         return [direction for direction, queue in self.under_way.items() if queue]
+
+
+class NoPeers:
+    """The transport of a single voter without observers, which never sends."""
+
+    def send(self, peer, message):
+        raise AssertionError(f"{message} for {peer}, which does not exist")

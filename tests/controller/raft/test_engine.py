@@ -18,13 +18,12 @@ from ottla.controller.raft.messages import (
     VoteRequest,
     VoteResponse,
 )
-from ottla.controller.raft.transport import NoPeers
 from ottla.model.ids import BrokerId
 from ottla.model.limits import RAFT_TICK_PASSES_MAX
 from ottla.model.replacing import replace
 from ottla.simulation.disk import SimulatedDisk
 from tests.controller.raft.cluster import SMALL_BATCHES, Answer, Cluster, Machine
-from tests.controller.raft.network import VirtualClock
+from tests.controller.raft.network import NoPeers, VirtualClock
 
 
 def refused(answer: Answer) -> bytes | None:

@@ -12,11 +12,11 @@ import pytest
 
 from ottla.controller.raft.engine import RaftEngine
 from ottla.controller.raft.settings import RaftSettings
-from ottla.controller.raft.transport import NoPeers
 from ottla.model.ids import BrokerId
 from ottla.runtime.posix import PosixFileSystem
 from ottla.runtime.system_clock import SystemClock
 from tests.controller.raft.cluster import Machine
+from tests.controller.raft.network import NoPeers
 
 ROOT = Path(__file__).parents[3]
 ROUNDS = 3

@@ -16,7 +16,7 @@ from ottla.controller.raft.messages import (
     SnapshotChunk,
     VoteRequest,
 )
-from ottla.controller.raft.transport import Links, NoPeers, OutgoingMessages
+from ottla.controller.raft.transport import Links, OutgoingMessages
 from ottla.model.ids import BrokerId
 from ottla.model.limits import RAFT_OUTBOX_MESSAGES_MAX
 from ottla.simulation.disk import SimulatedDisk
@@ -76,11 +76,6 @@ def test_waiting_messages_are_bounded() -> None:
 
     assert len(spy.sent) == RAFT_OUTBOX_MESSAGES_MAX
     assert all(durable for _, _, durable in spy.sent)
-
-
-def test_quorum_of_one_sends_nothing() -> None:
-    with pytest.raises(AssertionError, match="does not exist"):
-        NoPeers().send(PEER, HELLO)
 
 
 # --- Links ------------------------------------------------------------------------------
