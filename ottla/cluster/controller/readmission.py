@@ -8,10 +8,10 @@ that lost its directory is another matter: an operator has to decide that it is 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Final, Protocol
+from typing import Final
 
-from ottla.cluster.raft.handshake import RefusedVoter
+from ottla.cluster.controller.driver import ControllerDriver
+from ottla.cluster.raft.links import QuorumLinks
 from ottla.controller.requests import ReadmitVoter
 from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId
@@ -22,28 +22,10 @@ VOTER_READMITTED: Final = Event("quorum.voter_readmitted")
 READMIT_TIMEOUT_MS: Final = 5_000
 
 
-class ReadmittingController(Protocol):
-    """See :class:`~ottla.cluster.controller.driver.ControllerDriver`."""
-
-    async def submit(self, request: ReadmitVoter, *, timeout_ms: int) -> None:
-        """Readmit a voter if this broker is the controller; raises :exc:`OttlaError`."""
-
-
-class RefusedVoters(Protocol):
-    """See :class:`~ottla.cluster.raft.links.QuorumLinks`."""
-
-    @property
-    def refused(self) -> Mapping[BrokerId, RefusedVoter]:
-        """Those that ask for a link and do not get one."""
-
-    async def wait_copy_refused(self) -> None:
-        """Wait until a voter with a copy is refused, once more or for the first time."""
-
-
 class Readmission:
     """Runs on every broker; only the controller's requests are served."""
 
-    def __init__(self, controller: ReadmittingController, links: RefusedVoters) -> None:
+    def __init__(self, controller: ControllerDriver, links: QuorumLinks) -> None:
         """Readmit by ``controller``, which refuses unless this broker is the controller."""
         self._controller = controller
         self._links = links

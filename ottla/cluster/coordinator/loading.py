@@ -24,13 +24,12 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Sequence
 from itertools import islice
-from typing import Final, NamedTuple, Protocol
+from typing import Final, NamedTuple
 
 from ottla.cluster.coordinator.log import GroupLog, LogContents
 from ottla.cluster.coordinator.machine import ShardMachine
 from ottla.cluster.coordinator.open_transactions import OpenTransactions
 from ottla.coordinator.effects import GroupRecord
-from ottla.model.ids import Offset
 from ottla.model.limits import (
     GROUP_LOG_GARBAGE_MAX,
     GROUP_LOG_RECORDS_MIN,
@@ -39,24 +38,6 @@ from ottla.model.limits import (
 
 COMMIT_TIMEOUT_MS: Final = 5_000
 """For a piece that was rewritten; then it is left for another time."""
-
-
-class ReadableLog(Protocol):
-    """What is wanted of a :class:`GroupLog` to read it."""
-
-    @property
-    def start_offset(self) -> Offset:
-        """Where reading begins."""
-
-    @property
-    def end_offset(self) -> Offset:
-        """Where it ends."""
-
-    def check_ours(self) -> None:
-        """Raise if another broker leads by now."""
-
-    async def read(self, offset: Offset, contents: LogContents) -> Offset:
-        """Read some records; return where the next ones are."""
 
 
 class Replayed(NamedTuple):
@@ -69,7 +50,7 @@ class Replayed(NamedTuple):
     """Those that have not ended, of which nothing was replayed."""
 
 
-async def replay_log(log: ReadableLog, machine: ShardMachine) -> Replayed:
+async def replay_log(log: GroupLog, machine: ShardMachine) -> Replayed:
     """Replay all of ``log``, as it is when this returns.
 
     Raises what :meth:`GroupLog.read` raises.

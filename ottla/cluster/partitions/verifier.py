@@ -10,12 +10,11 @@ where others are in sync, the copy is made again from them.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
 from concurrent.futures import Executor
 from functools import partial
-from typing import Final, Protocol
+from typing import Final
 
-from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.model.errors import OffsetOutOfRangeError, StorageError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.limits import MIB
@@ -33,20 +32,12 @@ STEP_BYTES: Final = 1 * MIB
 """Checked at a time: a millisecond of a thread, while others wait for the interpreter."""
 
 
-class VerifiedPartitions(Protocol):
-    """See :class:`~ottla.cluster.partitions.replica_manager.ReplicaManager`."""
-
-    @property
-    def partitions(self) -> Mapping[TopicPartition, Partition]:
-        """Those that are hosted here."""
-
-
 class Verifier:
     """Verifies the logs of one broker, on its event loop."""
 
     def __init__(
         self,
-        hosted: VerifiedPartitions,
+        hosted: ReplicaManager,
         *,
         readers: Executor,
         clock: Clock,

@@ -8,31 +8,21 @@ of three find themselves alone.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection
-from typing import Final, Protocol
+from collections.abc import Collection
+from typing import Final
 
+from ottla.cluster.raft.links import QuorumLinks
 from ottla.model.ids import BrokerId
 
 LOST_CONFIRMED_MS: Final = 300
 """A link that breaks and is made again takes less."""
 
 
-class VoterLinks(Protocol):
-    """See :class:`~ottla.cluster.raft.links.QuorumLinks`."""
-
-    @property
-    def present(self) -> frozenset[BrokerId]:
-        """The peers that there is a link with now."""
-
-    def subscribe(self, listener: Callable[[frozenset[BrokerId]], None]) -> None:
-        """Call the listener at every change."""
-
-
 class Majority:
     """Watches the links with the voters. Used on one event loop."""
 
     def __init__(
-        self, *, broker_id: BrokerId, voters: Collection[BrokerId], links: VoterLinks
+        self, *, broker_id: BrokerId, voters: Collection[BrokerId], links: QuorumLinks
     ) -> None:
         """Watch ``links`` from now on; ``voters`` has this broker too if it votes."""
         self._broker_id = broker_id

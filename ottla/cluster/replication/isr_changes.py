@@ -31,16 +31,16 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Mapping
 from itertools import islice
-from typing import Final, Protocol, TypeVar
+from typing import Final, TypeVar
 
 from msgspec import Struct
 
+from ottla.cluster.controller.client import ControllerClient
 from ottla.cluster.partitions.partition import Partition
 from ottla.controller.requests import (
     AlterPartition,
     AlterPartitions,
     ProposedMember,
-    TypedRequest,
 )
 from ottla.model.errors import (
     FencedLeaderEpochError,
@@ -79,16 +79,6 @@ _METADATA_IS_COMING: Final = (
 """The partition is not any more what the leader takes it for."""
 
 
-class Controller(Protocol):
-    """See :class:`~ottla.cluster.controller.client.ControllerClient`.
-
-    It must not ask twice by itself, or else say that a copy is in doubt.
-    """
-
-    async def submit(self, request: TypedRequest[Answer], *, timeout_ms: int) -> Answer:
-        """Have the controller serve ``request``."""
-
-
 class _Proposal(Struct):
     """A proposal without an outcome."""
 
@@ -105,7 +95,7 @@ class IsrChanges:
 
     def __init__(
         self,
-        controller: Controller,
+        controller: ControllerClient,
         *,
         broker_id: BrokerId,
         broker_epoch: Callable[[], BrokerEpoch],

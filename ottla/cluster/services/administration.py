@@ -13,11 +13,13 @@ import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from concurrent.futures import Executor
 from functools import partial
-from typing import Final, Protocol, overload
+from typing import Final, Protocol
 
 from ottla.cluster.api.admin import DescribedQuorum, MetadataPosition
 from ottla.cluster.controller.broker_sessions import SessionAnswer
+from ottla.cluster.controller.client import ControllerClient
 from ottla.cluster.metadata_cache import MetadataCache
+from ottla.cluster.raft.links import QuorumLinks
 from ottla.cluster.services.audit import record_change
 from ottla.controller.raft.consensus import Role, RoleChanged
 from ottla.controller.rebalancing import plan_rebalancing
@@ -27,7 +29,6 @@ from ottla.controller.requests import (
     ListReportedLogs,
     PartitionResult,
     QuotaChanges,
-    QuotaResult,
     ReadmitVoter,
     Reassign,
     Reassignment,
@@ -47,55 +48,11 @@ PLANNED_AT_ONCE_MAX: Final = 100
 """Partitions of a cluster that is planned for on the event loop: that takes some 10 ms."""
 
 
-class Administered(Protocol):
-    """The controller, as this service uses it."""
-
-    @overload
-    async def submit(
-        self, request: Reassign | ElectLeaders, *, timeout_ms: int
-    ) -> tuple[PartitionResult, ...]: ...
-    @overload
-    async def submit(
-        self, request: ListReportedLogs, *, timeout_ms: int
-    ) -> tuple[ReportedLog, ...]: ...
-    @overload
-    async def submit(
-        self, request: AlterClientQuotas, *, timeout_ms: int
-    ) -> tuple[QuotaResult, ...]: ...
-    @overload
-    async def submit(
-        self,
-        request: SetDraining | UnregisterBroker | ReadmitVoter | SetFeatureLevel,
-        *,
-        timeout_ms: int,
-    ) -> None: ...
-
-
 class QuorumView(Protocol):
     """The metadata quorum, as this service describes it."""
 
     def describe(self) -> DescribedQuorum:
         """Describe it as it is now."""
-
-
-class OfferedDirectory(Protocol):
-    """Of a voter that was refused because it has lost its memory."""
-
-    @property
-    def directory_id(self) -> bytes:
-        """The data directory that it has now."""
-
-
-class Links(Protocol):
-    """The links of this node to the other voters."""
-
-    @property
-    def present(self) -> Collection[BrokerId]:
-        """The voters that there is a link with."""
-
-    @property
-    def refused(self) -> Mapping[BrokerId, OfferedDirectory]:
-        """The voters that were refused a link."""
 
 
 class QuorumState:
@@ -106,7 +63,7 @@ class QuorumState:
         *,
         broker_id: BrokerId,
         voters: Collection[BrokerId],
-        links: Links,
+        links: QuorumLinks,
         metadata: MetadataCache,
     ) -> None:
         """Wire it; ``voters`` has all of them, this broker included if it votes."""
@@ -156,7 +113,7 @@ class BrokerAdministrationService:
 
     def __init__(
         self,
-        controller: Administered,
+        controller: ControllerClient,
         quorum: QuorumView,
         *,
         metadata: MetadataCache,

@@ -13,9 +13,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import Final, Protocol
+from typing import Final
 
-from ottla.controller.requests import AllocateProducerIds, ProducerIdBlock
+from ottla.cluster.controller.client import ControllerClient
+from ottla.controller.requests import AllocateProducerIds
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.ids import BrokerEpoch, BrokerId, ProducerEpoch, ProducerId
 from ottla.model.limits import PRODUCER_ID_WAIT_MAX_MS
@@ -24,19 +25,12 @@ PRODUCER_EPOCH_MAX: Final = 2**15 - 1
 _FIRST_EPOCH: Final = ProducerEpoch(0)
 
 
-class ProducerIdSource(Protocol):
-    """The controller, as the source of blocks of ids."""
-
-    async def submit(self, request: AllocateProducerIds, *, timeout_ms: int) -> ProducerIdBlock:
-        """Allocate a block; see :class:`~ottla.cluster.controller.driver.ControllerDriver`."""
-
-
 class BrokerProducerIdsService:
     """See :class:`~ottla.cluster.api.services.ProducerIdsService`."""
 
     def __init__(
         self,
-        controller: ProducerIdSource,
+        controller: ControllerClient,
         *,
         broker_id: BrokerId,
         broker_epoch: Callable[[], BrokerEpoch],

@@ -23,11 +23,12 @@ longest counts.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Final, Protocol
+from typing import Final
 
 from ottla.cluster.api.services import ClientByteRate, ClientRate
+from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.services.client_rates import ClientRates, Quota, QuotaWindows
-from ottla.model.image import DEFAULT_ENTITY, ClusterImage, QuotaEntity
+from ottla.model.image import DEFAULT_ENTITY, QuotaEntity
 from ottla.model.limits import CLIENT_RATES_MAX, QUOTA_NAME_CHARACTERS_MAX
 from ottla.model.quotas import (
     CONNECTION_CREATION_RATE,
@@ -43,14 +44,6 @@ _MICROSECONDS_PER_PERCENT: Final = 10_000
 """In a second."""
 
 Quotas = Mapping[QuotaEntity, Mapping[str, float]]
-
-
-class Metadata(Protocol):
-    """Where the quotas stand."""
-
-    @property
-    def image(self) -> ClusterImage:
-        """The cluster as this broker knows it."""
 
 
 def quota_for(quotas: Quotas, user: str, client_id: str, key: str) -> Quota | None:
@@ -113,7 +106,7 @@ class _KnownQuotas:
 class BrokerQuotasService:
     """A ``QuotasService``: the quotas of the cluster, kept on this broker."""
 
-    def __init__(self, metadata: Metadata, *, windows: QuotaWindows, clock: Clock) -> None:
+    def __init__(self, metadata: MetadataCache, *, windows: QuotaWindows, clock: Clock) -> None:
         self._metadata = metadata
         self._clock = clock
         self._window_ms = windows.size_ms

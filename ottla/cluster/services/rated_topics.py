@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import TypeVar
 
 from ottla.cluster.api.services import QuotasService, TopicDescription, TopicsService
-from ottla.cluster.services.quotas import Metadata
+from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.services.shaped import caller_names
 from ottla.controller.requests import CreatedTopic, NewPartitions, NewTopic
 from ottla.model.errors import Result, ThrottlingQuotaExceededError
@@ -23,7 +23,9 @@ Done = TypeVar("Done")
 class RatedTopicsService:
     """A ``TopicsService`` that knows quotas."""
 
-    def __init__(self, inner: TopicsService, quotas: QuotasService, metadata: Metadata) -> None:
+    def __init__(
+        self, inner: TopicsService, quotas: QuotasService, metadata: MetadataCache
+    ) -> None:
         self._inner = inner
         self._quotas = quotas
         self._metadata = metadata

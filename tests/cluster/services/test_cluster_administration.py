@@ -13,7 +13,6 @@ from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.services.administration import (
     PLANNED_AT_ONCE_MAX,
     BrokerAdministrationService,
-    OfferedDirectory,
     QuorumState,
 )
 from ottla.controller.raft.consensus import Role, RoleChanged
@@ -112,7 +111,7 @@ class NoLinks:
 
     def __init__(self) -> None:
         self.present: frozenset[BrokerId] = frozenset()
-        self.refused: dict[BrokerId, OfferedDirectory] = {}
+        self.refused = {}
 
 
 def quorum_state(links: Links | NoLinks) -> QuorumState:
