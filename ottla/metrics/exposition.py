@@ -15,9 +15,9 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Histo
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
+from ottla.metrics.counters import Counter, Family, Histogram, Registry
 from ottla.metrics.samples import BrokerSample
 from ottla.metrics.states import state_gauges
-from ottla.metrics.tallies import Distributions, Family, Registry, Tallies
 from ottla.metrics.without_names import without_names
 
 
@@ -50,16 +50,16 @@ class _Page(Collector):
 
 
 def _metric(family: Family[Any]) -> Metric:
-    if isinstance(family, Distributions):
+    if isinstance(family, Histogram):
         return _histogram(family)
-    kind = CounterMetricFamily if isinstance(family, Tallies) else GaugeMetricFamily
+    kind = CounterMetricFamily if isinstance(family, Counter) else GaugeMetricFamily
     metric = kind(family.name, family.text, labels=family.label_names)
     for values, series in family.series().items():
         metric.add_metric(values, series.value)
     return metric
 
 
-def _histogram(family: Distributions) -> Metric:
+def _histogram(family: Histogram) -> Metric:
     metric = HistogramMetricFamily(family.name, family.text, labels=family.label_names)
     bounds = [*(repr(float(bound)) for bound in family.buckets), "+Inf"]
     for values, series in family.series().items():

@@ -1,59 +1,13 @@
-"""What the broker counts, in the words of those who count: per batch and request, never per record.
+"""What the broker counts: per batch and per request, never per record.
 
-The services hold an :class:`Instruments` and know nothing of Prometheus. A topic's counters are
-looked up once and kept by its partitions (:class:`TopicInstruments`), so that an append pays
-for three increments and no lookup.
+Services hold an :class:`Instruments` and know nothing of Prometheus. Each partition keeps the
+:class:`TopicInstruments` of its topic, so an append costs a few increments and no lookup.
 """
 
 from __future__ import annotations
 
-from typing import Protocol
-
+from ottla.metrics.counters import CounterSeries, HistogramSeries
 from ottla.metrics.registry import OK, BrokerMetrics
-from ottla.metrics.tallies import Distribution, Tally
-
-
-class TopicInstruments(Protocol):
-    """The counters of one topic."""
-
-    def appended(self, *, batches: int, records: int, size_bytes: int) -> None:
-        """A producer's batches are in the log of this leader."""
-
-    def fetched(self, size_bytes: int) -> None:
-        """Bytes of batches are on their way to a consumer."""
-
-
-class Instruments(Protocol):
-    """The counters of one broker."""
-
-    def topic(self, name: str) -> TopicInstruments:
-        """Return the counters of a topic, for its partitions to keep."""
-
-    def forget_topic(self, name: str) -> None:
-        """The topic was deleted."""
-
-    def transferred(self) -> tuple[int, int]:
-        """Return the bytes that producers have written here, and those that consumers have read."""
-
-    def request_finished(self, method: str, *, seconds: float, error: str = OK) -> None:
-        """A request was answered. ``seconds`` leaves out waiting that the client asked for."""
-
-    def stream_opened(self, method: str) -> None:
-        """A stream began."""
-
-    def stream_closed(self, method: str, *, error: str = OK) -> None:
-        """A stream ended, well or not."""
-
-    def flush_round_finished(self, *, logs: int, seconds: float) -> None:
-        """``logs`` logs were synced, one after another, in ``seconds``."""
-
-    def compaction_planned(self, *, dirty_ratio: float, cleanable_bytes: int) -> None:
-        """Logs were looked at: the largest ratio of those that are due, the bytes of all."""
-
-    def compaction_finished(
-        self, *, read_bytes: int, removed_bytes: int, seconds: float, now_ms: int
-    ) -> None:
-        """A log of ``read_bytes`` has become smaller."""
 
 
 class _Transferred:
@@ -66,8 +20,8 @@ class _Transferred:
         self.fetched = 0
 
 
-class MetricsOfTopic:
-    """Counters of one topic, for ``/metrics``."""
+class TopicInstruments:
+    """The counters of one topic."""
 
     __slots__ = ("_all", "_batches", "_fetched", "_records", "_size")
 
@@ -79,40 +33,40 @@ class MetricsOfTopic:
         self._fetched = metrics.fetched_bytes.labels(name)
 
     def appended(self, *, batches: int, records: int, size_bytes: int) -> None:
-        """See :class:`TopicInstruments`."""
+        """Count a producer's batches that this leader has appended."""
         self._batches.value += batches
         self._records.value += records
         self._size.value += size_bytes
         self._all.produced += size_bytes
 
     def fetched(self, size_bytes: int) -> None:
-        """See :class:`TopicInstruments`."""
+        """Count bytes of batches that are sent to a consumer."""
         self._fetched.inc(size_bytes)
         self._all.fetched += size_bytes
 
 
-class MetricsInstruments:
-    """Counters of one broker, for ``/metrics``."""
+class Instruments:
+    """The counters of one broker."""
 
     def __init__(self, metrics: BrokerMetrics) -> None:
         self._metrics = metrics
         self._transferred = _Transferred()
-        self._of_requests: dict[tuple[str, str], tuple[Tally, Distribution]] = {}
+        self._of_requests: dict[tuple[str, str], tuple[CounterSeries, HistogramSeries]] = {}
 
     def transferred(self) -> tuple[int, int]:
-        """See :class:`Instruments`."""
+        """Return the bytes that producers have written and that consumers have read here."""
         return self._transferred.produced, self._transferred.fetched
 
     def topic(self, name: str) -> TopicInstruments:
-        """See :class:`Instruments`."""
-        return MetricsOfTopic(self._metrics, name, self._transferred)
+        """Return the counters of a topic, for its partitions to keep."""
+        return TopicInstruments(self._metrics, name, self._transferred)
 
     def forget_topic(self, name: str) -> None:
-        """See :class:`Instruments`."""
+        """Drop the counters of a deleted topic."""
         self._metrics.forget_topic(name)
 
     def request_finished(self, method: str, *, seconds: float, error: str = OK) -> None:
-        """See :class:`Instruments`."""
+        """Count a request. ``seconds`` excludes waiting that the client asked for."""
         kept = self._of_requests.get((method, error))
         if kept is None:
             kept = self._of_requests[method, error] = (
@@ -124,28 +78,28 @@ class MetricsInstruments:
         times.observe(seconds)
 
     def stream_opened(self, method: str) -> None:
-        """See :class:`Instruments`."""
+        """Count a stream as open."""
         self._metrics.open_streams.labels(method).inc()
 
     def stream_closed(self, method: str, *, error: str = OK) -> None:
-        """See :class:`Instruments`."""
+        """Count a stream as a finished request."""
         self._metrics.open_streams.labels(method).dec()
         self._metrics.requests.labels(method, error).inc()
 
     def flush_round_finished(self, *, logs: int, seconds: float) -> None:
-        """See :class:`Instruments`."""
+        """Count a round that made ``logs`` logs durable, through the journal or by syncing them."""
         self._metrics.flushed_logs.inc(logs)
         self._metrics.flush_seconds.observe(seconds)
 
     def compaction_planned(self, *, dirty_ratio: float, cleanable_bytes: int) -> None:
-        """See :class:`Instruments`."""
+        """Record the highest dirty ratio of the logs that are due, and the dirty bytes of all."""
         self._metrics.compaction.dirty_ratio.set(dirty_ratio)
         self._metrics.compaction.cleanable_bytes.set(cleanable_bytes)
 
     def compaction_finished(
         self, *, read_bytes: int, removed_bytes: int, seconds: float, now_ms: int
     ) -> None:
-        """See :class:`Instruments`."""
+        """Count the compaction of a log that had ``read_bytes``."""
         self._metrics.compaction.logs.inc()
         self._metrics.compaction.read_bytes.inc(read_bytes)
         self._metrics.compaction.removed_bytes.inc(removed_bytes)

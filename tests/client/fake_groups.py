@@ -30,7 +30,7 @@ from ottla.coordinator.settings import GroupSettings
 from ottla.coordinator.shard import GroupShard
 from ottla.grpc_api.calls import Calls
 from ottla.grpc_api.groups import GroupsServicer
-from ottla.metrics.instruments import MetricsInstruments
+from ottla.metrics.instruments import Instruments
 from ottla.metrics.registry import BrokerMetrics
 from ottla.model.errors import (
     CoordinatorNotAvailableError,
@@ -349,7 +349,7 @@ def groups_servicer(broker: Any) -> GroupsServicer:
     """Return the servicer of one fake broker."""
     gate = Gate()
     gate.open()
-    instruments = MetricsInstruments(BrokerMetrics(version="0", node_id=broker.id))
+    instruments = Instruments(BrokerMetrics(version="0", node_id=broker.id))
     services: Any = _Services(broker)
     return _GroupsWithTransactions(
         services, SystemClock(), Calls(gate=gate, instruments=instruments), broker=broker

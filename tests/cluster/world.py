@@ -28,8 +28,8 @@ from ottla.cluster.services.fetch import BrokerFetchService
 from ottla.cluster.services.offsets import BrokerOffsetsService
 from ottla.cluster.services.produce import BrokerProduceService, PendingAppend
 from ottla.cluster.services.reading import ReadReplicas
-from ottla.metrics.instruments import TopicInstruments
-from ottla.metrics.registry import OK
+from ottla.metrics.instruments import Instruments
+from ottla.metrics.registry import BrokerMetrics
 from ottla.model.errors import OttlaError, Result
 from ottla.model.ids import (
     NO_BROKER,
@@ -129,65 +129,25 @@ class BusyReaders:
         self._over.set()
 
 
-class CountedTopic:
-    """The counters of one topic."""
+class Counted(Instruments):
+    """The broker's counters, which also keep each round and each compaction."""
 
-    def __init__(self) -> None:
-        self.batches = self.records = self.appended_bytes = self.fetched_bytes = 0
+    def __init__(self):
+        self.metrics = BrokerMetrics(version="test", node_id=0)
+        super().__init__(self.metrics)
+        self.rounds = []
+        self.compactions = []
 
-    def appended(self, *, batches: int, records: int, size_bytes: int) -> None:
-        self.batches += batches
-        self.records += records
-        self.appended_bytes += size_bytes
+    def of_topic(self, metric, name):
+        series = getattr(self.metrics, metric).series().get((name,))
+        return series and series.value
 
-    def fetched(self, size_bytes: int) -> None:
-        self.fetched_bytes += size_bytes
-
-
-class Counted:
-    """The counters of one broker."""
-
-    def __init__(self) -> None:
-        self.topics: dict[str, CountedTopic] = {}
-        self.rounds: list[int] = []
-        self.requests: list[tuple[str, str]] = []
-        self.open_streams = 0
-        self.compactions: list[tuple[int, int]] = []
-
-    def topic(self, name: str) -> TopicInstruments:
-        return self.topics.setdefault(name, CountedTopic())
-
-    def forget_topic(self, name: str) -> None:
-        self.topics.pop(name, None)
-
-    def transferred(self) -> tuple[int, int]:
-        return 0, 0
-
-    def request_finished(self, method: str, *, seconds: float, error: str = OK) -> None:
-        assert seconds >= 0
-        self.requests.append((method, error))
-
-    def stream_opened(self, method: str) -> None:
-        del method
-        self.open_streams += 1
-
-    def stream_closed(self, method: str, *, error: str = OK) -> None:
-        self.open_streams -= 1
-        self.requests.append((method, error))
-
-    def flush_round_finished(self, *, logs: int, seconds: float) -> None:
-        assert seconds >= 0
+    def flush_round_finished(self, *, logs, seconds):
+        super().flush_round_finished(logs=logs, seconds=seconds)
         self.rounds.append(logs)
 
-    def compaction_planned(self, *, dirty_ratio: float, cleanable_bytes: int) -> None:
-        assert 0 <= dirty_ratio <= 1
-        assert cleanable_bytes >= 0
-
-    def compaction_finished(
-        self, *, read_bytes: int, removed_bytes: int, seconds: float, now_ms: int
-    ) -> None:
-        assert seconds >= 0
-        assert now_ms > 0
+    def compaction_finished(self, *, read_bytes, removed_bytes, **times):
+        super().compaction_finished(read_bytes=read_bytes, removed_bytes=removed_bytes, **times)
         self.compactions.append((read_bytes, removed_bytes))
 
 

@@ -40,7 +40,7 @@ from ottla.controller.requests import (
 from ottla.coordinator.requests import GroupListing, GroupRequest, ListGroups
 from ottla.grpc_api.calls import Calls
 from ottla.grpc_api.server import GrpcServer
-from ottla.metrics.instruments import MetricsInstruments
+from ottla.metrics.instruments import Instruments
 from ottla.metrics.registry import BrokerMetrics
 from ottla.model.administration import (
     BrokerDescription,
@@ -531,7 +531,5 @@ def new_server(logs: ListedLogs, gate: Gate, transactions: Any = None, **others)
         quotas=NoQuotas(),
         access=BrokerAccessService(NoController(), EmptyCluster(), None),
     )
-    calls = Calls(
-        gate=gate, instruments=MetricsInstruments(BrokerMetrics(version="test", node_id=0))
-    )
+    calls = Calls(gate=gate, instruments=Instruments(BrokerMetrics(version="test", node_id=0)))
     return GrpcServer(replace(services, **others), FixedClock(), calls)

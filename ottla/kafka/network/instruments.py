@@ -2,50 +2,18 @@
 
 from __future__ import annotations
 
-from typing import Final, Protocol
+from typing import Final
 
+from ottla.metrics.counters import CounterSeries, HistogramSeries
 from ottla.metrics.registry import OK, BrokerMetrics
-from ottla.metrics.tallies import Distribution, Tally
 from ottla.model.errors import ERRORS_BY_CODE
 
 METHOD_PREFIX: Final = "kafka."
 """Before the name of an API in the label ``method``, where gRPC's methods stand as well."""
 
 
-class ApiInstruments(Protocol):
-    """Of one kind of request."""
-
-    def finished(self, error_code: int, seconds: float) -> None:
-        """A request was answered; ``error_code`` is the one of the response as a whole."""
-
-    def failed(self, error: str) -> None:
-        """A request got no answer, because of the error of this name."""
-
-    def throttled(self, seconds: float) -> None:
-        """The client is throttled for so long after a request."""
-
-
-class KafkaInstruments(Protocol):
-    """Of all listeners."""
-
-    def api(self, name: str) -> ApiInstruments:
-        """Return those of one kind of request, to be kept."""
-
-    def received(self, size: int) -> None:
-        """Bytes came in."""
-
-    def sent(self, size: int) -> None:
-        """Bytes of responses are on their way."""
-
-    def connections_changed(self, listener: str, count: int) -> None:
-        """So many connections are open at a listener."""
-
-    def connection_refused(self, listener: str) -> None:
-        """A connection was closed at once, because there are too many."""
-
-
-class MetricsOfApi:
-    """Counted for ``/metrics``."""
+class ApiInstruments:
+    """The counters of one kind of request."""
 
     __slots__ = ("_method", "_metrics", "_ok", "_seconds")
 
@@ -53,11 +21,11 @@ class MetricsOfApi:
         self._method = METHOD_PREFIX + name
         self._metrics = metrics
         # Made when first needed: most kinds of request never come.
-        self._ok: Tally | None = None
-        self._seconds: Distribution | None = None
+        self._ok: CounterSeries | None = None
+        self._seconds: HistogramSeries | None = None
 
     def finished(self, error_code: int, seconds: float) -> None:
-        """See :class:`ApiInstruments`."""
+        """Count a response; ``error_code`` is that of the response as a whole."""
         if self._ok is None or self._seconds is None:
             self._ok = self._metrics.requests.labels(self._method, OK)
             self._seconds = self._metrics.request_seconds.labels(self._method)
@@ -68,16 +36,16 @@ class MetricsOfApi:
         self._seconds.observe(seconds)
 
     def failed(self, error: str) -> None:
-        """See :class:`ApiInstruments`."""
+        """Count a request that failed with the error of this name."""
         self._metrics.requests.labels(self._method, error).inc()
 
     def throttled(self, seconds: float) -> None:
-        """See :class:`ApiInstruments`."""
+        """Count the time for which a client is throttled after a request."""
         self._metrics.kafka.throttled_seconds.labels(self._method).inc(seconds)
 
 
-class KafkaMetrics:
-    """Counted for ``/metrics``."""
+class KafkaInstruments:
+    """The counters of all listeners."""
 
     def __init__(self, metrics: BrokerMetrics) -> None:
         self._metrics = metrics
@@ -85,17 +53,17 @@ class KafkaMetrics:
         self.sent = metrics.kafka.sent_bytes.inc
 
     def api(self, name: str) -> ApiInstruments:
-        """See :class:`KafkaInstruments`."""
-        return MetricsOfApi(self._metrics, name)
+        """Return the counters of one kind of request, to be kept."""
+        return ApiInstruments(self._metrics, name)
 
     def connections_changed(self, listener: str, count: int) -> None:
-        """See :class:`KafkaInstruments`."""
+        """Record how many connections are open at a listener."""
         self._metrics.kafka.connections.labels(listener).set(count)
         # There from the first connection on: Prometheus sees no increase in a series that is new.
         self._metrics.kafka.refused_connections.labels(listener)
 
     def connection_refused(self, listener: str) -> None:
-        """See :class:`KafkaInstruments`."""
+        """Count a connection that was closed at once because of a limit."""
         self._metrics.kafka.refused_connections.labels(listener).inc()
 
 

@@ -224,7 +224,7 @@ async def test_deleted_topic_is_unknown_and_its_directory_is_set_aside(world: Wo
     names = world.disk.list(DIRECTORY)
     assert "web-0" not in names
     assert any(name.startswith("web-0.") and name.endswith("-delete") for name in names)
-    assert "web" not in world.counted.topics
+    assert world.counted.of_topic("produced_bytes", "web") is None
 
 
 async def test_log_is_not_set_aside_while_it_is_being_synced(world: World) -> None:

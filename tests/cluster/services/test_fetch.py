@@ -351,7 +351,7 @@ async def test_what_is_not_in_memory_is_read_on_a_thread(world: World) -> None:
     result = await fetched(world, at(0))
 
     assert bases(result) == [0]
-    assert world.counted.topics["web"].fetched_bytes == len(result.records)
+    assert world.counted.of_topic("fetched_bytes", "web") == len(result.records)
 
 
 async def test_read_that_waits_for_a_stalled_disk_fails(world: World) -> None:

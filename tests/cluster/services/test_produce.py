@@ -357,7 +357,7 @@ async def test_retried_batch_gets_its_first_offset_and_is_not_appended_again(wor
 
     assert again.base_offset == first.base_offset
     assert world.log_end() == 2
-    assert world.counted.topics["web"].batches == 2
+    assert world.counted.of_topic("produced_batches", "web") == 2
 
 
 async def test_retry_waits_for_the_first_copy_to_be_durable(world: World) -> None:
@@ -504,9 +504,9 @@ async def test_altered_limit_counts_from_the_next_batch(world: World) -> None:
 async def test_appends_are_counted_by_topic(world: World) -> None:
     await world.appended(batch(b"1", b"2") + batch(b"3"))
 
-    counted = world.counted.topics["web"]
-    assert (counted.batches, counted.records) == (2, 3)
-    assert counted.appended_bytes == world.partition().log.size_bytes
+    assert world.counted.of_topic("produced_batches", "web") == 2
+    assert world.counted.of_topic("produced_records", "web") == 3
+    assert world.counted.of_topic("produced_bytes", "web") == world.partition().log.size_bytes
 
 
 # --- Failing disks --------------------------------------------------------------------

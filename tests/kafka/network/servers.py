@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import struct
-from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass, field
 from typing import Any
 
 from ottla.cluster.api.services import QuotasService
@@ -16,7 +14,9 @@ from ottla.config.listeners import KafkaListener
 from ottla.kafka.handling import Handler, RequestContext, ServedApi
 from ottla.kafka.metadata.api_versions import ApiVersionsHandler, Feature, Features
 from ottla.kafka.network.connection import KafkaConnection
+from ottla.kafka.network.instruments import METHOD_PREFIX, KafkaInstruments
 from ottla.kafka.network.server import KafkaServer
+from ottla.metrics.registry import BrokerMetrics
 from ottla.model.ids import BrokerId
 from ottla.model.replacing import replace
 from ottla.security.certificate_files import CertificateFiles
@@ -41,49 +41,27 @@ HEARTBEAT_VERSION = 4
 PRODUCE_VERSION = 9
 
 
-@dataclass
-class Counted:
-    """The counters, as text."""
+class Counted(KafkaInstruments):
+    """The server's counters, readable as plain numbers."""
 
-    finished: Counter[tuple[str, int]] = field(default_factory=Counter)
-    seconds: dict[str, float] = field(default_factory=dict)
-    failed: Counter[tuple[str, str]] = field(default_factory=Counter)
-    throttled_seconds: dict[str, float] = field(default_factory=dict)
-    received_bytes: int = 0
-    sent_bytes: int = 0
-    connections: dict[str, int] = field(default_factory=dict)
-    refused: Counter[str] = field(default_factory=Counter)
+    def __init__(self):
+        self.metrics = BrokerMetrics(version="test", node_id=0)
+        super().__init__(self.metrics)
 
-    def api(self, name: str) -> CountedApi:
-        return CountedApi(self, name)
-
-    def received(self, size: int) -> None:
-        self.received_bytes += size
-
-    def sent(self, size: int) -> None:
-        self.sent_bytes += size
-
-    def connections_changed(self, listener: str, count: int) -> None:
-        self.connections[listener] = count
-
-    def connection_refused(self, listener: str) -> None:
-        self.refused[listener] += 1
+    requests = property(lambda self: values(self.metrics.requests))
+    throttled_seconds = property(lambda self: values(self.metrics.kafka.throttled_seconds))
+    connections = property(lambda self: values(self.metrics.kafka.connections))
+    refused = property(lambda self: values(self.metrics.kafka.refused_connections))
+    received_bytes = property(lambda self: self.metrics.kafka.received_bytes.value)
+    sent_bytes = property(lambda self: self.metrics.kafka.sent_bytes.value)
 
 
-@dataclass
-class CountedApi:
-    counted: Counted
-    name: str
-
-    def finished(self, error_code: int, seconds: float) -> None:
-        self.counted.finished[self.name, error_code] += 1
-        self.counted.seconds[self.name] = seconds
-
-    def failed(self, error: str) -> None:
-        self.counted.failed[self.name, error] += 1
-
-    def throttled(self, seconds: float) -> None:
-        self.counted.throttled_seconds[self.name] = seconds
+def values(family):
+    """Return each series' value by its labels, joined by spaces and without the prefix."""
+    return {
+        " ".join(labels).removeprefix(METHOD_PREFIX): series.value
+        for labels, series in family.series().items()
+    }
 
 
 async def alive(context: RequestContext, request: HeartbeatRequest) -> HeartbeatResponse:

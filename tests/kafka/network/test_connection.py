@@ -171,7 +171,7 @@ async def test_request_that_wants_no_answer_gets_none(make: MakeServer) -> None:
     last = client.produce(acks=1)
 
     assert (await client.receive(0, 9))[0] == last
-    assert kafka_server.counted.finished["Produce", 0] == 2
+    assert kafka_server.counted.requests["Produce NONE"] == 2
 
 
 async def test_connections_do_not_wait_for_each_other(make: MakeServer) -> None:
@@ -305,7 +305,7 @@ async def test_handler_can_close_the_connection_after_what_was_begun_before(
     assert (await client.produced()).throttle_time_ms == 1
     assert await client.is_hung_up_on()
     assert slow.requested == [1]
-    assert sum(kafka_server.counted.failed.values()) == 1
+    assert sum(n for key, n in kafka_server.counted.requests.items() if "NONE" not in key) == 1
 
 
 async def test_bug_in_a_handler_costs_its_connection_and_is_reported_loudly(
@@ -325,7 +325,7 @@ async def test_bug_in_a_handler_costs_its_connection_and_is_reported_loudly(
     assert record.exc_info[0] is ZeroDivisionError
     assert "incident=" in record.getMessage()
     assert (await good.versions()).error_code == 0
-    assert kafka_server.counted.failed["Heartbeat", "UNKNOWN_SERVER_ERROR"] == 1
+    assert kafka_server.counted.requests["Heartbeat UNKNOWN_SERVER_ERROR"] == 1
 
 
 @pytest.mark.parametrize("fails_in", ["handler", "response"])
@@ -437,7 +437,7 @@ async def test_bug_in_what_is_appended_for_a_client_that_has_gone_is_reported(
         client.writer.close()
         await until(lambda: bool(caplog.records))
 
-    assert kafka_server.counted.failed["Produce", "UNKNOWN_SERVER_ERROR"] == 1
+    assert kafka_server.counted.requests["Produce UNKNOWN_SERVER_ERROR"] == 1
 
 
 async def test_client_that_goes_has_its_request_cancelled(make: MakeServer) -> None:
@@ -619,7 +619,10 @@ async def test_requests_are_counted_with_their_errors_and_the_time_of_their_work
         client.beat(code)
         await client.beaten()
 
-    assert kafka_server.counted.finished == {("Heartbeat", 0): 1, ("Heartbeat", 27): 2}
-    assert kafka_server.counted.seconds["Heartbeat"] == 0.0
+    assert kafka_server.counted.requests == {
+        "Heartbeat NONE": 1,
+        "Heartbeat REBALANCE_IN_PROGRESS": 2,
+    }
+    assert kafka_server.counted.metrics.request_seconds.labels("kafka.Heartbeat").total == 0
     assert kafka_server.counted.received_bytes > 0
     assert kafka_server.counted.sent_bytes > 0

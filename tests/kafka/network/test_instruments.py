@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ottla.kafka.network.instruments import KafkaMetrics
+from ottla.kafka.network.instruments import KafkaInstruments
 from ottla.metrics.registry import BrokerMetrics
 
 
@@ -12,7 +12,7 @@ def page(metrics: BrokerMetrics) -> list[str]:
 
 def test_requests_are_counted_by_name_and_error() -> None:
     metrics = BrokerMetrics(version="1", node_id=0)
-    api = KafkaMetrics(metrics).api("OffsetCommit")
+    api = KafkaInstruments(metrics).api("OffsetCommit")
 
     api.finished(0, 0.001)
     api.finished(27, 0.001)
@@ -30,14 +30,14 @@ def test_requests_are_counted_by_name_and_error() -> None:
 def test_kind_of_request_that_never_came_has_no_figures() -> None:
     metrics = BrokerMetrics(version="1", node_id=0)
 
-    KafkaMetrics(metrics).api("OffsetCommit")
+    KafkaInstruments(metrics).api("OffsetCommit")
 
     assert not [line for line in page(metrics) if "OffsetCommit" in line]
 
 
 def test_connections_and_bytes_are_reported() -> None:
     metrics = BrokerMetrics(version="1", node_id=0)
-    instruments = KafkaMetrics(metrics)
+    instruments = KafkaInstruments(metrics)
 
     instruments.received(5)
     instruments.sent(7)
@@ -54,7 +54,7 @@ def test_connections_and_bytes_are_reported() -> None:
 
 def test_muting_of_throttled_clients_is_reported() -> None:
     metrics = BrokerMetrics(version="1", node_id=0)
-    api = KafkaMetrics(metrics).api("Produce")
+    api = KafkaInstruments(metrics).api("Produce")
 
     api.throttled(0.5)
     api.throttled(1.5)

@@ -25,7 +25,7 @@ async def test_throttled_connection_keeps_quiet_for_a_while_after_its_answer() -
 
         assert [await client.beaten(), await client.beaten()] == [1, 2]
         assert asyncio.get_running_loop().time() - began >= 0.05
-        assert kafka_server.counted.throttled_seconds == {"Heartbeat": 0.05}
+        assert kafka_server.counted.throttled_seconds == {"Heartbeat": 0.1}
 
 
 async def test_of_two_answers_that_throttle_the_longer_silence_counts() -> None:

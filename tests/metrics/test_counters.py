@@ -1,12 +1,12 @@
-"""Tallies give the page that the library's own counters, gauges and histograms give."""
+"""Our counters, gauges and histograms give the same page as those of the library."""
 
 import random
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, generate_latest
 
+from ottla.metrics import counters
 from ottla.metrics.exposition import page
 from ottla.metrics.registry import LATENCY_BUCKETS_SECONDS
-from ottla.metrics.tallies import Distributions, Levels, Tallies
 
 
 def filled(registry, counter_class, gauge_class, histogram_class):
@@ -31,7 +31,9 @@ def lines(text, *, without):
 
 
 def test_page_is_the_same_line_by_line():
-    ours = page(filled([], Tallies, Levels, Distributions), None, shows_names=True)
+    ours = page(
+        filled([], counters.Counter, counters.Gauge, counters.Histogram), None, shows_names=True
+    )
     theirs = generate_latest(filled(CollectorRegistry(), Counter, Gauge, Histogram))
 
     assert lines(ours, without=b"process_") == lines(theirs, without=b"_created")

@@ -16,7 +16,7 @@ Registry: TypeAlias = "list[Family[Any]]"
 """The metrics of one page, in its order."""
 
 
-class Tally:
+class CounterSeries:
     """One series of a counter."""
 
     __slots__ = ("value",)
@@ -25,11 +25,11 @@ class Tally:
         self.value: float = 0
 
     def inc(self, amount: float = 1) -> None:
-        """Count."""
+        """Add ``amount``."""
         self.value += amount
 
 
-class Level:
+class GaugeSeries:
     """One series of a gauge."""
 
     __slots__ = ("value",)
@@ -38,19 +38,19 @@ class Level:
         self.value: float = 0
 
     def set(self, value: float) -> None:
-        """Say what it is now."""
+        """Set the value."""
         self.value = value
 
     def inc(self) -> None:
-        """One more."""
+        """Add one."""
         self.value += 1
 
     def dec(self) -> None:
-        """One less."""
+        """Subtract one."""
         self.value -= 1
 
 
-class Distribution:
+class HistogramSeries:
     """One series of a histogram."""
 
     __slots__ = ("_bounds", "counts", "total")
@@ -58,7 +58,7 @@ class Distribution:
     def __init__(self, bounds: Sequence[float]) -> None:
         self._bounds = bounds
         self.counts = [0] * (len(bounds) + 1)
-        """For each bound what is above the one before and not above it; last, all above."""
+        """Per bucket, not cumulative; the last one counts values above all bounds."""
         self.total = 0.0
 
     def observe(self, value: float) -> None:
@@ -97,29 +97,29 @@ class Family(Generic[Series]):
         self._series.pop(values, None)
 
     def series(self) -> dict[tuple[str, ...], Series]:
-        """Return those that there are now. In any thread."""
+        """Return a copy of the series; safe in any thread."""
         return self._series.copy()
 
 
-class Tallies(Family[Tally]):
+class Counter(Family[CounterSeries]):
     """A counter."""
 
     def __init__(
         self, name: str, text: str, labels: Sequence[str] = (), *, registry: Registry
     ) -> None:
-        super().__init__(name, text, labels, Tally, registry)
+        super().__init__(name, text, labels, CounterSeries, registry)
 
 
-class Levels(Family[Level]):
+class Gauge(Family[GaugeSeries]):
     """A gauge."""
 
     def __init__(
         self, name: str, text: str, labels: Sequence[str] = (), *, registry: Registry
     ) -> None:
-        super().__init__(name, text, labels, Level, registry)
+        super().__init__(name, text, labels, GaugeSeries, registry)
 
 
-class Distributions(Family[Distribution]):
+class Histogram(Family[HistogramSeries]):
     """A histogram."""
 
     def __init__(
@@ -131,5 +131,5 @@ class Distributions(Family[Distribution]):
         buckets: Sequence[float],
         registry: Registry,
     ) -> None:
-        super().__init__(name, text, labels, lambda: Distribution(buckets), registry)
+        super().__init__(name, text, labels, lambda: HistogramSeries(buckets), registry)
         self.buckets = buckets
