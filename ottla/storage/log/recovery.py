@@ -37,11 +37,14 @@ from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from itertools import pairwise
 from pathlib import Path
+from typing import Final
 
 from msgspec import Struct
 
-from ottla.model.ids import Offset, TopicPartition
+from ottla.model.errors import CorruptMessageError, InvalidRecordError, StorageError
+from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
 from ottla.model.log_condition import LogCondition
+from ottla.record.batch import BatchHeader
 from ottla.runtime.files import FileSystem
 from ottla.storage.format import LOG_SUFFIX, segment_file
 from ottla.storage.journal.entries import NO_EPOCH, Part
@@ -56,18 +59,12 @@ from ottla.storage.log.loss_mark import (
     remove_loss_mark,
     write_loss_mark,
 )
-from ottla.storage.log.producer_replay import rebuild_transaction_index, replay
+from ottla.storage.log.producer_replay import rebuild_transaction_index, remember, replay
 from ottla.storage.log.producer_snapshots import ProducerSnapshots
 from ottla.storage.log.producer_state import ProducerStates
 from ottla.storage.log.removal import unlink
 from ottla.storage.log.restart_point import RestartPoint, cut_indexes, read_restart_point
 from ottla.storage.log.salvage import Loss
-from ottla.storage.log.segment_recovery import (
-    enter_epoch,
-    epochs_match,
-    scan_segment,
-    sound_end_after,
-)
 from ottla.storage.log.state import LogState
 from ottla.storage.log.truncation_note import (
     TruncationMark,
@@ -77,8 +74,14 @@ from ottla.storage.log.truncation_note import (
 from ottla.storage.log_config import INT64_MAX, LogConfig
 from ottla.storage.segment.batch_scan import BatchScan
 from ottla.storage.segment.damage import Damage, DamagedLogError
+from ottla.storage.segment.indexes import Span
+from ottla.storage.segment.reader import SegmentReader
 from ottla.storage.segment.segment import Extent, Segment, Segments
+from ottla.storage.segment.sound_batches import sound_end_beyond
 from ottla.storage.troubles import storage_error
+
+_LEADER_CHANGES_COMPARED: Final = 4
+"""Each costs a start two searches in an index, for every partition."""
 
 
 class TailTruncation(Struct, frozen=True, kw_only=True):
@@ -557,3 +560,82 @@ class _Recovery:
         self._epochs.clear()
         self._producers.clear()
         self._snapshots.remove_above(-1)
+
+
+def scan_segment(
+    segment: Segment, start: Extent, *, leader_epochs: LeaderEpochs, producers: ProducerStates
+) -> BatchScan:
+    """Read every batch up to the first that is not sound, and derive everything from them.
+
+    Everything is known of what lies before ``start``. The segment goes as far as the sound batches
+    do. Returns the scan, which has the reason of its end.
+
+    Raises:
+        StorageError: a control batch with the right checksum holds no transaction marker.
+    """
+    if not start.size_bytes:
+        segment.begin()
+    scan = BatchScan(segment.log, next_offset=start.next_offset, position=start.size_bytes)
+    for position, batch in scan:
+        header = batch.header
+        span = Span(header.last_offset, header.size_bytes, header.newest_record_ms)
+        segment.indexes.note(span, position)
+        segment.indexes.spill_if_due()
+        enter_epoch(leader_epochs, header)
+        try:
+            aborted = remember(producers, batch)
+        except InvalidRecordError as error:
+            raise StorageError(f"{segment.log.path} at position {position}: {error}") from None
+        if aborted is not None:
+            segment.transactions.append(aborted)
+    assert scan.next_offset is not None
+    segment.extent = Extent(scan.next_offset, scan.position)
+    return scan
+
+
+def enter_epoch(leader_epochs: LeaderEpochs, header: BatchHeader) -> None:
+    """Take note of the leader epoch that a batch of the log was written under."""
+    epoch = header.partition_leader_epoch
+    latest = leader_epochs.latest
+    if epoch >= 0 and (latest is None or latest.epoch != epoch):
+        leader_epochs.assign(LeaderEpoch(epoch), Offset(header.base_offset))
+
+
+def epochs_match(leader_epochs: LeaderEpochs, segments: Segments) -> bool:
+    """Whether the last batch, and those around the newest changes of leader, have their epochs.
+
+    Followers are compared by these. Reads a few headers; where they are damaged, readers find out.
+    """
+    entries = leader_epochs.entries
+    first_offset = max(entries[0].start_offset, segments.all[0].base_offset)
+    end_offset = segments.active.extent.next_offset
+    changes = [entry.start_offset for entry in entries[1:][-_LEADER_CHANGES_COMPARED:]]
+    for offset in (*changes, *(offset - 1 for offset in changes), end_offset - 1):
+        if first_offset <= offset < end_offset:
+            epoch = _epoch_at(segments.from_offset(offset)[0], offset)
+            if epoch not in {leader_epochs.epoch_at(Offset(offset)), NO_EPOCH}:
+                return False
+    return True
+
+
+def _epoch_at(segment: Segment, offset: int) -> int:
+    with suppress(CorruptMessageError, DamagedLogError):
+        for _, header in SegmentReader(segment).headers_from(offset):
+            if header.next_offset > offset:
+                return header.partition_leader_epoch
+    return NO_EPOCH
+
+
+def sound_end_after(scan: BatchScan, segment: Segment, later: Sequence[Segment]) -> int | None:
+    """Return where the last sound batch ends beyond the one at which ``scan`` stopped.
+
+    ``None`` if none is found. Of later segments the first batch of each is looked at.
+    """
+    next_offset = segment.extent.next_offset
+    found = sound_end_beyond(segment.log, scan.position + 1, offset_min=next_offset + 1)
+    ends = [] if found is None else [found]
+    for other in later:
+        first = next(iter(BatchScan(other.log, next_offset=other.base_offset)), None)
+        if first is not None:
+            ends.append(first[1].header.next_offset)
+    return max(ends, default=None)
