@@ -20,8 +20,11 @@ from msgspec import Struct, field
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import VERIFICATION_ATTEMPTS_MAX
 from ottla.runtime.files import FileSystem
-from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE
-from ottla.storage.directory.directory_checkpoints import DirectoryCheckpoints, PartitionOffsets
+from ottla.storage.directory.checkpoints import (
+    META_PROPERTIES_FILE,
+    DirectoryCheckpoints,
+    PartitionOffsets,
+)
 from ottla.storage.directory.partition_directories import parse_partition_directory, was_deleted
 from ottla.storage.directory.partition_files import has_log, is_marked_deleted
 from ottla.storage.dump.contents import check_file, is_checkable
