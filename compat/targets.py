@@ -165,7 +165,7 @@ def kafka_node(
         f"controller.quorum.voters=0@127.0.0.1:{controller}\n"
         f"listeners={listener}://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}\n"
         f"advertised.listeners={listener}://127.0.0.1:{port}\n"
-        f"inter.broker.listener.name={listener}\n{properties_beside}"
+        f"inter.broker.listener.name={listener}\n"
         f"controller.listener.names=CONTROLLER\nlog.dirs={data / 'log'}\n"
         f"listener.security.protocol.map={listener}:{listener},CONTROLLER:PLAINTEXT\n"
         f"num.partitions=4\nauto.create.topics.enable={str(shape.auto_create).lower()}\n"
@@ -175,6 +175,7 @@ def kafka_node(
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n"
         "allow.everyone.if.no.acl.found=true\n"
         + "".join(f"{key}={value}\n" for key, value in _GROUP_SETTINGS.items())
+        + properties_beside
     )
     java = ["java", _KAFKA_HEAP, "-cp", classpath]
     storage = ("kafka.tools.StorageTool", "format", "-t", "b3R0bGEtY29tcGF0LWthZg")

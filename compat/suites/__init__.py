@@ -14,6 +14,7 @@ from compat.suites import (
     librdkafka,
     log_files,
     logins,
+    rights,
     scenarios,
     shippers,
 )
@@ -31,6 +32,7 @@ SUITES: Final[dict[str, Suite]] = {
         connect.SUITE,
         *engines.SUITES,
         logins.SUITE,
+        rights.SUITE,
         *kafka_python.SUITES,
         *librdkafka.SUITES,
     )

@@ -10,6 +10,7 @@ from starlette.responses import Response
 
 from ottla.client.admin.access import AccessVerdict
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.checked_access import add_rule
 from ottla.console.page import Page
 from ottla.model.acls import (
     CLUSTER_NAME,
@@ -24,6 +25,7 @@ from ottla.model.acls import (
     word,
 )
 from ottla.model.errors import InvalidRequestError, SecurityDisabledError
+from ottla.model.unmatchable import principal_named, question_problem, rule_problem
 
 T = TypeVar("T")
 
@@ -47,7 +49,7 @@ async def access_page(page: Page) -> Response:
         "access.html",
         users=users,
         is_enforced=rules is not None,
-        rules=[(rule, _fields(rule)) for rule in found[:ROWS]],
+        rules=[(rule, _fields(rule), rule_problem(rule, users)) for rule in found[:ROWS]],
         word=word,
         count=len(found),
         find=page.asked("find"),
@@ -80,39 +82,43 @@ async def change_user(page: Page) -> Response:
 async def change_rule(page: Page) -> Response:
     """Add a rule, or remove one."""
     form, admin = await page.form(), await page.admin()
-    rule = _rule(form)
     if form.get("remove"):
+        rule = _stored_rule(form) if form.get("stored") else _new_rule(form)
         if not await admin.delete_acls(AclFilter(*rule)):
             raise InvalidRequestError(f"there is no rule any more that {rule}")
         return page.go_to("access", done=f"Removed: {rule}.")
-    await admin.create_acls([rule])
-    return page.go_to("access", done=f"From now on, {rule}.")
+    rule, note = await add_rule(admin, _new_rule(form))
+    return page.go_to("access", done=f"From now on, {rule}." + (f" Note: {note}." if note else ""))
 
 
 async def _verdict(admin: Admin, asked: Mapping[str, str]) -> AccessVerdict:
     kind = _chosen(TYPES, asked["type"], "type")
     operation = _chosen(WORDS, asked["operation"], "operation")
+    if problem := question_problem(kind, asked["name"], operation, EVERY):
+        raise InvalidRequestError(problem)
     return await admin.test_access(_principal(asked["user"]), operation, kind, asked["name"])
 
 
-def _rule(form: Mapping[str, str]) -> Acl:
-    kind = _chosen(TYPES, form.get("type", ""), "type")
-    operation = _chosen(WORDS, form.get("operation", ""), "operation")
-    if operation is not Operation.ALL and operation not in OPERATIONS[kind]:
-        can = ", ".join(sorted(map(word, OPERATIONS[kind])))
-        raise InvalidRequestError(
-            f"a {word(kind)} has no operation {word(operation)}; there are {can}, all"
-        )
-    name = CLUSTER_NAME if kind is ResourceType.CLUSTER else form.get("name", "").strip()
+def _new_rule(form: Mapping[str, str]) -> Acl:
+    """Return the rule that a person has typed."""
+    rule = _stored_rule(form)
+    name = CLUSTER_NAME if rule.resource_type is ResourceType.CLUSTER else rule.name.strip()
     if not name:
-        raise InvalidRequestError(f"name a {word(kind)}; '*' is every one")
+        raise InvalidRequestError(f"name a {word(rule.resource_type)}; '*' is every one")
+    return rule._replace(
+        name=name, principal=_principal(rule.principal), host=rule.host.strip() or EVERY
+    )
+
+
+def _stored_rule(form: Mapping[str, str]) -> Acl:
+    """Return the rule of a form with its names unchanged, so that any rule can be removed."""
     return Acl(
-        kind,
-        name,
+        _chosen(TYPES, form.get("type", ""), "type"),
+        form.get("name", ""),
         PatternType.PREFIXED if form.get("prefix") else PatternType.LITERAL,
-        _principal(form.get("user", "")),
-        form.get("host", "").strip() or EVERY,
-        operation,
+        form.get("user", ""),
+        form.get("host", ""),
+        _chosen(WORDS, form.get("operation", ""), "operation"),
         Permission.DENY if form.get("deny") else Permission.ALLOW,
     )
 
@@ -128,6 +134,7 @@ def _fields(rule: Acl) -> dict[str, str]:
         "prefix": "1" if rule.pattern_type is PatternType.PREFIXED else "",
         "deny": "1" if rule.permission is Permission.DENY else "",
         "remove": "1",
+        "stored": "1",
     }
 
 
@@ -141,7 +148,7 @@ def _principal(name: str) -> str:
     name = name.strip()
     if not name:
         raise InvalidRequestError("name a user; '*' is everybody")
-    return name if name.startswith("User:") else f"User:{name}"
+    return principal_named(name)
 
 
 def _is_private(page: Page) -> bool:

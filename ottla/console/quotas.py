@@ -7,10 +7,12 @@ from typing import Final, NamedTuple
 
 from starlette.responses import Response
 
+from ottla.client.admin.checked_access import known_users, remove_quotas, set_quotas
 from ottla.console.page import Page
 from ottla.model import quotas
 from ottla.model.errors import InvalidRequestError
 from ottla.model.image import DEFAULT_ENTITY, QuotaEntity
+from ottla.model.unmatchable import quota_problem
 
 EVERY: Final = "*"
 
@@ -39,13 +41,17 @@ class QuotaRow(NamedTuple):
     value: float
     fields: Mapping[str, str]
     """Of the form that removes it."""
+    problem: str | None
+    """Why it cannot match."""
 
 
 async def quotas_page(page: Page) -> Response:
     """List quotas."""
-    found = await (await page.admin()).list_quotas()
+    admin = await page.admin()
+    found = await admin.list_quotas()
+    users = await known_users(admin) or ()
     rows = [
-        QuotaRow(whose(entity), key, value, _fields(entity, key))
+        QuotaRow(whose(entity), key, value, _fields(entity, key), quota_problem(entity, users))
         for entity, values in found.items()
         for key, value in values.items()
     ]
@@ -55,22 +61,30 @@ async def quotas_page(page: Page) -> Response:
         meanings=MEANINGS,
         kinds=KINDS,
         done=page.asked("done"),
+        note=page.asked("note"),
     )
 
 
 async def change_quota(page: Page) -> Response:
     """Set one, or remove it."""
-    form = await page.form()
-    key = form.get("key", "")
-    names = {kind: form[kind] for kind in QuotaEntity._fields if form.get(kind, "").strip()}
+    form, admin = await page.form(), await page.admin()
+    key, note = form.get("key", ""), None
+    if form.get("remove"):
+        entity = _entity(form)
+        await remove_quotas(admin, entity, [key])
+    else:
+        entity = _entity({name: text.strip() for name, text in form.items()})
+        note = await set_quotas(admin, entity, {key: _value(form.get("value", ""))})
+    return page.go_to("quotas", done=f"{whose(entity)}: {key}", note=note or "")
+
+
+def _entity(form: Mapping[str, str]) -> QuotaEntity:
+    names = {kind: form[kind] for kind in QuotaEntity._fields if form.get(kind)}
     if not names:
         raise InvalidRequestError("name whose quota it is: a user, a client id, an address...")
-    entity = QuotaEntity(
-        **{kind: DEFAULT_ENTITY if name == EVERY else name.strip() for kind, name in names.items()}
+    return QuotaEntity(
+        **{kind: DEFAULT_ENTITY if name == EVERY else name for kind, name in names.items()}
     )
-    value = None if form.get("remove") else _value(form.get("value", ""))
-    await (await page.admin()).alter_quotas(entity, {key: value})
-    return page.go_to("quotas", done=f"{whose(entity)}: {key}")
 
 
 def whose(entity: QuotaEntity) -> str:

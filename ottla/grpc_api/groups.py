@@ -215,10 +215,13 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
         )
         if answer.assignment is not None:
             response.assignment.SetInParent()
-            names = self._cluster.image.topic_names
+            image = self._cluster.image
             for topic_id, partitions in answer.assignment.items():
+                name = image.topic_names.get(topic_id, "")
                 response.assignment.topics.add(
-                    topic_id=topic_id.bytes, partitions=partitions, topic=names.get(topic_id, "")
+                    topic_id=topic_id.bytes,
+                    partitions=partitions,
+                    topic=name if name in image.topics else "",
                 )
         return response
 

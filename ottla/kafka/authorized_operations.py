@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import Final, Protocol
 
-from ottla.model.acls import OPERATIONS, Operation, Resource
+from ottla.cluster.api.access import AccessService
+from ottla.model.acls import CLUSTER, OPERATIONS, Operation, Resource
+from ottla.model.errors import ClusterAuthorizationError, OttlaError
 
 NOT_REQUESTED: Final = -(2**31)
 """The value if the client did not request them."""
@@ -27,4 +29,16 @@ class EveryRight:
 
 def operation_bits(rights: Rights, resource: Resource) -> int:
     """Return what the caller may do with a resource, as the field of a response."""
-    return sum(1 << operation for operation in rights.operations(resource))
+    operations = rights.operations(resource)
+    if resource == CLUSTER and Operation.DESCRIBE not in operations:
+        return 0
+    return sum(1 << operation for operation in operations)
+
+
+def rights_first(access: AccessService, operation: Operation, error: OttlaError) -> OttlaError:
+    """Return the error of an invalid request, unless the caller lacks its right on the cluster."""
+    try:
+        access.check(operation, CLUSTER)
+    except ClusterAuthorizationError as refusal:
+        return refusal
+    return error

@@ -129,12 +129,15 @@ class Acl(NamedTuple):
 
     def __str__(self) -> str:
         verb = "may" if self.permission is Permission.ALLOW else "may not"
-        star = "*" if self.pattern_type is PatternType.PREFIXED else ""
         host = "" if self.host == EVERY else f" from {self.host}"
-        return (
-            f"{self.principal} {verb} {word(self.operation)} {word(self.resource_type)} "
-            f"{self.name}{star}{host}"
-        )
+        return f"{self.principal} {verb} {word(self.operation)} {self.resources}{host}"
+
+    @property
+    def resources(self) -> str:
+        """The resources that the rule covers, in words; a prefix never looks like a name."""
+        if self.pattern_type is PatternType.PREFIXED:
+            return f"every {word(self.resource_type)} with the prefix {self.name!r}"
+        return f"{word(self.resource_type)} {self.name}"
 
     def is_about(self, name: str) -> bool:
         """Whether a resource of that name, and of this rule's type, is one that it speaks of."""

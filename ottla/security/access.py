@@ -9,7 +9,8 @@ A decision is the first of these that holds:
 4. no rule speaks of the resource: as ``allow.everyone.if.no.acl.found`` says;
 5. refused.
 
-The rules never change: new ones make a new :class:`AccessRules`.
+Hosts are compared as addresses, whatever their spelling. The rules never change: new ones make a
+new :class:`AccessRules`.
 """
 
 from __future__ import annotations
@@ -29,6 +30,7 @@ from ottla.model.acls import (
     Resource,
     ResourceType,
 )
+from ottla.model.ip_addresses import canonical_host
 from ottla.model.limits import ACCESS_DECISIONS_REMEMBERED_MAX
 
 _IMPLIED_BY: Final = {
@@ -64,7 +66,10 @@ class AccessRules:
         self._literal: dict[Resource, list[Acl]] = defaultdict(list)
         self._prefixed: dict[Resource, list[Acl]] = defaultdict(list)
         lengths: dict[ResourceType, set[int]] = defaultdict(set)
+        self._hosts: dict[str, str] = {}
         for acl in acls:
+            if acl.host not in self._hosts:
+                self._hosts[acl.host] = canonical_host(acl.host)
             resource = Resource(acl.resource_type, acl.name)
             if acl.pattern_type is PatternType.PREFIXED:
                 self._prefixed[resource].append(acl)
@@ -96,7 +101,9 @@ class AccessRules:
         implied_by = _IMPLIED_BY.get(operation, frozenset())
         for acl in self._about(resource):
             is_known = True
-            if acl.principal not in (principal, EVERY_USER) or acl.host not in (host, EVERY):
+            if acl.principal not in (principal, EVERY_USER):
+                continue
+            if acl.host != EVERY and self._hosts[acl.host] != canonical_host(host):
                 continue
             is_exact = acl.operation in (operation, Operation.ALL)
             if acl.permission is Permission.DENY:

@@ -10,6 +10,7 @@ from tests.access.kafka_rows import CREATE
 from tests.access.rights import NO_RIGHT, Row
 from tests.access.secured_broker import (
     CONNECTOR,
+    DOOMED_TOPIC,
     GROUP,
     MISSING_TOPIC,
     SECRET,
@@ -32,6 +33,8 @@ def row(
     path = at or pattern.replace(":path", "").format(**PLACES)
 
     async def is_served(broker: SecuredBroker) -> bool:
+        if DOOMED_TOPIC in path:
+            await broker.create_doomed_topic()
         reply = await visit(
             broker.console, method, path, fields, authorization=broker.authorization
         )
@@ -61,7 +64,7 @@ CONSOLE_ROWS = [
     row("POST /topics/{topic}/empty", "delete topic", confirm=TOPIC, ends="0:0"),
     row("GET /topics/{topic}/delete", "describe topic"),
     row("POST /topics/{topic}/delete", "delete topic",
-        at=f"/topics/{MISSING_TOPIC}/delete", confirm=MISSING_TOPIC),
+        at=f"/topics/{DOOMED_TOPIC}/delete", confirm=DOOMED_TOPIC),
 
     row("GET /topics/{topic}/records", "read topic", shows=SECRET, **{"from": "start"}),
     row("POST /topics/{topic}/records", "write topic", value="x"),

@@ -28,6 +28,7 @@ from tests.access.kafka_rows import (
 from tests.access.rights import NO_RIGHT, Row
 from tests.access.secured_broker import (
     ACTIVE_GROUP,
+    DOOMED_TOPIC,
     GROUP,
     MISSING_GROUP,
     MISSING_TOPIC,
@@ -193,7 +194,8 @@ GRPC_ROWS = [
     row("Groups.DeleteGroup", "delete group", group_id=MISSING_GROUP),
 
     row("Topics.CreateTopics", CREATE, topics=[{"name": MISSING_TOPIC}], validate_only=True),
-    row("Topics.DeleteTopics", "delete topic", names=[MISSING_TOPIC]),
+    row("Topics.DeleteTopics", "delete topic", names=[DOOMED_TOPIC],
+        before=SecuredBroker.create_doomed_topic),
     row("Topics.CreatePartitions", "alter topic",
         topics=[{"name": TOPIC, "partitions": 2}], validate_only=True),
     row("Topics.DescribeTopics", "describe topic", names=[TOPIC]),

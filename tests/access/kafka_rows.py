@@ -2,9 +2,6 @@
 
 Each request is sent in its oldest and its newest version. Most are harmless when they are allowed:
 they only validate, or fail later for another reason, such as an unknown member.
-
-One deliberate difference: a topic that is named by its id, and that the user may not describe, is
-reported as ``UNKNOWN_TOPIC_ID``, so that the response does not confirm that it exists.
 """
 
 from __future__ import annotations
@@ -14,6 +11,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 from uuid import UUID
 
+from compat.rights.messages import filled
 from ottla.record.builder import BatchBuilder
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.api_versions import ApiVersionsRequest
@@ -22,6 +20,7 @@ from ottla.wire.schema import Message
 from tests.access.rights import NO_RIGHT, Row
 from tests.access.secured_broker import (
     ACTIVE_GROUP,
+    DOOMED_TOPIC,
     GROUP,
     MISSING_GROUP,
     MISSING_TOPIC,
@@ -33,7 +32,6 @@ from tests.access.secured_broker import (
 )
 
 REJECTIONS = {"topic": 29, "group": 30, "cluster": 31, "transactional_id": 53}
-UNKNOWN_TOPIC_ID = 100
 UNKNOWN_PRODUCER, UNKNOWN_BROKER = 4711, 99
 
 
@@ -65,27 +63,6 @@ VALUES = {
     "partition_max_bytes": 1000,
 }
 """By field name; other fields keep their defaults, and a list of structures gets one element."""
-
-LEFT_OUT = {"replica_state", "forgotten_topics_data", "cursor", "assignments", "configs"}
-
-
-def filled(kind: type[Message], version: int, values: dict[str, Any]) -> Any:
-    fields = {}
-    for field in kind.FIELDS:
-        first, _, last = field.versions.rstrip("+").partition("-")
-        newest = version if field.versions.endswith("+") else int(last or first)
-        if field.name in LEFT_OUT or not int(first) <= version <= newest:
-            continue
-        if isinstance(field.kind, type):
-            is_given = values.get(field.name, 0) in (None, [])
-            value = values[field.name] if is_given else filled(field.kind, version, values)
-        elif field.name in values:
-            value = values[field.name]
-        else:
-            continue
-        is_element = field.array and value is not None and not isinstance(value, list)
-        fields[field.name] = [value] if is_element else value
-    return kind(**fields)
 
 
 def error_codes(message: Any) -> Iterator[int]:
@@ -127,7 +104,7 @@ def is_accepted(response: Any, requires: str) -> bool:
     rejections = codes & set(REJECTIONS.values())
     fitting = {code for resource, code in REJECTIONS.items() if f" {resource}" in requires}
     assert rejections <= fitting, response
-    return not rejections and UNKNOWN_TOPIC_ID not in codes
+    return not rejections
 
 
 def row(
@@ -252,17 +229,22 @@ KAFKA_ROWS = [
         "create topic and describe_configs topic or create cluster and describe_configs topic",
         "returns settings", versions=(5, 7), shows="retention.ms", **NEW_TOPIC),
     row("CREATE_PARTITIONS", "alter topic", count=2),
-    row("DELETE_TOPICS", "delete topic",
+    row("DELETE_TOPICS", "delete topic", versions=(1,), before=SecuredBroker.create_doomed_topic,
+        name=DOOMED_TOPIC, topic_names=DOOMED_TOPIC, topic_id=NO_ID),
+    row("DELETE_TOPICS", "describe topic", "that is missing",
         name=MISSING_TOPIC, topic_names=MISSING_TOPIC, topic_id=NO_ID),
     Row("DELETE_TOPICS", "delete topic", deletes_by_id, "by id"),
     *config_rows("DESCRIBE_CONFIGS", "describe_configs"),
     *config_rows("ALTER_CONFIGS", "alter_configs"),
     *config_rows("INCREMENTAL_ALTER_CONFIGS", "alter_configs"),
+    row("DESCRIBE_CONFIGS", "describe_configs cluster", "of client metrics", resource_type=16),
     row("LIST_CONFIG_RESOURCES", "describe_configs cluster"),
+    row("LIST_CONFIG_RESOURCES", "describe_configs cluster", "names", versions=(1,), shows=TOPIC),
     # The cluster. Kafka's manual lists describe for DescribeCluster and cluster_action for
     # ElectLeaders; its brokers check nothing and alter.
     row("DESCRIBE_CLUSTER", NO_RIGHT),
     row("ELECT_LEADERS", "alter cluster"),
+    row("ELECT_LEADERS", "alter cluster", "of nothing", versions=(2,), topic_partitions=[]),
     row("ALTER_PARTITION_REASSIGNMENTS", "alter cluster", replicas=None),
     row("LIST_PARTITION_REASSIGNMENTS", "describe cluster"),
     row("DESCRIBE_LOG_DIRS", "describe cluster", versions=(3, 5)),
@@ -271,6 +253,8 @@ KAFKA_ROWS = [
     row("ALTER_REPLICA_LOG_DIRS", "alter cluster"),
     row("DESCRIBE_QUORUM", "describe cluster", topic_name="__cluster_metadata"),
     row("UPDATE_FEATURES", "alter cluster", feature="metadata.version", max_version_level=1),
+    row("UPDATE_FEATURES", "alter cluster", "unchanged",
+        feature="group.version", max_version_level=1),
     row("UNREGISTER_BROKER", "alter cluster", broker_id=UNKNOWN_BROKER),
     # Users, rules and quotas
     row("DESCRIBE_CLIENT_QUOTAS", "describe_configs cluster", components=[]),

@@ -29,6 +29,7 @@ USER, PASSWORD = "ann", "correct horse"
 TOPIC, GROUP, TRANSACTIONAL_ID = "orders", "billing", "checkout"
 """Rights are on these prefixes. Each also exists under exactly that name."""
 MISSING_TOPIC, MISSING_GROUP = f"{TOPIC}-missing", f"{GROUP}-missing"
+DOOMED_TOPIC = f"{TOPIC}-doomed"
 ACTIVE_GROUP = f"{GROUP}-active"
 SECRET = "the content of a record"
 CONNECTOR = "inventory"
@@ -135,6 +136,11 @@ class SecuredBroker:
     async def create_topic(self, name: str) -> Any:
         await self.admin.create_topics([NewTopic(name, partitions=1)])
         return (await self.admin.describe_topics([name]))[0].topic_id
+
+    async def create_doomed_topic(self) -> None:
+        """Create ``DOOMED_TOPIC`` unless it exists."""
+        if DOOMED_TOPIC not in await self.admin.list_topics():
+            await self.create_topic(DOOMED_TOPIC)
 
     async def was_created(self, name: str) -> bool:
         """Return whether a topic exists, and delete it."""

@@ -268,14 +268,14 @@ async def test_metadata_request_creates_just_the_topics_that_the_user_may_create
     assert [await broker.was_created(name) for name in (permitted, forbidden)] == [True, False]
 
 
-async def test_deletion_by_id_does_not_confirm_a_topic_that_the_user_may_not_describe(broker):
+async def test_deletion_by_id_does_not_name_a_topic_that_the_user_may_not_describe(broker):
     outcomes = []
     for held in (holding(), holding("describe topic")):
         await broker.grant(held)
         (result,) = (await send(broker, "DELETE_TOPICS", 6, name=None)).responses
         outcomes.append((result.error_code, result.name))
 
-    assert outcomes == [(kafka_rows.UNKNOWN_TOPIC_ID, None), (REJECTED, TOPIC)]
+    assert outcomes == [(REJECTED, None), (REJECTED, TOPIC)]
 
 
 async def test_metadata_watch_never_names_a_topic_that_the_user_may_not_describe(broker):

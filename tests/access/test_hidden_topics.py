@@ -11,7 +11,11 @@ from ottla.cluster.access.records import AuthorizedFetchStream
 from ottla.cluster.api.access import CALLER, Caller
 from ottla.coordinator.requests import ConsumerHeartbeat, DescribeConsumerGroup
 from ottla.model.administration import ChangeKind, RecentChange
-from ottla.model.errors import GroupAuthorizationError, TopicAuthorizationError
+from ottla.model.errors import (
+    GroupAuthorizationError,
+    TopicAuthorizationError,
+    UnknownTopicOrPartitionError,
+)
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from tests.access.secured_broker import USER, rule
@@ -41,6 +45,9 @@ class Cluster:
 
     async def submit(self, request):
         return self.group
+
+    async def find_topics(self, names, *, allow_auto_creation):
+        return [(name, UnknownTopicOrPartitionError(name)) for name in names]
 
     def recent_changes(self):
         topics = (("open", 1), ("secret", 1))
@@ -112,6 +119,16 @@ async def test_call_about_a_group_needs_its_right_on_that_group(right, call):
     assert await call(groups, "readers")
     with pytest.raises(GroupAuthorizationError):
         await call(groups, "others")
+
+
+@pytest.mark.parametrize(("auto_create", "code"), [(True, 29), (False, 3)])
+async def test_missing_topic_is_forbidden_only_if_the_broker_would_create_it(auto_create, code):
+    cluster = Cluster()
+    service = AuthorizedClusterService(cluster, cluster.authorizer, auto_create_topics=auto_create)
+
+    ((_, error),) = await service.find_topics(["open-new"], allow_auto_creation=True)
+
+    assert error.code == code
 
 
 def test_quick_check_of_writes_goes_by_the_right_on_the_topic():

@@ -67,13 +67,10 @@ def test_rule_that_is_there_already_writes_nothing() -> None:
     [
         {"resource_type": ResourceType.ANY},
         {"operation": Operation.ANY},
-        {"operation": Operation.CLUSTER_ACTION},
         {"permission": Permission.ANY},
         {"pattern_type": PatternType.MATCH},
         {"name": ""},
         {"principal": "ann"},
-        {"principal": "User:"},
-        {"host": ""},
         {"name": "x" * 1001},
         {"resource_type": ResourceType.CLUSTER, "operation": Operation.ALTER},
     ],
@@ -82,6 +79,13 @@ def test_rule_that_means_nothing_is_refused_alone(wrong: dict[str, object]) -> N
     metadata = Metadata()
 
     assert create(metadata, READ._replace(**wrong), READ) == ["INVALID_REQUEST", "NONE"]
+
+
+@pytest.mark.parametrize(
+    "odd", [{"operation": Operation.CLUSTER_ACTION}, {"principal": "Group:staff"}, {"host": ""}]
+)
+def test_rule_that_kafka_accepts_is_stored(odd: dict[str, object]) -> None:
+    assert create(Metadata(), READ._replace(**odd)) == ["NONE"]
 
 
 def test_rules_wait_for_the_end_of_an_upgrade() -> None:

@@ -10,7 +10,8 @@ from typing import Any, Final, TypeVar
 import click
 
 from ottla.cli.connection import Connection, connection_options
-from ottla.model.acls import CLUSTER_NAME, EVERY, OPERATIONS, Operation, ResourceType, word
+from ottla.model.acls import CLUSTER_NAME, EVERY, Operation, ResourceType, word
+from ottla.model.unmatchable import operation_problem, principal_named, question_problem
 
 R = TypeVar("R")
 
@@ -20,12 +21,9 @@ _WORDS: Final = {word(each): each for each in Operation if each is not Operation
 
 _json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 _operation = click.Choice(list(_WORDS), case_sensitive=False)
-
-
-def _principal(
-    _context: click.Context, _parameter: click.Parameter, name: str | None
-) -> str | None:
-    return name if name is None or name.startswith("User:") else f"User:{name}"
+force_option = click.option(
+    "--force", is_flag=True, help="Store it even if its names look like a mistake."
+)
 
 
 def _resource_options(function: Callable[..., R]) -> Callable[..., R]:
@@ -65,9 +63,8 @@ def _needed(resource: tuple[ResourceType, str] | None) -> tuple[ResourceType, st
 
 def _checked(operation: str, kind: ResourceType) -> Operation:
     found = _WORDS[operation.lower()]
-    if found is not Operation.ALL and found not in OPERATIONS[kind]:
-        can = ", ".join(sorted(map(word, OPERATIONS[kind])))
-        raise click.UsageError(f"a {word(kind)} has no operation {operation}; there are {can}, all")
+    if problem := operation_problem(kind, found):
+        raise click.UsageError(problem)
     return found
 
 
@@ -80,21 +77,23 @@ def acl() -> None:
 
 
 @acl.command
-@click.argument("principal", metavar="USER", callback=_principal)
+@click.argument("who", metavar="USER")
 @click.argument("operation", type=_operation, metavar="OPERATION")
 @_resource_options
 @click.option("--prefix", is_flag=True, help="Everything whose name begins like this.")
 @click.option("--deny", is_flag=True, help="Forbid it, whatever other rules allow.")
-@click.option("--host", default=EVERY, metavar="ADDRESS", help="Only from this address.")
+@click.option("--host", default=EVERY, metavar="ADDRESS", help="Only from this IP address.")
+@force_option
 @connection_options
 def add(
-    principal: str,
+    who: str,
     operation: str,
     *,
     resource: tuple[ResourceType, str] | None,
     prefix: bool,
     deny: bool,
     host: str,
+    force: bool,
     connection: Connection,
 ) -> None:
     """Let USER do OPERATION: 'ottla acl add billing read --topic orders'.
@@ -105,26 +104,24 @@ def add(
     transactional id  write, describe
     cluster           create, alter, describe, cluster-action, idempotent-write, ...
 
-    'all' stands for all of them, and USER '*' for everybody.
+    'all' stands for all of them, and USER '*' for everybody. A star within a name is not a
+    wildcard: use --prefix.
     """  # noqa: D301 -- click keeps the lines after a backspace as they are
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
     kind, name = _needed(resource)
-    work.add(
-        connection,
-        work.rule(
-            kind, name, principal, _checked(operation, kind), host=host, prefix=prefix, deny=deny
-        ),
-    )
+    principal, checked = principal_named(who), _checked(operation, kind)
+    rule = work.rule(kind, name, principal, checked, host=host, prefix=prefix, deny=deny)
+    work.add(connection, rule, force=force)
 
 
 @acl.command(name="list")
-@click.argument("principal", metavar="[USER]", required=False, callback=_principal)
+@click.argument("who", metavar="[USER]", required=False)
 @_resource_options
 @_json_option
 @connection_options
 def list_(
-    principal: str | None,
+    who: str | None,
     *,
     resource: tuple[ResourceType, str] | None,
     as_json: bool,
@@ -133,16 +130,16 @@ def list_(
     """List rules: all, those about a user, or those that count for a resource."""
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
-    work.list_(connection, principal, resource, as_json=as_json)
+    work.list_(connection, who, resource, as_json=as_json)
 
 
 @acl.command
-@click.argument("principal", metavar="USER", callback=_principal)
+@click.argument("who", metavar="USER")
 @click.argument("operation", type=_operation, metavar="[OPERATION]", required=False)
 @_resource_options
 @connection_options
 def remove(
-    principal: str,
+    who: str,
     operation: str | None,
     *,
     resource: tuple[ResourceType, str] | None,
@@ -151,17 +148,17 @@ def remove(
     """Delete rules about USER: those with this operation and resource, or all."""
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
-    work.remove(connection, principal, None if operation is None else _WORDS[operation], resource)
+    work.remove(connection, who, None if operation is None else _WORDS[operation], resource)
 
 
 @acl.command
-@click.argument("principal", metavar="USER", callback=_principal)
+@click.argument("who", metavar="USER")
 @click.argument("operation", type=_operation, metavar="OPERATION")
 @_resource_options
 @click.option("--host", default=EVERY, metavar="ADDRESS", help="From this address.")
 @connection_options
 def test(
-    principal: str,
+    who: str,
     operation: str,
     *,
     resource: tuple[ResourceType, str] | None,
@@ -172,7 +169,10 @@ def test(
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
     kind, name = _needed(resource)
-    work.test(connection, principal, _checked(operation, kind), (kind, name), host=host)
+    checked = _checked(operation, kind)
+    if problem := question_problem(kind, name, checked, host):
+        raise click.UsageError(problem)
+    work.test(connection, principal_named(who), checked, (kind, name), host=host)
 
 
 @click.group

@@ -8,6 +8,7 @@ from typing import Any, Final, TypeVar
 
 import click
 
+from ottla.cli.access.commands import force_option
 from ottla.cli.connection import Connection, connection_options
 from ottla.model.image import DEFAULT_ENTITY, QuotaEntity
 from ottla.model.quotas import ALL_KEYS
@@ -26,7 +27,9 @@ def _owner_options(function: Callable[..., R]) -> Callable[..., R]:
     @functools.wraps(function)
     def with_owner(words: Sequence[str], **keywords: Any) -> R:  # noqa: ANN401 -- click's
         user = None
-        if words[0].partition("=")[0] not in ALL_KEYS and "=" not in words[0]:
+        key, equals, _ = words[0].partition("=")
+        # A certificate's subject has an equals sign too, after capitals: CN=billing.
+        if key not in ALL_KEYS and not (equals and key.islower()):
             user, *words = words
         names = [user, *(keywords.pop(kind) for kind in QuotaEntity._fields[1:])]
         if not any(names):
@@ -62,8 +65,9 @@ def quota() -> None:
 @quota.command(name="set")
 @click.argument("words", metavar="[USER] KEY=NUMBER...", nargs=-1, required=True)
 @_owner_options
+@force_option
 @connection_options
-def set_(words: Sequence[str], *, entity: QuotaEntity, connection: Connection) -> None:
+def set_(words: Sequence[str], *, entity: QuotaEntity, force: bool, connection: Connection) -> None:
     """Set quotas: 'ottla quota set billing producer_byte_rate=1000000'.
 
     \b
@@ -77,7 +81,7 @@ def set_(words: Sequence[str], *, entity: QuotaEntity, connection: Connection) -
     """  # noqa: D301 -- click keeps the lines after a backspace as they are
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
-    work.alter_quotas(connection, entity, dict(map(_value, words)))
+    work.set_quotas(connection, entity, dict(map(_value, words)), force=force)
 
 
 @quota.command
@@ -88,7 +92,7 @@ def remove(words: Sequence[str], *, entity: QuotaEntity, connection: Connection)
     """Remove quotas: 'ottla quota remove billing producer_byte_rate'."""
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
-    work.alter_quotas(connection, entity, dict.fromkeys(words))
+    work.remove_quotas(connection, entity, words)
 
 
 @quota.command(name="list")

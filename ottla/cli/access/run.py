@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.group.run import with_admin
-from ottla.cli.output import print_json, print_table
+from ottla.cli.output import print_json, print_table, say
+from ottla.client.admin import checked_access
 from ottla.client.admin.admin import Admin
 from ottla.model.acls import (
     Acl,
@@ -19,6 +20,7 @@ from ottla.model.acls import (
     word,
 )
 from ottla.model.image import QuotaEntity
+from ottla.model.unmatchable import quota_problem, rule_problem
 
 ResourceName = tuple[ResourceType, str]
 
@@ -45,58 +47,45 @@ def rule(
     )
 
 
-def add(connection: Connection, acl: Acl) -> None:
-    """Let a rule hold."""
-
-    async def call(admin: Admin) -> None:
-        await admin.create_acls([acl])
-
-    with_admin(connection, call)
-    print(acl)
+def add(connection: Connection, acl: Acl, *, force: bool) -> None:
+    """Add a rule, unless it cannot match."""
+    stored, note = with_admin(
+        connection, lambda admin: checked_access.add_rule(admin, acl, force=force)
+    )
+    print(stored)
+    if note:
+        say(f"note: {note}")
 
 
 def list_(
-    connection: Connection,
-    principal: str | None,
-    resource: ResourceName | None,
-    *,
-    as_json: bool,
+    connection: Connection, user: str | None, resource: ResourceName | None, *, as_json: bool
 ) -> None:
-    """List rules."""
+    """List rules, and mark those that cannot match."""
 
-    async def call(admin: Admin) -> list[Acl]:
-        return await admin.list_acls(_selected(principal, None, resource, PatternType.MATCH))
+    async def call(admin: Admin) -> dict[Acl, str | None]:
+        filters = _selected(user, None, resource, PatternType.MATCH)
+        acls = [acl for which in filters for acl in await admin.list_acls(which)]
+        users = await checked_access.known_users(admin) or ()
+        return {acl: rule_problem(acl, users) for acl in acls}
 
-    acls = with_admin(connection, call)
+    problems = with_admin(connection, call)
     if as_json:
-        print_json([_as_document(acl) for acl in acls])
+        print_json([_marked(_as_document(acl), problem) for acl, problem in problems.items()])
         return
-    print_table(
+    _print_marked(
         ("principal", "", "operation", "resource", "name", "from"),
-        [
-            (
-                acl.principal,
-                "may" if acl.permission is Permission.ALLOW else "may not",
-                word(acl.operation),
-                word(acl.resource_type),
-                f"{acl.name}{'*' if acl.pattern_type is PatternType.PREFIXED else ''}",
-                acl.host,
-            )
-            for acl in acls
-        ],
+        [(_as_row(acl), problem) for acl, problem in problems.items()],
     )
 
 
 def remove(
-    connection: Connection,
-    principal: str,
-    operation: Operation | None,
-    resource: ResourceName | None,
+    connection: Connection, user: str, operation: Operation | None, resource: ResourceName | None
 ) -> None:
     """Delete rules."""
 
     async def call(admin: Admin) -> list[Acl]:
-        return await admin.delete_acls(_selected(principal, operation, resource, PatternType.ANY))
+        filters = _selected(user, operation, resource, PatternType.ANY)
+        return [acl for which in filters for acl in await admin.delete_acls(which)]
 
     deleted = with_admin(connection, call)
     if not deleted:
@@ -144,58 +133,107 @@ def list_users(connection: Connection, *, as_json: bool) -> None:
     print_table(("user", "mechanisms"), [(user, ", ".join(found)) for user, found in users.items()])
 
 
-def alter_quotas(
-    connection: Connection, entity: QuotaEntity, changes: Mapping[str, float | None]
+def set_quotas(
+    connection: Connection, entity: QuotaEntity, values: Mapping[str, float], *, force: bool
 ) -> None:
-    """Set or remove quotas."""
-    with_admin(connection, lambda admin: admin.alter_quotas(entity, changes))
-    for key, value in changes.items():
-        print(f"{_owner(entity)}: {key} {'removed' if value is None else f'{value:.15g}'}")
+    """Set quotas, unless they cannot match."""
+    note = with_admin(
+        connection, lambda admin: checked_access.set_quotas(admin, entity, values, force=force)
+    )
+    for key, value in values.items():
+        print(f"{_owner(entity)}: {key} {value:.15g}")
+    if note:
+        say(f"note: {note}")
+
+
+def remove_quotas(connection: Connection, entity: QuotaEntity, keys: Sequence[str]) -> None:
+    """Remove quotas."""
+    with_admin(connection, lambda admin: checked_access.remove_quotas(admin, entity, keys))
+    for key in keys:
+        print(f"{_owner(entity)}: {key} removed")
 
 
 def list_quotas(connection: Connection, *, as_json: bool) -> None:
-    """List quotas."""
-    quotas = with_admin(connection, lambda admin: admin.list_quotas())
+    """List quotas, and mark those that cannot match."""
+
+    async def call(admin: Admin) -> list[tuple[QuotaEntity, dict[str, float], str | None]]:
+        users = await checked_access.known_users(admin) or ()
+        found = await admin.list_quotas()
+        return [(entity, values, quota_problem(entity, users)) for entity, values in found.items()]
+
+    quotas = with_admin(connection, call)
     if as_json:
-        named = ((entity._asdict(), values) for entity, values in quotas.items())
         print_json(
-            [
-                {**{kind: name for kind, name in names.items() if name is not None}, **values}
-                for names, values in named
-            ]
+            [_marked({**_names(entity), **values}, problem) for entity, values, problem in quotas]
         )
         return
-    print_table(
+    _print_marked(
         ("of", "quota", "value"),
         [
-            (_owner(entity), key, f"{value:.15g}")
-            for entity, values in quotas.items()
+            ((_owner(entity), key, f"{value:.15g}"), problem)
+            for entity, values, problem in quotas
             for key, value in sorted(values.items())
         ],
     )
 
 
+def _print_marked(columns: Sequence[str], rows: Sequence[tuple[Sequence[str], str | None]]) -> None:
+    """Print a table, with one more column if a row has a problem."""
+    if not any(problem for _, problem in rows):
+        print_table(columns, [cells for cells, _ in rows])
+        return
+    print_table(
+        (*columns, "problem"),
+        [(*cells, f"cannot match: {problem}" if problem else "") for cells, problem in rows],
+    )
+
+
+def _marked(document: Mapping[str, object], problem: str | None) -> Mapping[str, object]:
+    return {**document, "problem": problem} if problem else document
+
+
+def _names(entity: QuotaEntity) -> dict[str, str]:
+    return {kind: name for kind, name in entity._asdict().items() if name is not None}
+
+
 def _owner(entity: QuotaEntity) -> str:
     return ", ".join(
-        f"{kind.replace('_', '-')} {name or '*'}"
-        for kind, name in entity._asdict().items()
-        if name is not None
+        f"{kind.replace('_', '-')} {name or '*'}" for kind, name in _names(entity).items()
     )
 
 
 def _selected(
-    principal: str | None,
+    user: str | None,
     operation: Operation | None,
     resource: ResourceName | None,
     pattern: PatternType,
-) -> AclFilter:
+) -> list[AclFilter]:
+    """Return filters for a user, and for a principal of another type that is spelled alike."""
+    principals: list[str | None] = [user]
+    if user is not None and not user.startswith("User:"):
+        principals = [f"User:{user}", user] if ":" in user else [f"User:{user}"]
     kind, name = (ResourceType.ANY, None) if resource is None else resource
-    return AclFilter(
-        resource_type=kind,
-        name=name,
-        pattern_type=PatternType.ANY if name is None else pattern,
-        principal=principal,
-        operation=operation or Operation.ANY,
+    return [
+        AclFilter(
+            resource_type=kind,
+            name=name,
+            pattern_type=PatternType.ANY if name is None else pattern,
+            principal=principal,
+            operation=operation or Operation.ANY,
+        )
+        for principal in principals
+    ]
+
+
+def _as_row(acl: Acl) -> tuple[str, ...]:
+    prefix = " prefix" if acl.pattern_type is PatternType.PREFIXED else ""
+    return (
+        acl.principal,
+        "may" if acl.permission is Permission.ALLOW else "may not",
+        word(acl.operation),
+        word(acl.resource_type) + prefix,
+        acl.name,
+        acl.host,
     )
 
 

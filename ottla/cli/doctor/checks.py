@@ -5,7 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from ottla.cli.doctor import client_checks, cluster_checks, machine_checks, settings_checks
+from ottla.cli.doctor import (
+    access_checks,
+    client_checks,
+    cluster_checks,
+    machine_checks,
+    settings_checks,
+)
 from ottla.cli.doctor.facts import Facts
 from ottla.cli.doctor.finding import Finding
 
@@ -32,6 +38,8 @@ CHECKS: Final[tuple[Check, ...]] = (
     settings_checks.check_differences,
     cluster_checks.check_certificates,
     cluster_checks.check_broker_authentication,
+    access_checks.check_unmatchable,
+    access_checks.check_super_users,
     cluster_checks.check_versions,
     client_checks.check_groups,
     client_checks.check_backlogs,

@@ -10,18 +10,21 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, NamedTuple, TypeVar
 
-from ottla.cli.doctor.facts import Answered, Backlog, Endpoint, Facts
+from ottla.cli.doctor.facts import Answered, Backlog, Endpoint, Facts, Unmatchable
 from ottla.cli.doctor.machine_checks import GRPC
 from ottla.client.addresses import Address, parse_addresses
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.checked_access import known_users
 from ottla.client.admin.groups import GroupDescription
 from ottla.client.admin.stalled_brokers import describe_if_stalled
 from ottla.client.admin.transactions import TransactionDescription
 from ottla.client.admin.values import BrokerAddress, ClusterDescription, TopicDescription
+from ottla.model.acls import Permission
 from ottla.model.administration import ConfigResource
-from ottla.model.errors import OttlaError
+from ottla.model.errors import OttlaError, SecurityDisabledError
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.limits import TOPICS_PER_REQUEST_MAX
+from ottla.model.unmatchable import quota_problem, rule_problem
 
 ANSWER_TIMEOUT_S: Final = 5.0
 """A broker that needs longer hangs."""
@@ -77,12 +80,20 @@ class Collector:
             self._seen("recent changes", admin.list_recent_changes()),
         )
         serving = [number for number, each in answers.items() if not each.broker.has_stalled_disk]
-        settings, endpoints, rebalancing_ms, backlogs, broker_settings = await asyncio.gather(
+        (
+            settings,
+            endpoints,
+            rebalancing_ms,
+            backlogs,
+            broker_settings,
+            stored,
+        ) = await asyncio.gather(
             self._settings(topics or ()),
             _try_all(_endpoints(cluster, answers)),
             self._rebalancing(groups),
             self._backlogs(groups, topics or ()),
             _each(serving, self._broker_settings),
+            self._seen("rules and quotas", self._unmatchable()),
         )
         return Facts(
             now_ms=_now_ms(),
@@ -98,6 +109,7 @@ class Collector:
             transactions=tuple(transactions),
             backlogs=backlogs,
             broker_settings=dict(zip(serving, broker_settings, strict=True)),
+            unmatchable=stored or Unmatchable(),
             recent_changes=tuple(changes or ()),
             unseen=tuple(self._unseen),
         )
@@ -146,6 +158,20 @@ class Collector:
             f"settings of broker {broker_id}", self._admin.describe_configs([resource])
         )
         return {entry.key: entry.value for entry in (described or {}).get(resource, ())}
+
+    async def _unmatchable(self) -> Unmatchable:
+        users = await known_users(self._admin) or ()
+        quotas = await self._admin.list_quotas()
+        try:
+            rules = [acl for acl in await self._admin.list_acls() if rule_problem(acl, users)]
+        except SecurityDisabledError:
+            rules = []
+        denying = sum(acl.permission is Permission.DENY for acl in rules)
+        return Unmatchable(
+            allowing_rules=len(rules) - denying,
+            denying_rules=denying,
+            quotas=sum(quota_problem(entity, users) is not None for entity in quotas),
+        )
 
     async def _groups(self) -> list[GroupDescription]:
         listed = await self._seen("groups", self._admin.list_groups()) or []

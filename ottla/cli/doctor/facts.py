@@ -50,6 +50,15 @@ class Backlog:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Unmatchable:
+    """Counts of stored entries that cannot match; a bug report must not have their names."""
+
+    allowing_rules: int = 0
+    denying_rules: int = 0
+    quotas: int = 0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Facts:
     """Of one cluster."""
 
@@ -71,6 +80,7 @@ class Facts:
     backlogs: Mapping[str, Backlog] = field(default_factory=dict)
     """By group."""
     transactions: tuple[TransactionDescription, ...] = ()
+    unmatchable: Unmatchable = Unmatchable()
     recent_changes: tuple[RecentChange, ...] = ()
     """No check needs them; a bug report does."""
     unseen: tuple[str, ...] = ()

@@ -1,7 +1,7 @@
 """Topics, settings and the cluster, for callers that may see or change them.
 
-What a caller may not see is not listed, and looks as if it did not exist where it is named by an
-id; where it is named by its name, the answer says that the caller may not see it, there or not.
+A topic that a caller may not describe is not listed. A request that names it is rejected whether it
+exists or not, and a request that has its id does not learn its name.
 """
 
 from __future__ import annotations
@@ -30,6 +30,7 @@ from ottla.cluster.api.services import (
     TopicDescription,
     TopicsService,
 )
+from ottla.cluster.services.topics import why_unknown
 from ottla.controller.requests import (
     CreatedTopic,
     NewPartitions,
@@ -48,11 +49,12 @@ from ottla.model.administration import (
     PlannedMove,
     RecentChange,
 )
-from ottla.model.errors import OttlaError, Result, UnknownTopicIdError
+from ottla.model.errors import OttlaError, Result, TopicAuthorizationError, UnknownTopicIdError
 from ottla.model.ids import BrokerId, TopicId, TopicPartition
 from ottla.model.image import BrokerImage, ClusterImage, TopicImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
 from ottla.model.replacing import replace
+from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.security.access import AccessRules
 
 V = TypeVar("V")
@@ -113,14 +115,21 @@ class AuthorizedTopicsService:
         )
 
     def _deletion_refusal(self, topic: str | TopicId) -> OttlaError | None:
-        if isinstance(topic, str):
-            return self._authorizer.refusal_of_topic(Operation.DELETE, topic)
-        name = self._cluster.image.topic_names.get(topic)
+        """Reject an unknown topic here: the controller may know one that the rules protect."""
+        authorizer, image = self._authorizer, self._cluster.image
+        name = topic if isinstance(topic, str) else image.topic_names.get(topic)
         if name is None:
-            return None  # the service says so
-        if not self._authorizer.allows_topic(Operation.DESCRIBE, name):
-            return UnknownTopicIdError(f"no topic has the id {topic}; ask for metadata again")
-        return self._authorizer.refusal_of_topic(Operation.DELETE, name)
+            unknown = UnknownTopicIdError(f"no topic has the id {topic}; ask for metadata again")
+            return None if authorizer.is_super_user() else unknown
+        refusal = authorizer.refusal_of_topic(Operation.DELETE, name)
+        if authorizer.allows_topic(Operation.DESCRIBE, name):
+            return why_unknown(name) if refusal and name not in image.topics else refusal
+        if isinstance(topic, str):
+            return refusal or authorizer.refusal_of_topic(Operation.DESCRIBE, name)
+        return TopicAuthorizationError(
+            f"{CALLER.get().principal} may not describe the topic with the id {topic}; an "
+            "administrator can allow it (ottla acl add)"
+        )
 
 
 def creation_refusal(authorizer: Authorizer, topic: str) -> OttlaError | None:
@@ -222,26 +231,6 @@ class _Visible(Mapping[str, TopicImage]):
         return sum(1 for _ in self)
 
 
-class _VisibleNames(Mapping[TopicId, str]):
-    """The names of those topics by their ids."""
-
-    def __init__(self, names: Mapping[TopicId, str], topics: _Visible) -> None:
-        self._names = names
-        self._visible = topics
-
-    def __getitem__(self, topic_id: TopicId) -> str:
-        name = self._names[topic_id]
-        if not self._visible.sees(name):
-            raise KeyError(topic_id)
-        return name
-
-    def __iter__(self) -> Iterator[TopicId]:
-        return (topic_id for topic_id, name in self._names.items() if self._visible.sees(name))
-
-    def __len__(self) -> int:
-        return sum(1 for _ in self)
-
-
 class _FindTopics(Protocol[V]):
     async def __call__(
         self, names: Sequence[str], *, allow_auto_creation: bool
@@ -251,7 +240,11 @@ class _FindTopics(Protocol[V]):
 class AuthorizedClusterService:
     """A ``ClusterService`` that shows the topics that the caller may see, and creates others."""
 
-    def __init__(self, inner: ClusterService, authorizer: Authorizer) -> None:
+    def __init__(
+        self, inner: ClusterService, authorizer: Authorizer, *, auto_create_topics: bool = False
+    ) -> None:
+        """``auto_create_topics`` is the setting ``auto.create.topics.enable``."""
+        self._auto_create_topics = auto_create_topics
         self._inner = inner
         self._authorizer = authorizer
         self._views: OrderedDict[Caller, ClusterImage] = OrderedDict()
@@ -259,7 +252,11 @@ class AuthorizedClusterService:
 
     @property
     def image(self) -> ClusterImage:
-        """The cluster, as far as the caller may see it."""
+        """The cluster with the topics that the caller may describe.
+
+        ``topic_names`` has all ids, so that a request by id meets the same rules as one by name.
+        A response may have a name from there only if it is in ``topics`` too.
+        """
         return self._seen_by_caller(self._inner.image)
 
     async def metadata(
@@ -268,6 +265,8 @@ class AuthorizedClusterService:
         if not names:
             found = await self._inner.metadata((), allow_auto_creation=False)
             return visible(self._authorizer, (), found)
+        # A topic that may not be created stays unknown here: ottla.client waits for such a topic
+        # to appear, and takes a rejection as final.
         return await self._find(self._inner.metadata, names, creates=allow_auto_creation)
 
     def just_fenced(self) -> Sequence[BrokerImage]:
@@ -276,7 +275,17 @@ class AuthorizedClusterService:
     async def find_topics(
         self, names: Sequence[str], *, allow_auto_creation: bool
     ) -> list[tuple[str, Result[TopicImage]]]:
-        return await self._find(self._inner.find_topics, names, creates=allow_auto_creation)
+        found = await self._find(self._inner.find_topics, names, creates=allow_auto_creation)
+        if not (allow_auto_creation and self._auto_create_topics):
+            return found
+        return [(name, self._why_not_created(name, result) or result) for name, result in found]
+
+    def _why_not_created(self, name: str, result: Result[TopicImage]) -> OttlaError | None:
+        if isinstance(result, TopicImage | TopicAuthorizationError) or name in INTERNAL_TOPICS:
+            return None
+        if may_create(self._authorizer, name):
+            return None
+        return self._authorizer.refusal_of_topic(Operation.CREATE, name)
 
     async def watch(self, names: Sequence[str]) -> AsyncGenerator[MetadataChange]:
         async for change in self._inner.watch(names):
@@ -342,10 +351,7 @@ class AuthorizedClusterService:
         caller = CALLER.get()
         view = self._views.get(caller)
         if view is None:
-            topics = _Visible(image.topics, caller, rules)
-            view = replace(
-                image, topics=topics, topic_names=_VisibleNames(image.topic_names, topics)
-            )
+            view = replace(image, topics=_Visible(image.topics, caller, rules))
             if len(self._views) >= _VIEWS_MAX:
                 self._views.popitem(last=False)
             self._views[caller] = view

@@ -106,6 +106,10 @@ class Authorizer:
         principal, host = CALLER.get()
         return self.rules.allows(principal, host, operation, resource)
 
+    def is_super_user(self) -> bool:
+        """Whether the caller is subject to no rule."""
+        return CALLER.get().principal in self._super_users
+
     def allows_topic(self, operation: Operation, topic: str) -> bool:
         """Whether the caller may do it with a topic."""
         return self.allows(operation, Resource(ResourceType.TOPIC, topic))

@@ -35,9 +35,11 @@ from ottla.controller.requests import (
     TypedRequest,
 )
 from ottla.model.acls import CLUSTER, OPERATIONS, Acl, AclFilter, Operation, Resource
-from ottla.model.errors import SecurityDisabledError
+from ottla.model.errors import InvalidRequestError, SecurityDisabledError
+from ottla.model.image import ClusterImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
 from ottla.model.replacing import replace
+from ottla.model.unmatchable import unsupported_rule_problem
 from ottla.model.users import ScramMechanism
 from ottla.security.access import Verdict
 
@@ -75,6 +77,10 @@ class BrokerAccessService:
         if self._authorizer is not None:
             self._authorizer.check(operation, resource)
 
+    def whole_image(self, operation: Operation) -> ClusterImage:
+        self.check(operation, CLUSTER)
+        return self._metadata.image
+
     def test(self, caller: Caller, operation: Operation, resource: Resource) -> Verdict:
         authorizer = self._enforced(Operation.DESCRIBE)
         return authorizer.rules.decide(*caller, operation, resource)
@@ -83,9 +89,17 @@ class BrokerAccessService:
         self._enforced(Operation.DESCRIBE)
         return sorted(acl for acl in self._metadata.image.acls if which.matches(acl))
 
-    async def create_acls(self, acls: Sequence[Acl]) -> Sequence[AclResult]:
+    async def create_acls(
+        self, acls: Sequence[Acl], *, like_kafka: bool = False
+    ) -> Sequence[AclResult]:
         self._enforced(Operation.ALTER)
-        results = await self._submit(CreateAcls(acls=tuple(acls)))
+        problems = [None if like_kafka else unsupported_rule_problem(acl) for acl in acls]
+        accepted = tuple(acl for acl, problem in zip(acls, problems, strict=True) if not problem)
+        created = iter(await self._submit(CreateAcls(acls=accepted)))
+        results = [
+            AclResult(error=InvalidRequestError(problem)) if problem else next(created)
+            for problem in problems
+        ]
         for acl, result in zip(acls, results, strict=True):
             if result.error is None:
                 record_change(f"added the rule: {acl}")
@@ -126,7 +140,7 @@ class BrokerAccessService:
         return self._authorizer
 
 
-def authorized(services: Services, authorizer: Authorizer) -> Services:
+def authorized(services: Services, authorizer: Authorizer, *, auto_create_topics: bool) -> Services:
     """Return the services as callers have them that are subject to rules."""
     cluster = services.cluster
     return replace(
@@ -137,7 +151,9 @@ def authorized(services: Services, authorizer: Authorizer) -> Services:
         producer_ids=AuthorizedProducerIdsService(services.producer_ids, authorizer),
         topics=AuthorizedTopicsService(services.topics, authorizer, cluster),
         configs=AuthorizedConfigsService(services.configs, authorizer),
-        cluster=AuthorizedClusterService(cluster, authorizer),
+        cluster=AuthorizedClusterService(
+            cluster, authorizer, auto_create_topics=auto_create_topics
+        ),
         administration=AuthorizedAdministrationService(services.administration, authorizer),
         groups=AuthorizedGroupsService(services.groups, authorizer, cluster),
         transactions=AuthorizedTransactionsService(services.transactions, authorizer),

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple, Protocol
 
 from ottla.controller.requests import AclResult, CredentialChange
 from ottla.model.acls import Acl, AclFilter, Operation, Resource
+from ottla.model.image import ClusterImage
 from ottla.model.users import ScramMechanism
 from ottla.security.access import Verdict
 from ottla.security.identity import ANONYMOUS
@@ -48,14 +49,19 @@ class AccessService(Protocol):
     def check(self, operation: Operation, resource: Resource) -> None:
         """Raise the authorization error of the resource's type unless the caller may do it."""
 
+    def whole_image(self, operation: Operation) -> ClusterImage:
+        """Return the cluster with all topics, to a caller who may do this with the cluster."""
+
     def test(self, caller: Caller, operation: Operation, resource: Resource) -> Verdict:
         """Return whether a user may do something, and which rule decides."""
 
     def list_acls(self, which: AclFilter) -> list[Acl]:
         """Return the rules selected, sorted."""
 
-    async def create_acls(self, acls: Sequence[Acl]) -> Sequence[AclResult]:
-        """Let rules hold."""
+    async def create_acls(
+        self, acls: Sequence[Acl], *, like_kafka: bool = False
+    ) -> Sequence[AclResult]:
+        """Create rules; ``like_kafka`` accepts any type of principal, and any operation."""
 
     async def delete_acls(self, filters: Sequence[AclFilter]) -> Sequence[AclResult]:
         """Delete what each filter selects."""

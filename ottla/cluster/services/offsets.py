@@ -29,6 +29,7 @@ from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.cluster.services.produce import check_partitions
 from ottla.model.errors import (
+    InvalidTopicError,
     OffsetOutOfRangeError,
     OttlaError,
     PolicyViolationError,
@@ -186,7 +187,7 @@ class BrokerOffsetsService:
         try:
             partition = self._partitions.led(topic_partition)
             if topic_partition.topic in INTERNAL_TOPICS:
-                raise PolicyViolationError(
+                raise InvalidTopicError(
                     f"{topic_partition} is the broker's own; it deletes there what it needs no more"
                 )
             settings = partition.settings

@@ -29,6 +29,7 @@ from ottla.cluster.api.services import ClientByteRate, ClientRate
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.services.client_rates import ClientRates, Quota, QuotaWindows
 from ottla.model.image import DEFAULT_ENTITY, QuotaEntity
+from ottla.model.ip_addresses import canonical_host
 from ottla.model.limits import CLIENT_RATES_MAX, QUOTA_NAME_CHARACTERS_MAX
 from ottla.model.quotas import (
     CONNECTION_CREATION_RATE,
@@ -63,6 +64,11 @@ class _KnownQuotas:
         self._of_clients: dict[tuple[str, str, str], Quota | None] = {}
         prefixes = [entity.topic_prefix for entity in quotas if entity.topic_prefix is not None]
         self._prefixes = sorted(prefixes, key=len, reverse=True)
+        self._of_addresses: dict[str, float] = {}
+        for entity, values in quotas.items():
+            if entity.ip is not None and (rate := values.get(CONNECTION_CREATION_RATE)) is not None:
+                address = canonical_host(entity.ip)
+                self._of_addresses[address] = min(rate, self._of_addresses.get(address, rate))
         self.limit_time = any(REQUEST_PERCENTAGE in of_entity for of_entity in quotas.values())
 
     def of_client(self, user: str, client_id: str, key: str) -> Quota | None:
@@ -88,11 +94,11 @@ class _KnownQuotas:
 
     def of_address(self, host: str) -> Quota | None:
         """Return the quota of connections from an address."""
-        for name in (host, DEFAULT_ENTITY):
-            rate = self.quotas.get(QuotaEntity(ip=name), {}).get(CONNECTION_CREATION_RATE)
-            if rate is not None:
-                return Quota(rate, QuotaEntity(ip=host))
-        return None
+        if not self._of_addresses:
+            return None
+        address = canonical_host(host)
+        rate = self._of_addresses.get(address, self._of_addresses.get(DEFAULT_ENTITY))
+        return None if rate is None else Quota(rate, QuotaEntity(ip=address))
 
     def _of_topic(self, topic: str, key: str) -> Quota | None:
         for prefix in self._prefixes:

@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+import re
+from typing import Final
+
 from ottla.cluster.api.services import Services
 from ottla.controller.requests import QuotaChanges
 from ottla.kafka.admin.quota_entities import entity_of
+from ottla.kafka.authorized_operations import rights_first
 from ottla.kafka.handling import Api, RequestContext
+from ottla.model.acls import Operation
 from ottla.model.errors import InvalidRequestError, OttlaError, Result
+from ottla.model.ip_addresses import parse_address
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.alter_client_quotas import (
     AlterClientQuotasRequest,
@@ -16,11 +22,14 @@ from ottla.wire.messages.alter_client_quotas import (
     ResponseEntryData,
 )
 
+_HOST: Final = re.compile(r"[\w.-]+")
+
 
 class AlterClientQuotasHandler:
     api = Api(ApiKey.ALTER_CLIENT_QUOTAS, 0, 1)
 
     def __init__(self, services: Services) -> None:
+        self._access = services.access
         self._administration = services.administration
 
     async def __call__(
@@ -33,7 +42,7 @@ class AlterClientQuotasHandler:
             try:
                 wanted.append((answer, _changes(entry)))
             except OttlaError as error:
-                _fill(answer, error)
+                _fill(answer, rights_first(self._access, Operation.ALTER_CONFIGS, error))
         try:
             results: list[Result[None]] = await self._administration.alter_client_quotas(
                 [changes for _, changes in wanted], validate_only=request.validate_only
@@ -50,7 +59,12 @@ def _changes(entry: RequestEntryData) -> QuotaChanges:
     if len(changes) != len(entry.ops):
         raise InvalidRequestError("the request changes a quota of an entity twice; change it once")
     pairs = ((part.entity_type, part.entity_name) for part in entry.entity)
-    return QuotaChanges(entity=entity_of(pairs), changes=changes)
+    entity = entity_of(pairs)
+    # Kafka accepts host names too. Whatever is stored can be removed.
+    is_set = any(value is not None for value in changes.values())
+    if is_set and entity.ip and not parse_address(entity.ip) and not _HOST.fullmatch(entity.ip):
+        raise InvalidRequestError(f"{entity.ip[:100]!r} is not an IP address; name one address")
+    return QuotaChanges(entity=entity, changes=changes)
 
 
 def _answer(entry: RequestEntryData) -> ResponseEntryData:

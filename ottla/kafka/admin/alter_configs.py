@@ -11,10 +11,15 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from ottla.cluster.api.admin import ConfigsService
 from ottla.cluster.api.services import Services
-from ottla.kafka.admin.config_entries import change_of, check_alterable
+from ottla.kafka.admin.config_entries import (
+    BROKER_LOGGER,
+    WITHOUT_SETTINGS,
+    change_of,
+    check_alterable,
+)
 from ottla.kafka.handling import Api, RequestContext
+from ottla.model.acls import CLUSTER, Operation
 from ottla.model.administration import ConfigChange, ConfigOperation, ConfigResource
 from ottla.model.errors import InvalidRequestError, OttlaError, Result
 from ottla.wire.api_keys import ApiKey
@@ -52,7 +57,7 @@ class AlterConfigsHandler:
     api = Api(ApiKey.ALTER_CONFIGS, 0, 2)
 
     def __init__(self, services: Services) -> None:
-        self._configs = services.configs
+        self._services = services
 
     async def __call__(
         self, _context: RequestContext, request: AlterConfigsRequest
@@ -68,7 +73,7 @@ class AlterConfigsHandler:
             for resource in request.resources
         ]
         answers = await _alter(
-            self._configs, wanted, validate_only=request.validate_only, replaces=True
+            self._services, wanted, validate_only=request.validate_only, replaces=True
         )
         return AlterConfigsResponse(
             responses=[AlterConfigsResourceResponse(**answer._asdict()) for answer in answers]
@@ -79,7 +84,7 @@ class IncrementalAlterConfigsHandler:
     api = Api(ApiKey.INCREMENTAL_ALTER_CONFIGS, 0, 1)
 
     def __init__(self, services: Services) -> None:
-        self._configs = services.configs
+        self._services = services
 
     async def __call__(
         self, _context: RequestContext, request: IncrementalAlterConfigsRequest
@@ -97,7 +102,7 @@ class IncrementalAlterConfigsHandler:
             for resource in request.resources
         ]
         answers = await _alter(
-            self._configs, wanted, validate_only=request.validate_only, replaces=False
+            self._services, wanted, validate_only=request.validate_only, replaces=False
         )
         return IncrementalAlterConfigsResponse(
             responses=[
@@ -116,7 +121,7 @@ class _Answer(NamedTuple):
 
 
 async def _alter(
-    configs: ConfigsService,
+    services: Services,
     alterations: Sequence[Alteration],
     *,
     validate_only: bool,
@@ -130,12 +135,18 @@ async def _alter(
     for place, requested in named.items():
         try:
             _check_once(requested, counts[place])
+            if requested.type_code in WITHOUT_SETTINGS or (
+                requested.type_code == BROKER_LOGGER and not replaces
+            ):
+                services.access.check(Operation.ALTER_CONFIGS, CLUSTER)
             resource = check_alterable(requested.type_code, requested.name)
             wanted.append((resource, [change_of(*change) for change in requested.changes]))
         except OttlaError as error:
             results[place] = error
     try:
-        done = await configs.alter_configs(wanted, validate_only=validate_only, replaces=replaces)
+        done = await services.configs.alter_configs(
+            wanted, validate_only=validate_only, replaces=replaces
+        )
     except OttlaError as error:
         done = [error for _ in wanted]
     for (resource, _), result in zip(wanted, done, strict=True):

@@ -51,7 +51,7 @@ class AlterPartitionReassignmentsHandler:
         except OttlaError as error:
             response.error_code = error.code
             response.error_message = str(error)
-            return response
+            results += [(each.topic_partition, error) for each in requested]
         response.responses = [
             ReassignableTopicResponse(
                 name=topic_name,

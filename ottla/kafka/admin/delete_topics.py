@@ -58,8 +58,9 @@ class DeleteTopicsHandler:
         """Begin an answer with both the name and the id, as far as there is such a topic."""
         image = self._cluster.image
         if topic.name is None:
-            name = image.topic_names.get(TopicId(topic.topic_id))
-            return DeletableTopicResult(name=name, topic_id=topic.topic_id)
+            name = image.topic_names.get(TopicId(topic.topic_id), "")
+            shown = name if name in image.topics else None
+            return DeletableTopicResult(name=shown, topic_id=topic.topic_id)
         known = image.topics.get(topic.name)
         return DeletableTopicResult(
             name=topic.name, topic_id=topic.topic_id if known is None else known.topic_id

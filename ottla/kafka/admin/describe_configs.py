@@ -18,6 +18,7 @@ from ottla.kafka.admin.config_entries import (
     resource_of,
 )
 from ottla.kafka.handling import Api, RequestContext
+from ottla.model.acls import CLUSTER, Operation
 from ottla.model.administration import ConfigResource, ConfigResourceType
 from ottla.model.errors import (
     InvalidRequestError,
@@ -49,6 +50,7 @@ class DescribeConfigsHandler:
     api = Api(ApiKey.DESCRIBE_CONFIGS, 1, 4)
 
     def __init__(self, services: Services) -> None:
+        self._access = services.access
         self._configs = services.configs
 
     async def __call__(
@@ -83,6 +85,7 @@ class DescribeConfigsHandler:
         self, requested: DescribeConfigsResource, request: DescribeConfigsRequest
     ) -> list[DescribeConfigsResourceResult]:
         if requested.resource_type in WITHOUT_SETTINGS:
+            self._access.check(Operation.DESCRIBE_CONFIGS, CLUSTER)
             if not requested.resource_name:
                 raise InvalidRequestError("the name of the resource is empty; give it one")
             return []

@@ -6,7 +6,8 @@ from typing import Final
 
 from ottla.cluster.api.services import Services
 from ottla.kafka.handling import Api, RequestContext, by_topic
-from ottla.model.errors import InvalidRequestError, OttlaError
+from ottla.model.acls import CLUSTER, Operation
+from ottla.model.errors import ClusterAuthorizationError, InvalidRequestError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.elect_leaders import (
@@ -24,6 +25,7 @@ class ElectLeadersHandler:
     api = Api(ApiKey.ELECT_LEADERS, 0, 2)
 
     def __init__(self, services: Services) -> None:
+        self._access = services.access
         self._administration = services.administration
 
     async def __call__(
@@ -36,6 +38,7 @@ class ElectLeadersHandler:
             for topic in named or ()
             for partition in topic.partitions
         ]
+        error_code = 0
         try:
             if request.election_type not in {_PREFERRED, _UNCLEAN}:
                 raise InvalidRequestError(
@@ -43,6 +46,7 @@ class ElectLeadersHandler:
                     f"(preferred) or {_UNCLEAN} (unclean)"
                 )
             if named is not None and not partitions:
+                self._access.check(Operation.ALTER, CLUSTER)
                 return ElectLeadersResponse()
             results = await self._administration.elect_leaders(
                 partitions, unclean=request.election_type == _UNCLEAN
@@ -50,9 +54,10 @@ class ElectLeadersHandler:
         except OttlaError as error:
             # There is no place for a message about all of them but with each.
             results = [(partition, error) for partition in partitions]
-            if not partitions:
-                return ElectLeadersResponse(error_code=error.code)
+            if not partitions or isinstance(error, ClusterAuthorizationError):
+                error_code = error.code
         return ElectLeadersResponse(
+            error_code=error_code,
             replica_election_results=[
                 ReplicaElectionResult(
                     topic=topic,
@@ -66,5 +71,5 @@ class ElectLeadersHandler:
                     ],
                 )
                 for topic, of_topic in by_topic(results).items()
-            ]
+            ],
         )

@@ -11,7 +11,7 @@ from typing import Final
 from ottla.cluster.api.services import Services
 from ottla.kafka.admin.config_entries import BROKER_LOGGER, CLIENT_METRICS
 from ottla.kafka.handling import Api, RequestContext
-from ottla.model.acls import CLUSTER, Operation
+from ottla.model.acls import Operation
 from ottla.model.administration import ConfigResourceType
 from ottla.model.errors import ClusterAuthorizationError, UnsupportedVersionError
 from ottla.model.image import ClusterImage
@@ -34,14 +34,13 @@ class ListConfigResourcesHandler:
 
     def __init__(self, services: Services) -> None:
         self._access = services.access
-        self._cluster = services.cluster
 
     async def __call__(
         self, context: RequestContext, request: ListConfigResourcesRequest
     ) -> ListConfigResourcesResponse:
         """Answer from this broker's metadata."""
         try:
-            self._access.check(Operation.DESCRIBE_CONFIGS, CLUSTER)
+            image = self._access.whole_image(Operation.DESCRIBE_CONFIGS)
         except ClusterAuthorizationError as error:
             return ListConfigResourcesResponse(error_code=error.code)
         if context.api_version < _TYPES_FROM:
@@ -52,7 +51,7 @@ class ListConfigResourcesHandler:
         return ListConfigResourcesResponse(
             config_resources=[
                 ConfigResource(resource_name=name, resource_type=type_code)
-                for type_code, name in _resources(self._cluster.image)
+                for type_code, name in _resources(image)
                 if type_code in types
             ]
         )

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from ottla.cluster.api.services import Services
 from ottla.kafka.handling import Api, RequestContext
-from ottla.model.acls import CLUSTER, Operation
+from ottla.model.acls import Operation
 from ottla.model.errors import ClusterAuthorizationError
 from ottla.model.image import PartitionImage, TopicImage
 from ottla.wire.api_keys import ApiKey
@@ -23,19 +23,17 @@ class ListPartitionReassignmentsHandler:
 
     def __init__(self, services: Services) -> None:
         self._access = services.access
-        self._cluster = services.cluster
 
     async def __call__(
         self, _context: RequestContext, request: ListPartitionReassignmentsRequest
     ) -> ListPartitionReassignmentsResponse:
         """Answer from this broker's metadata; null asks for every topic."""
         try:
-            self._access.check(Operation.DESCRIBE, CLUSTER)
+            topics = self._access.whole_image(Operation.DESCRIBE).topics
         except ClusterAuthorizationError as error:
             return ListPartitionReassignmentsResponse(
                 error_code=error.code, error_message=str(error)
             )
-        topics = self._cluster.image.topics
         if request.topics is None:
             found = [_moving(topic, range(len(topic.partitions))) for topic in topics.values()]
         else:

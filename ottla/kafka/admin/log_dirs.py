@@ -78,6 +78,7 @@ class AlterReplicaLogDirsHandler:
         """Move nothing, and say of each partition whether it is where it is asked to be."""
         try:
             self._access.check(Operation.ALTER, CLUSTER)
+            broker = self._cluster.describe_broker()
         except ClusterAuthorizationError as error:
             return _response(
                 (TopicPartition(topic.name, partition), error.code)
@@ -85,10 +86,7 @@ class AlterReplicaLogDirsHandler:
                 for topic in requested.topics
                 for partition in topic.partitions
             )
-        directories = {
-            directory.path: directory
-            for directory in self._cluster.describe_broker().log_directories
-        }
+        directories = {directory.path: directory for directory in broker.log_directories}
         here = {
             partition.topic_partition
             for directory in directories.values()

@@ -11,7 +11,9 @@ from typing import Final
 from ottla.cluster.api.services import Services
 from ottla.kafka.handling import Api, RequestContext
 from ottla.kafka.metadata.api_versions import GROUP_FEATURE, GROUP_FEATURE_LEVEL
+from ottla.model.acls import CLUSTER, Operation
 from ottla.model.errors import (
+    ClusterAuthorizationError,
     InvalidRequestError,
     InvalidUpdateVersionError,
     OttlaError,
@@ -34,12 +36,17 @@ class UpdateFeaturesHandler:
     api = Api(ApiKey.UPDATE_FEATURES, 0, 2)
 
     def __init__(self, services: Services) -> None:
+        self._access = services.access
         self._administration = services.administration
 
     async def __call__(
         self, context: RequestContext, request: UpdateFeaturesRequest
     ) -> UpdateFeaturesResponse:
         """Check all of them, and then set them."""
+        try:
+            self._access.check(Operation.ALTER, CLUSTER)
+        except ClusterAuthorizationError as error:
+            return UpdateFeaturesResponse(error_code=error.code, error_message=str(error))
         if len(request.feature_updates) > FEATURES_PER_REQUEST_MAX:
             return UpdateFeaturesResponse(
                 error_code=InvalidRequestError.code,

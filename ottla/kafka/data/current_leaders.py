@@ -52,6 +52,10 @@ class CurrentLeaders:
         self._cluster = cluster
         self._address_of = address_of
 
+    def is_visible(self, topic: str) -> bool:
+        """Whether the topic exists, and the caller may describe it."""
+        return topic in self._cluster.image.topics
+
     def of(self, topic_partition: TopicPartition) -> Leader | None:
         """Return the leader of a partition; ``None`` if it has none."""
         partition = self._cluster.image.partition(topic_partition)

@@ -13,7 +13,7 @@ from ottla.coordinator import requests as groups
 from ottla.kafka.data.current_leaders import Cluster
 from ottla.kafka.groups.common import code_of, names_of, offsets_to_commit
 from ottla.kafka.handling import Api, RequestContext
-from ottla.model.errors import OttlaError, UnknownTopicIdError
+from ottla.model.errors import GroupAuthorizationError, OttlaError, UnknownTopicIdError
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.offset_commit import (
     OffsetCommitRequest,
@@ -50,17 +50,20 @@ class OffsetCommitHandler:
             retention_ms=request.retention_time_ms if request.retention_time_ms >= 0 else None,
             understands_stale_epochs=context.api_version >= _STALE_EPOCHS_FROM,
         )
+        of_unknown_id = UnknownTopicIdError.code
         try:
             codes = iter([code_of(outcome) for outcome in await self._groups.submit(commit)])
         except OttlaError as error:
             codes = iter([error.code] * len(commit.offsets))
+            if isinstance(error, GroupAuthorizationError):
+                of_unknown_id = error.code
         answered = []
         for topic, name in zip(request.topics, names, strict=True):
             answer = OffsetCommitResponseTopic(topic_id=topic.topic_id, name=topic.name)
             answer.partitions = [
                 OffsetCommitResponsePartition(
                     partition_index=partition.partition_index,
-                    error_code=UnknownTopicIdError.code if name is None else next(codes),
+                    error_code=of_unknown_id if name is None else next(codes),
                 )
                 for partition in topic.partitions
             ]

@@ -19,6 +19,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby
 from typing import Final, TypeAlias
+from uuid import UUID
 
 from ottla.cluster.api.services import GroupsService
 from ottla.coordinator import requests as groups
@@ -159,6 +160,7 @@ class OffsetFetchHandler:
         image = self._cluster.image
         known: dict[TopicPartition, None] | None = None
         unknown: list[OffsetFetchResponseTopics] = []
+        ids: dict[str, UUID] = {}
         if requested.topics is not None:
             known = {}
             for topic in requested.topics:
@@ -166,6 +168,7 @@ class OffsetFetchHandler:
                 if name is None:
                     unknown.append(_unknown(topic))
                 else:
+                    ids[name] = topic.topic_id
                     known |= {
                         TopicPartition(name, number): None for number in topic.partition_indexes
                     }
@@ -174,10 +177,11 @@ class OffsetFetchHandler:
         # Topics that exist no more have no id.
         found = [
             OffsetFetchResponseTopics(
-                topic_id=image.topics[name].topic_id, partitions=list(map(_answered, of_topic))
+                topic_id=ids.get(name) or image.topics[name].topic_id,
+                partitions=list(map(_answered, of_topic)),
             )
             for name, of_topic in _by_topic(offsets)
-            if name in image.topics
+            if name in ids or name in image.topics
         ]
         return OffsetFetchResponseGroup(group_id=requested.group_id, topics=[*found, *unknown])
 

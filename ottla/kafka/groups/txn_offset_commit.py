@@ -17,12 +17,14 @@ from ottla.kafka.handling import Api, RequestContext
 from ottla.model.errors import (
     CoordinatorLoadInProgressError,
     CoordinatorNotAvailableError,
+    GroupAuthorizationError,
     GroupIdNotFoundError,
     IllegalGenerationError,
     InvalidTransactionStateError,
     OttlaError,
     StaleMemberEpochError,
     TransactionAbortableError,
+    TransactionalIdAuthorizationError,
     UnknownTopicIdError,
 )
 from ottla.model.ids import (
@@ -74,10 +76,13 @@ class TxnOffsetCommitHandler:
                 request.transactional_id, producer, adds_group=version >= _ADDS_GROUP_FROM
             ),
         )
+        of_unknown_id = UnknownTopicIdError.code
         try:
             outcomes = await self._groups.submit(commit)
         except OttlaError as error:
             outcomes = [error] * len(offsets)
+            if isinstance(error, GroupAuthorizationError | TransactionalIdAuthorizationError):
+                of_unknown_id = error.code
         codes = iter([code_of(_as_known(outcome, version)) for outcome in outcomes])
         return TxnOffsetCommitResponse(
             topics=[
@@ -87,7 +92,7 @@ class TxnOffsetCommitHandler:
                     partitions=[
                         TxnOffsetCommitResponsePartition(
                             partition_index=partition.partition_index,
-                            error_code=UnknownTopicIdError.code if name is None else next(codes),
+                            error_code=of_unknown_id if name is None else next(codes),
                         )
                         for partition in topic.partitions
                     ],

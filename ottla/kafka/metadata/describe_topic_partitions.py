@@ -15,7 +15,7 @@ from ottla.kafka.data.current_leaders import AddressOf
 from ottla.kafka.handling import Api, RequestContext
 from ottla.kafka.metadata.reachable_brokers import ReachableBrokers
 from ottla.model.acls import Resource, ResourceType
-from ottla.model.errors import InvalidRequestError, OttlaError, Result
+from ottla.model.errors import InvalidRequestError, OttlaError, Result, TopicAuthorizationError
 from ottla.model.ids import NO_BROKER
 from ottla.model.image import PartitionImage, TopicImage
 from ottla.model.limits import DESCRIBED_PARTITIONS_MAX
@@ -62,9 +62,7 @@ class DescribeTopicPartitionsHandler:
                 response.next_cursor = ResponseCursor(topic_name=name, partition_index=first)
                 break
             if isinstance(topic, OttlaError):
-                response.topics.append(
-                    DescribeTopicPartitionsResponseTopic(error_code=topic.code, name=name)
-                )
+                response.topics.append(_failed(name, topic, self._rights))
                 continue
             partitions = list(_partitions(topic, first, room, reachable))
             response.topics.append(_described(topic, partitions, self._rights))
@@ -111,6 +109,14 @@ def _described(
             rights, Resource(ResourceType.TOPIC, topic.name)
         ),
     )
+
+
+def _failed(name: str, error: OttlaError, rights: Rights) -> DescribeTopicPartitionsResponseTopic:
+    topic = DescribeTopicPartitionsResponseTopic(error_code=error.code, name=name)
+    if not isinstance(error, TopicAuthorizationError):
+        resource = Resource(ResourceType.TOPIC, name)
+        topic.topic_authorized_operations = operation_bits(rights, resource)
+    return topic
 
 
 def _partitions(

@@ -28,6 +28,7 @@ from ottla.model.errors import (
     LeaderNotAvailableError,
     OttlaError,
     Result,
+    TopicAuthorizationError,
     UnknownTopicIdError,
 )
 from ottla.model.ids import TopicId
@@ -121,6 +122,9 @@ class MetadataHandler:
                     )
                 )
             else:
+                if shows_rights and topic.name and topic.error_code != TopicAuthorizationError.code:
+                    resource = Resource(ResourceType.TOPIC, topic.name)
+                    topic.topic_authorized_operations = operation_bits(self._rights, resource)
                 response.topics.append(topic)
         return response
 
@@ -155,11 +159,10 @@ def _check_topics(topics: Iterable[MetadataRequestTopic], version: int, *, by_id
 
 def _named_by_id(image: ClusterImage, topic_id: UUID) -> TopicImage | MetadataResponseTopic:
     name = image.topic_names.get(TopicId(topic_id))
-    if name is None:
-        return MetadataResponseTopic(
-            error_code=UnknownTopicIdError.code, name=None, topic_id=topic_id
-        )
-    return image.topics[name]
+    if name is not None and name in image.topics:
+        return image.topics[name]
+    error = UnknownTopicIdError if name is None else TopicAuthorizationError
+    return MetadataResponseTopic(error_code=error.code, name=None, topic_id=topic_id)
 
 
 def _named(name: str, result: Result[TopicImage]) -> TopicImage | MetadataResponseTopic:

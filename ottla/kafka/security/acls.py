@@ -8,6 +8,7 @@ from typing import Final, TypeVar
 
 from ottla.cluster.api.access import AccessService
 from ottla.cluster.api.services import Services
+from ottla.kafka.authorized_operations import rights_first
 from ottla.kafka.handling import Api, RequestContext
 from ottla.model.acls import (
     Acl,
@@ -57,7 +58,8 @@ class DescribeAclsHandler:
         try:
             acls = self._access.list_acls(_filter(request))
         except OttlaError as error:
-            return DescribeAclsResponse(error_code=error.code, error_message=str(error))
+            first = rights_first(self._access, Operation.DESCRIBE, error)
+            return DescribeAclsResponse(error_code=first.code, error_message=str(first))
         return DescribeAclsResponse(
             resources=[
                 DescribeAclsResource(
@@ -95,7 +97,7 @@ class CreateAclsHandler:
             try:
                 acls.append(_acl(creation))
             except InvalidRequestError as error:
-                errors[index] = error
+                errors[index] = rights_first(self._access, Operation.ALTER, error)
         created = iter(await _tried(self._access, acls))
         results = [
             errors[index] if index in errors else next(created)
@@ -124,7 +126,8 @@ class DeleteAclsHandler:
         try:
             results = await self._access.delete_acls([_filter(each) for each in request.filters])
         except OttlaError as error:
-            refused = DeleteAclsFilterResult(error_code=error.code, error_message=str(error))
+            first = rights_first(self._access, Operation.ALTER, error)
+            refused = DeleteAclsFilterResult(error_code=first.code, error_message=str(first))
             return DeleteAclsResponse(filter_results=[refused] * len(request.filters))
         return DeleteAclsResponse(
             filter_results=[
@@ -149,7 +152,7 @@ class DeleteAclsHandler:
 
 async def _tried(access: AccessService, acls: list[Acl]) -> list[OttlaError | None]:
     try:
-        return [result.error for result in await access.create_acls(acls)]
+        return [result.error for result in await access.create_acls(acls, like_kafka=True)]
     except OttlaError as error:
         return [error] * len(acls)
 

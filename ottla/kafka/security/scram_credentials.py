@@ -9,7 +9,9 @@ from collections import Counter
 
 from ottla.cluster.api.services import Services
 from ottla.controller.requests import CredentialChange
+from ottla.kafka.authorized_operations import rights_first
 from ottla.kafka.handling import Api, RequestContext
+from ottla.model.acls import Operation
 from ottla.model.errors import (
     DuplicateResourceError,
     OttlaError,
@@ -49,7 +51,12 @@ class DescribeUserScramCredentialsHandler:
             users = self._access.list_users()
         except OttlaError as error:
             return DescribeUserScramCredentialsResponse(
-                error_code=error.code, error_message=str(error)
+                error_code=error.code,
+                error_message=str(error),
+                results=[
+                    DescribeUserScramCredentialsResult(user=each.name, error_code=error.code)
+                    for each in request.users or ()
+                ],
             )
         counts = Counter(each.name for each in request.users or ())
         return DescribeUserScramCredentialsResponse(
@@ -78,7 +85,7 @@ class AlterUserScramCredentialsHandler:
             try:
                 changes.append(_change(wanted))
             except OttlaError as error:
-                errors[wanted.name] = error
+                errors[wanted.name] = rights_first(self._access, Operation.ALTER, error)
         possible = [change for change in changes if errors[change.user] is _DONE]
         try:
             results = await self._access.alter_users(possible)

@@ -171,6 +171,15 @@ def test_each_address_has_its_rate_of_connections(entity: QuotaEntity) -> None:
     assert other is None or other.wait_ms() == 0
 
 
+@pytest.mark.parametrize(
+    ("stored", "client"), [("0:0:0:0:0:0:0:1", "::1"), ("10.0.0.1", "::ffff:10.0.0.1")]
+)
+def test_quota_of_an_address_applies_in_any_spelling(stored: str, client: str) -> None:
+    service = quotas_service({QuotaEntity(ip=stored): {"connection_creation_rate": 1.0}})
+
+    assert service.connection_rate(client) is not None
+
+
 def test_user_has_a_number_of_connections() -> None:
     service = quotas_service({QuotaEntity(DEFAULT_ENTITY): {"max_connections": 3.0}})
 

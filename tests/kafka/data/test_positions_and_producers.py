@@ -29,6 +29,7 @@ from tests.kafka.data.server import DataServer, arrived, context, received
 
 NONE, OUT_OF_RANGE, UNKNOWN_TOPIC, NOT_LEADER, UNSUPPORTED, INVALID_REQUEST = 0, 1, 3, 6, 35, 42
 LOAD_IN_PROGRESS, POLICY_VIOLATION, FENCED_EPOCH, UNKNOWN_EPOCH = 14, 44, 74, 75
+INVALID_TOPIC = 17
 UNDEFINED = (-1, -1)
 
 
@@ -195,7 +196,7 @@ async def test_deleting_less_than_before_changes_nothing(kafka_server: DataServe
 async def test_what_the_broker_keeps_for_itself_stays(kafka_server: DataServer) -> None:
     await kafka_server.world.create_topic("__consumer_offsets")
 
-    assert (await delete(kafka_server, -1, "__consumer_offsets")).error_code == POLICY_VIOLATION
+    assert (await delete(kafka_server, -1, "__consumer_offsets")).error_code == INVALID_TOPIC
 
 
 @pytest.mark.parametrize(
