@@ -29,7 +29,8 @@ _NAME: Final = r"(?:[^=,]|=2C|=3D)+"
 _NONCE: Final = r"[\x21-\x2b\x2d-\x7e]+"
 _EXTENSIONS: Final = r"(?:,[A-Za-z]+=[^,]*)*"
 _CLIENT_FIRST: Final = re.compile(
-    rf"(?P<header>[ny],(?:a=(?P<authzid>{_NAME}))?,)"
+    # The library that Sarama is used with omits the "a=".
+    rf"(?P<header>[ny],(?:(?:a=)?(?P<authzid>{_NAME}))?,)"
     rf"(?P<bare>n=(?P<user>{_NAME}),r=(?P<nonce>{_NONCE})(?P<extensions>{_EXTENSIONS}))"
 )
 _CLIENT_FINAL: Final = re.compile(

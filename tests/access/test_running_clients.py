@@ -68,8 +68,8 @@ async def next_offset(consumer):
                 return (await consumer.getone()).offset
 
 
-@pytest.mark.parametrize("in_group", [False, True])
-@pytest.mark.parametrize("right", ["read topic", "all topic"])
+@pytest.mark.parametrize("in_group", [pytest.param(False, marks=pytest.mark.slow), True])
+@pytest.mark.parametrize("right", ["read topic", pytest.param("all topic", marks=pytest.mark.slow)])
 async def test_consumer_continues_each_time_that_its_rule_returns(broker, right, in_group):
     topic = await new_topic(broker)
     await append(broker, topic)
@@ -97,6 +97,7 @@ async def test_consumer_continues_when_its_password_is_valid_again(broker):
         assert await next_offset(consumer) == 0
 
 
+@pytest.mark.slow
 async def test_assigned_partition_is_read_once_its_rule_is_added(broker):
     partition = TopicPartition(await new_topic(broker), 0)
     await append(broker, partition.topic)
@@ -136,6 +137,7 @@ async def test_member_that_stays_refused_gives_up_its_partitions_and_joins_again
         assert await next_offset(consumer) == 0
 
 
+@pytest.mark.slow
 async def test_producer_continues_each_time_that_its_rule_returns(broker):
     topic = await new_topic(broker)
 

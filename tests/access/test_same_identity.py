@@ -83,12 +83,14 @@ def bearer(token):
     return f"n,,\x01auth=Bearer {token}\x01\x01".encode()
 
 
-@pytest.mark.parametrize("seed", range(9))
+@pytest.mark.parametrize(
+    "seed", [4, 8, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(9, 45))]
+)
 async def test_rule_for_an_odd_name_holds_for_every_way_to_log_in(broker, provider, seed):
-    generator, version = random.Random(seed), seed % 2
+    generator, version = random.Random(seed), seed // 4 % 2
     user = odd_text(generator, (3, 40, USER_NAME_CHARACTERS_MAX - len("User:"))[seed % 3])
-    password = odd_text(generator, (1, 40, 10_000)[seed // 3])
-    token = provider.token(user, groups="g" * (0, 9_000, 40_000)[seed // 3])
+    password = odd_text(generator, (1, 40, 10_000)[seed // 3 % 3])
+    token = provider.token(user, groups="g" * (0, 9_000, 40_000)[seed // 3 % 3])
     await broker.admin.set_password(user, password)
     await broker.set_rules(rule("describe topic", principal=f"User:{user}"))
     ways = {

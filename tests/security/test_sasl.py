@@ -126,6 +126,7 @@ async def by_scram(users, user="ann", password="first", **variant):
     [
         {"header": "n,a=ann,"},
         {"header": "n,a=ann,", "final_header": "n,,"},
+        {"header": "n,ann,"},
         {"header": "y,,"},
         {"extensions": ",trace=1"},
         {"final_nonce": "{client}{both}"},
@@ -143,6 +144,7 @@ async def test_scram_variant_of_a_real_client_needs_the_right_password(variant):
     ("variant", "reason"),
     [
         ({"header": "n,a=bob,"}, "another user"),
+        ({"header": "n,bob,"}, "another user"),
         ({"header": "p=tls-unique,,"}, "channel binding"),
         ({"header": "x,,"}, "malformed"),
         ({"final_header": "y,,"}, "another header"),
