@@ -56,6 +56,8 @@ FRANZ_GO_VERSION: Final = "1.22.3"
 FRANZ_GO: Final = ROOT / "compat" / "clients" / "franz_go"
 OTELCOL_VERSION: Final = "0.165.1"
 OTELCOL: Final = ROOT / "compat" / "clients" / "otelcol"
+OLD_CLIENTS: Final = ROOT / "compat" / "clients" / "old"
+OLD_YEARS: Final = (2022, 2024)
 JAVA_SOURCES: Final = tuple(
     sorted((ROOT / "compat" / "clients").glob("java/*.java"))
     + sorted((ROOT / "compat" / "clients").glob("kafka_streams/*.java"))
@@ -200,6 +202,12 @@ def _install_java_clients(directory: Path) -> None:
     _download_jars(REQUIREMENTS / "pom.xml", directory)
 
 
+def _install_old_java_client(directory: Path) -> None:
+    need_programs({"mvn": "maven", "javac": "default-jdk-headless"})
+    directory.mkdir(parents=True)
+    _download_jars(REQUIREMENTS / f"{directory.name}.xml", directory)
+
+
 def _download_jars(pinned: Path, directory: Path) -> Path:
     """Return the folder of the jars. By default Maven would only warn of a wrong checksum."""
     pom, jars = directory / "pom.xml", directory / "jars"
@@ -239,6 +247,11 @@ def _install_franz_go(directory: Path) -> None:
     """Compile the scenario with what its ``go.sum`` pins."""
     need_programs({"go": "golang-go"})
     download("go", "build", "-o", directory / "scenario", ".", cwd=FRANZ_GO)
+
+
+def _install_sarama(directory: Path) -> None:
+    need_programs({"go": "golang-go"})
+    download("go", "build", "-o", directory / "scenario", ".", cwd=OLD_CLIENTS / "sarama")
 
 
 def _install_nats(directory: Path) -> None:
@@ -342,6 +355,29 @@ COMPONENTS: Final = {
             version=FRANZ_GO_VERSION,
             recipe=_install_franz_go,
             inputs=tuple(sorted(FRANZ_GO.iterdir())),
+        ),
+        Component(
+            name="debian-python-clients",
+            version="1",
+            recipe=unpacked_debian("python3-kafka", "python3-confluent-kafka"),
+            needs=("kcat",),  # which brings librdkafka
+        ),
+        *(
+            Component(name=pins.stem, version="1", recipe=recipe, inputs=(pins,))
+            for year in OLD_YEARS
+            for pins, recipe in (
+                (
+                    REQUIREMENTS / f"python-clients-{year}.txt",
+                    _python_environment(f"python-clients-{year}.txt"),
+                ),
+                (REQUIREMENTS / f"java-clients-{year}.xml", _install_old_java_client),
+            )
+        ),
+        Component(
+            name="sarama",
+            version="1",
+            recipe=_install_sarama,
+            inputs=tuple(sorted((OLD_CLIENTS / "sarama").iterdir())),
         ),
         Component(name="prometheus", version="1", recipe=unpacked_debian("prometheus")),
         Component(name="nginx", version="1", recipe=unpacked_debian("nginx")),

@@ -14,6 +14,7 @@ from compat.suites import (
     librdkafka,
     log_files,
     logins,
+    old_clients,
     rights,
     scenarios,
     shippers,
@@ -33,6 +34,7 @@ SUITES: Final[dict[str, Suite]] = {
         *engines.SUITES,
         logins.SUITE,
         rights.SUITE,
+        *old_clients.SUITES,
         *kafka_python.SUITES,
         *librdkafka.SUITES,
     )

@@ -1,0 +1,1 @@
+"""Old versions of clients."""
