@@ -18,6 +18,7 @@ from ottla.model.limits import ACCESS_DECISIONS_REMEMBERED_MAX, USER_NAME_CHARAC
 from ottla.runtime.logging import Event, emit
 from ottla.security.identity import ANONYMOUS
 from ottla.security.passwords import Passwords
+from ottla.security.peer import principal_in
 from ottla.security.session import session_end_s
 
 if TYPE_CHECKING:
@@ -153,6 +154,4 @@ def _certified(authentication: Mapping[str, Iterable[bytes]]) -> str:
     pem = next(iter(authentication.get(_CERTIFICATE, ())), None)
     if pem is None:
         return ANONYMOUS
-    from ottla.security.peer import principal_in  # noqa: PLC0415 -- few brokers do
-
     return principal_in(pem)

@@ -32,6 +32,7 @@ from ottla.model.acls import (
 )
 from ottla.model.ip_addresses import canonical_host
 from ottla.model.limits import ACCESS_DECISIONS_REMEMBERED_MAX
+from ottla.security.peer import spellings_of
 
 _IMPLIED_BY: Final = {
     Operation.DESCRIBE: frozenset(
@@ -94,14 +95,15 @@ class AccessRules:
         self, principal: str, host: str, operation: Operation, resource: Resource
     ) -> Verdict:
         """Decide, and say which rule it was."""
-        if principal in self._super_users:
+        spellings = spellings_of(principal)
+        if not self._super_users.isdisjoint(spellings):
             return Verdict(is_allowed=True, reason=f"{principal} is one of super.users")
         is_known = False
         allowing: Acl | None = None
         implied_by = _IMPLIED_BY.get(operation, frozenset())
         for acl in self._about(resource):
             is_known = True
-            if acl.principal not in (principal, EVERY_USER):
+            if acl.principal not in (*spellings, EVERY_USER):
                 continue
             if acl.host != EVERY and self._hosts[acl.host] != canonical_host(host):
                 continue
@@ -124,7 +126,7 @@ class AccessRules:
         self, principal: str, host: str, operation: Operation, resource_type: ResourceType
     ) -> bool:
         """Whether it is allowed with at least one resource of a type, as far as rules can say."""
-        if principal in self._super_users:
+        if not self._super_users.isdisjoint(spellings_of(principal)):
             return True
         named = {each for each in (*self._literal, *self._prefixed) if each.type is resource_type}
         return any(

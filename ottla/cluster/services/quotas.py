@@ -40,6 +40,7 @@ from ottla.model.quotas import (
     REQUEST_PERCENTAGE,
 )
 from ottla.runtime.clock import Clock
+from ottla.security.peer import spellings_of
 
 _MICROSECONDS_PER_PERCENT: Final = 10_000
 """In a second."""
@@ -241,7 +242,8 @@ class _ByteRate:
 
 def _nearest_first(user: str, client_id: str) -> Iterator[tuple[QuotaEntity, QuotaEntity]]:
     """Yield the entities that a quota could be set for, with those that would share it."""
-    for of_user in (user, DEFAULT_ENTITY):
+    spellings = (each.removeprefix("User:") for each in spellings_of(f"User:{user}"))
+    for of_user in (*spellings, DEFAULT_ENTITY):
         for of_client in (client_id, DEFAULT_ENTITY):
             yield QuotaEntity(of_user, of_client), QuotaEntity(user, client_id)
         yield QuotaEntity(of_user), QuotaEntity(user)
