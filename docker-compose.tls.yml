@@ -1,4 +1,4 @@
-# Mutual TLS for the brokers of docker-compose.yml, on all ports but that of /metrics:
+# Mutual TLS for the brokers of docker-compose.yml, on all ports; HTTP also stays open in plaintext:
 #
 #   ottla certs create --out certs
 #   docker-compose -f docker-compose.yml -f docker-compose.tls.yml up --build

@@ -49,11 +49,30 @@ def know_callers(
 ) -> None:
     """Have gRPC find out who calls, and bound the connections of each."""
     calls.connections = Connections(quotas, per_host_max=config.connections.connections_per_ip_max)
-    calls.callers = Callers(
+    access = config.access
+    calls.callers = callers_of(
+        config,
+        metadata,
+        tokens,
+        checks_users=access.is_enforced or config.tls.login_suffices,
+        requires_user=access.grpc_requires_user,
+    )
+
+
+def callers_of(
+    config: BrokerConfig,
+    metadata: MetadataCache,
+    tokens: TokenVerifier | None,
+    *,
+    checks_users: bool,
+    requires_user: bool,
+) -> Callers:
+    """Return what verifies the credentials that come with a call."""
+    return Callers(
         _passwords(metadata),
         tokens,
-        checks_users=config.access.is_enforced or config.access.grpc_requires_user,
-        requires_user=config.access.grpc_requires_user,
+        checks_users=checks_users or requires_user,
+        requires_user=requires_user,
         session_max_ms=config.access.session_max_ms,
     )
 

@@ -1,20 +1,28 @@
-"""Watches a broker's certificates: takes new ones, and warns in time that they end.
+"""Watches a broker's certificates: checks them, takes new ones, and warns before they expire.
 
 The warning is in the log, in the metrics, in readiness, and with the controller, for
 ``ottla cluster status``.
+
+A certificate with a defect stops the start. The exception is a broker that has served before and
+may still work for some clients, such as those that verify no host names: it starts, logs the
+defect, and is not ready. A new certificate with a new defect is never taken.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
+from ottla.config.broker_config import BrokerConfig
 from ottla.model.errors import InvalidConfigError
 from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
-from ottla.security.certificate_files import CertificateFiles
+from ottla.security.certificate_files import CertificateFiles, Current
 from ottla.security.expiry import DAY_MS, CertificateValidity, day, validities
+
+if TYPE_CHECKING:
+    from ottla.security.certificate_checks import Defect
 
 CERTIFICATE_ENDS: Final = Event("tls.certificate_ends", Severity.WARNING)
 CERTIFICATE_ENDED: Final = Event("tls.certificate_ended", Severity.ERROR)
@@ -22,6 +30,7 @@ CERTIFICATES_RENEWED: Final = Event("tls.certificates_renewed")
 """New connections get them from now on."""
 CERTIFICATES_REFUSED: Final = Event("tls.certificates_refused", Severity.ERROR)
 """There are new files, and they cannot be used."""
+CERTIFICATE_DEFECTIVE: Final = Event("tls.certificate_defective", Severity.ERROR)
 
 LOOK_AGAIN_MS: Final = DAY_MS
 """A warning a day is seen and does not fill a log."""
@@ -53,6 +62,47 @@ class CertificateWatch:
         self._clock = clock
         self._files = files
         self._renewed = renewed
+        self._defects: Current[Sequence[Defect]] | None = None
+
+    async def check(self, config: BrokerConfig, *, machine: str, has_served: bool) -> None:
+        """Check the certificate now and at each reload; raises :exc:`InvalidConfigError`."""
+        files = self._files
+        if files is None:
+            return
+        from ottla.security.certificate_checks import defects_of  # noqa: PLC0415 -- large
+
+        def checked() -> Sequence[Defect]:
+            found = defects_of(config, machine=machine)
+            if self._defects is None:
+                rejected = [each.sentence for each in found if each.is_fatal or not has_served]
+            else:
+                rejected = [each.sentence for each in found if each not in self._defects()]
+                rejected += self._out_of_date(read_validities(files))
+            if rejected:
+                raise InvalidConfigError("\n".join(rejected))
+            return found
+
+        self._defects = await asyncio.to_thread(files.use, checked)
+        self._log_defects()
+
+    @property
+    def defect(self) -> str | None:
+        """Why some clients cannot accept the certificate, if that is so."""
+        defects = () if self._defects is None else self._defects()
+        return next((f"{each.sentence[0].upper()}{each.sentence[1:]}." for each in defects), None)
+
+    def _log_defects(self) -> None:
+        for each in () if self._defects is None else self._defects():
+            emit(CERTIFICATE_DEFECTIVE, reason=each.sentence)
+
+    def _out_of_date(self, found: Sequence[CertificateValidity]) -> list[str]:
+        now_ms = self._clock.wall_ms()
+        return [each.sentence(now_ms) for each in found if each.has_ended(now_ms)] + [
+            f"The certificate in {own.file} is not valid before {day(own.begins_ms)}; check the "
+            "clocks of this machine and of the authority."
+            for own in found[:1]
+            if now_ms < own.begins_ms
+        ]
 
     @property
     def ends_ms(self) -> int:
@@ -60,14 +110,13 @@ class CertificateWatch:
         return min((validity.ends_ms for validity in self.validities), default=0)
 
     def why_useless(self) -> str | None:
-        """Say which certificate has ended, if one has."""
-        now_ms = self._clock.wall_ms()
-        ended = (validity for validity in self.validities if validity.has_ended(now_ms))
-        return next((validity.sentence(now_ms) for validity in ended), None)
+        """Say which certificate is out of date or defective, if one is."""
+        return next(iter(self._out_of_date(self.validities)), self.defect)
 
     def look(self) -> int:
         """Say what ends soon or has ended; return after how many milliseconds to look again."""
         now_ms = self._clock.wall_ms()
+        self._log_defects()
         for validity in self.validities:
             if validity.is_ending(now_ms):
                 event = CERTIFICATE_ENDED if validity.has_ended(now_ms) else CERTIFICATE_ENDS

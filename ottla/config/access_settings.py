@@ -90,10 +90,17 @@ ACCESS_ROWS: Final = (
         "that show nothing are `User:ANONYMOUS`.",
     ),
     GroupRow(
+        "http.metrics.authentication.required",
+        Flag(),
+        "false",
+        "Whether `/metrics` [needs a login](monitoring.md#access-control): a password, a token or "
+        "a certificate. With `authorizer.enable`, the user also needs describe on the cluster.",
+    ),
+    GroupRow(
         "authorizer.metrics.names.enable",
         Flag(),
         "false",
-        "Whether `/metrics`, for which nobody logs in, names topics and groups although "
+        "Whether `/metrics` names topics and groups although "
         "`authorizer.enable` is true. false: it has [totals](monitoring.md#access-control).",
     ),
 )
@@ -123,6 +130,7 @@ class AccessConfig(Struct, frozen=True, kw_only=True):
     session_max_ms: int | None
     """After so long a client proves anew who it is; ``None``: when its token ends."""
     grpc_requires_user: bool
+    metrics_require_user: bool
     metrics_have_names: bool
     """Those of topics and groups."""
     tokens: TokenConfig | None
@@ -140,6 +148,7 @@ def access_config(
         mechanisms=tuple(text("sasl.enabled.mechanisms").split(",")),
         session_max_ms=number("connections.max.reauth.ms") or None,
         grpc_requires_user=flag("grpc.authentication.required"),
+        metrics_require_user=flag("http.metrics.authentication.required"),
         metrics_have_names=flag("authorizer.metrics.names.enable") or not flag("authorizer.enable"),
         tokens=TokenConfig(
             keys_url=keys_url,

@@ -126,6 +126,10 @@ class TlsConfig(Struct, frozen=True, kw_only=True):
     ca: Path | None
     client_certificate_required: bool
     """Mutual TLS."""
+    login_suffices: bool = False
+    """A gRPC client may log in instead of showing the required certificate."""
+    checks_hosts: bool = True
+    """The certificate must name the hosts that are advertised to clients."""
 
     @property
     def enabled(self) -> bool:
@@ -233,7 +237,7 @@ class BrokerConfig(Struct, frozen=True, kw_only=True):
         return tuple(one for one in listeners.grpc_listeners if one.name in names)
 
     def checks_certificates(self, listener: GrpcListener) -> bool:
-        """Return whether every caller on ``listener`` has shown a certificate."""
+        """Return whether ``listener`` serves calls between brokers only with a certificate."""
         return listener.is_encrypted and self.tls.client_certificate_required
 
 
@@ -364,6 +368,7 @@ def _assemble(reader: _Reader, default_log_dir: Path) -> BrokerConfig:
             inter_broker_others=between_brokers[1:],
             http=http,
             kafka=_kafka_listeners(reader),
+            http_requires_tls=reader.flag("http.tls.required"),
             console_enabled=reader.flag("http.console.enable"),
             console_hosts=_names(reader.text("http.console.hosts")),
             connect_worker=reader.text("http.console.connect.worker"),
@@ -380,12 +385,7 @@ def _assemble(reader: _Reader, default_log_dir: Path) -> BrokerConfig:
             window_count=reader.number("quota.window.num"),
             window_ms=1_000 * reader.number("quota.window.size.seconds"),
         ),
-        tls=TlsConfig(
-            certificate=reader.path("ssl.certificate.location"),
-            key=reader.path("ssl.key.location"),
-            ca=reader.path("ssl.ca.location"),
-            client_certificate_required=_client_certificate_required(reader),
-        ),
+        tls=_tls(reader),
         access=access_config(reader.flag, reader.text, reader.number),
         inter_broker=inter_broker_config(reader.flag, reader.text, reader.path),
         topics=TopicDefaults(
@@ -452,9 +452,20 @@ def _protocols(reader: _Reader) -> dict[str, str]:
     }
 
 
-def _client_certificate_required(reader: _Reader) -> bool:
-    given = reader.text("ssl.client.auth")
-    return given == "required" if given else bool(reader.text("ssl.ca.location"))
+def _tls(reader: _Reader) -> TlsConfig:
+    client_auth = reader.text("ssl.client.auth")
+    if not client_auth and reader.text("ssl.ca.location"):
+        # Where Kafka's clients get in by a login over TLS, gRPC's do too.
+        has_logins = any(one.has_sasl and one.is_encrypted for one in _kafka_listeners(reader))
+        client_auth = "unless-login" if has_logins else "required"
+    return TlsConfig(
+        certificate=reader.path("ssl.certificate.location"),
+        key=reader.path("ssl.key.location"),
+        ca=reader.path("ssl.ca.location"),
+        client_certificate_required=client_auth in ("required", "unless-login"),
+        login_suffices=client_auth == "unless-login",
+        checks_hosts=reader.flag("ssl.certificate.hosts.check.enable"),
+    )
 
 
 _VOTERS: Final = (0, 1, 3, 5)
@@ -465,6 +476,11 @@ def _contradictions(config: BrokerConfig, reader: _Reader) -> Iterator[Problem]:
     """Say which settings are fine alone and not together."""
     listeners = config.listeners
     yield from _tls_contradictions(config.tls)
+    if listeners.http_requires_tls and not config.tls.enabled:
+        yield Problem(
+            "http.tls.required",
+            "http.tls.required needs ssl.certificate.location and ssl.key.location",
+        )
     yield from _listener_contradictions(config, reader)
     for key, sentence in group_contradictions(config.groups):
         yield Problem(key, sentence)
@@ -508,8 +524,8 @@ def _tls_contradictions(tls: TlsConfig) -> Iterator[Problem]:
     elif tls.client_certificate_required and not (tls.enabled and tls.ca is not None):
         yield Problem(
             "ssl.client.auth",
-            "ssl.client.auth cannot be 'required' without ssl.certificate.location, "
-            "ssl.key.location and ssl.ca.location",
+            f"ssl.client.auth cannot be '{'unless-login' if tls.login_suffices else 'required'}' "
+            "without ssl.certificate.location, ssl.key.location and ssl.ca.location",
         )
 
 

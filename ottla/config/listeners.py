@@ -84,11 +84,18 @@ class ListenerConfig(Struct, frozen=True, kw_only=True):
     """Further listeners that serve calls between brokers, while brokers move to another one."""
     kafka: tuple[KafkaListener, ...] = ()
     """In the order of the setting; the first one is shown to users."""
+    http_requires_tls: bool = False
+    """Only probes are served in plaintext."""
     console_enabled: bool = True
     console_hosts: tuple[str, ...] = ()
     """Names under which browsers may open the console."""
     connect_worker: str = ""
     """Where the console asks for connectors."""
+
+    @property
+    def http_scheme(self) -> str:
+        """The scheme of the URL that is shown to users."""
+        return "https" if self.http_requires_tls else "http"
 
     @property
     def grpc(self) -> Address:

@@ -261,7 +261,16 @@ _OWN_ROWS: Final = (
         kind=HostPort(),
         default="127.0.0.1:8092",
         documentation="Where the [console](console.md), `/metrics`, `/healthz` and `/readyz` are "
-        "served. Port 0 takes any free port.",
+        "served: in plaintext and, if the broker has a certificate, also over TLS. Port 0 takes "
+        "any free port.",
+    ),
+    BrokerSetting(
+        key="http.tls.required",
+        section=Section.LISTENERS,
+        kind=Flag(),
+        default="false",
+        documentation="Whether the console and `/metrics` are served over TLS only. `/healthz` and "
+        "`/readyz` are always served in plaintext, too.",
     ),
     BrokerSetting(
         key="connections.max.idle.ms",
@@ -359,11 +368,21 @@ _OWN_ROWS: Final = (
     BrokerSetting(
         key="ssl.client.auth",
         section=Section.TLS,
-        kind=Choice(("none", "required"), optional=True),
+        kind=Choice(("none", "required", "unless-login"), optional=True),
         default="",
-        documentation="required: only who has a certificate of `ssl.ca.location` may connect. "
-        "none: any client may connect over TLS. Not set: required with `ssl.ca.location`, none "
-        "without.",
+        documentation="required: clients need a certificate of `ssl.ca.location`, except on Kafka "
+        "listeners with SASL. unless-login: on gRPC listeners, a password or token is enough, too. "
+        "none: any client may connect over TLS. Not set: none without `ssl.ca.location`; with it, "
+        "unless-login if there is a listener of SASL_SSL, otherwise required.",
+    ),
+    BrokerSetting(
+        key="ssl.certificate.hosts.check.enable",
+        section=Section.TLS,
+        kind=Flag(),
+        default="true",
+        documentation="Whether the broker's certificate must name the hosts that the broker "
+        "[advertises to clients](networking.md#certificates-of-other-authorities). Set it to false "
+        "only if no client verifies host names.",
     ),
     BrokerSetting(
         key="auto.create.topics.enable",

@@ -152,7 +152,11 @@ def _principal(name: str) -> str:
 
 
 def _is_private(page: Page) -> bool:
-    """Return whether what the browser sends stays on this machine, or in a tunnel to it."""
+    """Return whether what the browser sends is encrypted, or stays on this machine."""
+    if page.request.headers.get("x-forwarded-proto") == "http":
+        return False
+    if page.request.scope["scheme"] == "https":
+        return True
     server = page.request.scope.get("server") or ("", 0)
     try:
         return ip_address(server[0]).is_loopback

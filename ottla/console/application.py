@@ -12,6 +12,7 @@ from typing import Final
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from starlette.applications import Starlette
+from starlette.middleware import Middleware
 from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
@@ -19,14 +20,15 @@ from starlette.routing import Route
 from ottla import __version__
 from ottla.client.errors import AccessDeniedError, NoBrokersAvailableError
 from ottla.console import text
-from ottla.console.clients import Clients, Credentials, NotStartedError, Reach
+from ottla.console.clients import CannotConnectError, Clients, Credentials, NotStartedError, Reach
 from ottla.console.cluster_pages import CLUSTER_PAGES, View
 from ottla.console.group_resets import ask_to_reset, reset_group
 from ottla.console.groups import group_page, groups_page
-from ottla.console.guard import HEADERS, why_refused
+from ottla.console.guard import FORM_TYPE, HEADERS, Transport, is_form, why_refused
 from ottla.console.overview import overview_page
 from ottla.console.pace import PAUSE_HEADER, page_pause_ms
 from ottla.console.page import Page, address, sentence_of
+from ottla.console.prefix import PrefixedRedirects
 from ottla.console.record import ask_to_send_again, record_page, record_value, send_again
 from ottla.console.records import records_page, send_record
 from ottla.console.topic_changes import (
@@ -41,6 +43,7 @@ from ottla.console.topic_changes import (
 )
 from ottla.console.topics import change_topic, topic_page, topics_page
 from ottla.http.asgi import Application
+from ottla.http.server import LOGIN
 from ottla.model.errors import (
     AuthenticationError,
     GroupIdNotFoundError,
@@ -91,11 +94,13 @@ _STATUSES: Final[Sequence[tuple[type[OttlaError], int]]] = (
     (GroupIdNotFoundError, 404),
     (OffsetOutOfRangeError, 404),
     (NotStartedError, 503),
+    (CannotConnectError, 503),
     (NoBrokersAvailableError, 503),
 )
 """All others are 400: the sentence counts."""
 
-_LOGIN: Final = {"WWW-Authenticate": 'Basic realm="Ottla", charset="UTF-8"'}
+_LOGIN: Final = dict([LOGIN])
+_NO_FORM: Final = f"The body is not a form; send its fields as {FORM_TYPE}.\n"
 
 
 def console(
@@ -104,14 +109,16 @@ def console(
     names: Collection[str] = (),
     has_users: bool = False,
     needs_user: bool = False,
-    closed: str | None = None,
+    proxies: Collection[str] = (),
+    closed: Callable[[Transport], str | None] = lambda _: None,
     connect_worker: str = "",
 ) -> Application:
     """Return the application.
 
     ``reach`` says how a client connects to this broker; ``names`` are those by which browsers may
     open the console, besides addresses and ``localhost``; ``has_users`` whether there is a login,
-    ``needs_user`` whether nothing is shown without, and ``closed`` why it serves nobody;
+    ``needs_user`` whether nothing is shown without, and ``closed`` why a connection is not
+    served; ``proxies`` are the configured names;
     ``connect_worker`` is the address of a worker of Kafka Connect.
     """
     clients = Clients(reach, connect_worker=connect_worker)
@@ -134,9 +141,13 @@ def console(
 
     def route(path: str, handler: Handler, *, changes: bool = False) -> Route:
         async def answer(request: Request) -> Response:
-            refused = closed or why_refused(request.method, request.headers, names)
+            refused = closed(_transport_of(request)) or why_refused(
+                request.method, request.headers, names, proxies
+            )
             if refused is not None:
                 return PlainTextResponse(f"{refused}\n", 403, headers=dict(HEADERS))
+            if changes and not is_form(request.headers, await request.body()):
+                return PlainTextResponse(_NO_FORM, 415, headers=dict(HEADERS))
             began_s = time.process_time()
             user = _user_of(request.headers.get("authorization", ""))
             page = Page(request, clients=clients, user=user, templates=templates)
@@ -154,7 +165,16 @@ def console(
             route("/login", login_page),
             *(route(each.path, each.handler, changes=each.changes) for each in PAGES),
             Route("/static/{name}", _static),
-        ]
+        ],
+        middleware=[Middleware(PrefixedRedirects)],
+    )
+
+
+def _transport_of(request: Request) -> Transport:
+    tls = request.scope.get("extensions", {}).get("tls", {})
+    return Transport(
+        is_encrypted=request.scope["scheme"] == "https",
+        has_certificate=bool(tls.get("client_cert_chain")),
     )
 
 

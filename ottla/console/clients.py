@@ -29,6 +29,10 @@ class NotStartedError(OttlaError):
     """The broker of this console does not serve clients yet."""
 
 
+class CannotConnectError(OttlaError):
+    """The broker of this console would reject the console's client."""
+
+
 class TooManyUsersError(OttlaError):
     """Others look at the console, as many as it can serve."""
 

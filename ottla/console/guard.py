@@ -3,15 +3,26 @@
 The port needs no login on an open cluster. So a page of another site must neither write here (its
 ``Origin`` shows it) nor read by a name of its own that it points at this machine (``Host`` shows
 that).
+
+A reverse proxy may send the broker's address as ``Host``. Then a form is taken if its ``Origin`` is
+a name in ``http.console.hosts``, or is a known name that the browser or the proxy confirms.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Mapping
 from ipaddress import ip_address
-from typing import Final
+from typing import Final, NamedTuple
 
 SAFE_METHODS: Final = frozenset({"GET", "HEAD"})
+FORM_TYPE: Final = "application/x-www-form-urlencoded"
+
+_OTHER_SITE: Final = (
+    "A page of another site sent this. Nothing was changed. If the console is behind a proxy, add "
+    "the proxy's name, with its port if the address has one, to http.console.hosts."
+)
+_FORM_START: Final = re.compile(rb"[\w.%+*~-]+=|\Z")
 
 HEADERS: Final[Mapping[str, str]] = {
     "Content-Security-Policy": "default-src 'none'; style-src 'self'; script-src 'self'; "
@@ -23,11 +34,23 @@ HEADERS: Final[Mapping[str, str]] = {
 }
 
 
-def why_refused(method: str, headers: Mapping[str, str], names: Collection[str]) -> str | None:
+class Transport(NamedTuple):
+    """How a request has come."""
+
+    is_encrypted: bool = False
+    has_certificate: bool = False
+    """The client has shown one, and the handshake has verified it."""
+
+
+def why_refused(
+    method: str, headers: Mapping[str, str], names: Collection[str], proxies: Collection[str] = ()
+) -> str | None:
     """Return in one sentence why a request is not served; ``None``: it is.
 
-    ``headers`` has lower-case names; ``names`` are those of this machine.
+    ``headers`` has lower-case names; ``names`` are all that the console may be opened by, and
+    ``proxies`` the configured ones among them.
     """
+    names = {*names, *map(_name_of, proxies)}
     host = headers.get("host", "")
     if not _is_here(_name_of(host), names):
         return (
@@ -37,11 +60,29 @@ def why_refused(method: str, headers: Mapping[str, str], names: Collection[str])
     if method in SAFE_METHODS:
         return None
     origin = headers.get("origin")
-    if origin is not None and origin.partition("://")[2] != host:
-        return "A page of another site sent this. Nothing was changed."
+    if origin is not None and not _is_own(origin.partition("://")[2], headers, names, proxies):
+        return _OTHER_SITE
     if headers.get("sec-fetch-site", "same-origin") not in {"same-origin", "none"}:
-        return "A page of another site sent this. Nothing was changed."
+        return _OTHER_SITE
     return None
+
+
+def is_form(headers: Mapping[str, str], body: bytes) -> bool:
+    """Return whether a body is a form; programs such as curl label any body as one."""
+    kind = headers.get("content-type", FORM_TYPE).partition(";")[0].strip().lower()
+    return kind == FORM_TYPE and _FORM_START.match(body) is not None
+
+
+def _is_own(
+    origin: str, headers: Mapping[str, str], names: Collection[str], proxies: Collection[str]
+) -> bool:
+    """Return whether the page at ``origin``, a host with its port, is one of this console."""
+    if origin == headers.get("host") or origin.lower() in proxies:
+        return True
+    # No page can set either header: the first is the browser's, the second needs our consent.
+    forwarded = headers.get("x-forwarded-host", "").partition(",")[0].strip()
+    is_confirmed = headers.get("sec-fetch-site") == "same-origin" or origin == forwarded
+    return is_confirmed and _is_here(_name_of(origin), names)
 
 
 def _name_of(host: str) -> str:

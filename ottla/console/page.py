@@ -13,6 +13,7 @@ from starlette.responses import HTMLResponse, RedirectResponse, Response
 
 from ottla.console.clients import Clients, Credentials
 from ottla.console.log_reader import LogReader
+from ottla.console.prefix import with_prefix
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.ids import TopicPartition
 
@@ -58,7 +59,7 @@ class Page:
         html = self._templates.get_template(template).render(
             path=self.request.url.path, user=self.user.username, now_ms=now_ms(), **values
         )
-        return HTMLResponse(html, status_code=status)
+        return HTMLResponse(with_prefix(html, self.request.headers), status_code=status)
 
     def go_to(self, *parts: str, **query: str) -> Response:
         """Send the browser to a page, after a change: loading that again changes nothing."""

@@ -51,7 +51,7 @@ class AdmittedContext:
 
 
 class AdmittedCalls(ServerInterceptor):
-    """The outermost interceptor of a server."""
+    """Stands before the interceptors that serve a call."""
 
     def __init__(self, admission: Admission, services: Collection[str]) -> None:
         """Intercept the methods of ``services``, which are full names."""

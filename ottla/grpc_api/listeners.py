@@ -42,6 +42,11 @@ class GrpcListeners:
         """The address that its clients and other brokers get."""
         return self._advertised[0]
 
+    def addresses_of(self, listener: GrpcListener) -> tuple[Address, Address]:
+        """Return where a listener listens and what it advertises, once started."""
+        index = self._listeners.index(listener)
+        return self._addresses[index], self._advertised[index]
+
     @property
     def registered(self) -> tuple[GrpcEndpoint, ...]:
         """The listeners with a name, to register with the cluster."""

@@ -8,12 +8,14 @@ follow what happens for as long as its reader stays.
 from __future__ import annotations
 
 import asyncio
+import ssl
 from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any, Final
 from urllib.parse import unquote_to_bytes
 
 import h11
 
+from ottla.http.client import Client
 from ottla.model.limits import HTTP_RESPONSE_TIMEOUT_S
 from ottla.runtime.logging import Event, Severity, emit
 
@@ -37,6 +39,7 @@ class Exchange:
         reader: asyncio.StreamReader,
         writer: asyncio.StreamWriter,
         *,
+        client: Client,
         request: h11.Request,
         body: bytes,
     ) -> None:
@@ -44,6 +47,7 @@ class Exchange:
         self._connection = connection
         self._reader = reader
         self._writer = writer
+        self._client = client
         self._request = request
         self._body: bytes | None = body
 
@@ -55,7 +59,7 @@ class Exchange:
         finally:
             answering.cancel()
         error = None if answering.cancelled() else answering.exception()
-        if error is None or isinstance(error, ConnectionError | TimeoutError):
+        if error is None or isinstance(error, ConnectionError | TimeoutError | ssl.SSLError):
             return  # a reader that went away is no failure
         target = self._request.target.partition(b"?")[0].decode("ascii")
         emit(PAGE_FAILED, path=target, error=error)
@@ -66,21 +70,22 @@ class Exchange:
 
     def _scope(self) -> Message:
         path, _, query = self._request.target.partition(b"?")
-        host, port = self._writer.get_extra_info("sockname")[:2]
-        peer = self._writer.get_extra_info("peername")
+        client = self._client
+        chain = [] if client.certificate is None else [client.certificate]
         return {
             "type": "http",
             "asgi": {"version": "3.0", "spec_version": "2.3"},
             "http_version": self._request.http_version.decode("ascii"),
             "method": self._request.method.decode("ascii"),
-            "scheme": "http",
+            "scheme": "https" if self._client.is_encrypted else "http",
             "path": unquote_to_bytes(path).decode("utf-8", "replace"),
             "raw_path": path,
             "query_string": query,
             "root_path": "",
             "headers": list(self._request.headers),
-            "client": None if peer is None else tuple(peer[:2]),
-            "server": (host, port),
+            "client": client.remote,
+            "server": client.local,
+            "extensions": {"tls": {"client_cert_chain": chain}} if client.is_encrypted else {},
         }
 
     async def _receive(self) -> Message:

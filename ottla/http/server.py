@@ -8,6 +8,9 @@
   ready.
 * Everything else is for the application, which is made when it is first asked for something.
 
+If the broker has a certificate, the port speaks both TLS and plaintext; the first byte of a
+connection tells which. So probes never need TLS or a login, whatever the rest requires.
+
 h11 reads and writes the protocol; this module moves its bytes and holds the bounds: size of a
 request, number of connections, time to send a request and to take the answer. Whatever a
 connection does costs that connection only.
@@ -17,13 +20,18 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable
+import socket
+import ssl
+from collections.abc import Awaitable, Callable
 from typing import Final, NamedTuple
 
 import h11
 
 from ottla.http.asgi import Application, Exchange
-from ottla.metrics.registry import CONTENT_TYPE, BrokerMetrics
+from ottla.http.client import Client
+from ottla.http.negotiation import metrics_content_type
+from ottla.metrics.registry import BrokerMetrics
+from ottla.model.errors import AuthenticationError, OttlaError
 from ottla.model.limits import (
     HTTP_BODY_BYTES_MAX,
     HTTP_CONNECTIONS_MAX,
@@ -33,10 +41,20 @@ from ottla.model.limits import (
     HTTP_REQUEST_TIMEOUT_S,
     HTTP_RESPONSE_TIMEOUT_S,
 )
-from ottla.runtime.listening import bind, places_of
+from ottla.runtime.accepting import Acceptor, first_byte
+from ottla.security.handshake import accept_tls
 
 Probe = Callable[[], str | None]
 """Why not, in one sentence; ``None`` if all is well. Must not wait."""
+
+Admit = Callable[[Client, str], Awaitable[None]]
+"""Raises :exc:`OttlaError` unless a client with this ``Authorization`` header may read."""
+
+LOGIN: Final = ("WWW-Authenticate", 'Basic realm="Ottla", charset="UTF-8"')
+
+_TLS_HANDSHAKE: Final = b"\x16"
+_ACCEPTED_MAX: Final = 4 * HTTP_CONNECTIONS_MAX
+"""Connections beyond the limit are told so; beyond this, they are closed at once."""
 
 _TEXT: Final = "text/plain; charset=utf-8"
 _METHODS: Final = (b"GET", b"HEAD")
@@ -66,52 +84,41 @@ class HttpServer:
         health: Probe,
         readiness: Probe,
         pages: Callable[[], Application] | None = None,
+        tls: Callable[[], ssl.SSLContext] | None = None,
+        requires_tls: bool = False,
+        admit_to_metrics: Admit | None = None,
     ) -> None:
-        """``pages`` makes what answers all other paths; ``None``: they are not found."""
+        """``pages`` makes what answers all other paths; ``None``: they are not found.
+
+        ``tls`` returns the newest context. With ``requires_tls`` only probes work without it.
+        """
         self._metrics = metrics
         self._make_pages = pages
         self._pages: Application | None = None
         self._probes = {b"/healthz": health, b"/readyz": readiness}
-        self._connections: dict[asyncio.StreamWriter, asyncio.Task[None]] = {}
-        self._servers: list[asyncio.Server] = []
+        self._tls = tls
+        self._requires_tls = requires_tls
+        self._admit_to_metrics = admit_to_metrics
+        self._acceptor = Acceptor(self._serve, connections_max=_ACCEPTED_MAX)
 
     async def start(self, host: str, port: int) -> int:
         """Listen, and return the port: ``port``, or a free one if that is 0.
 
         Raises :exc:`OSError` if the address cannot be had.
         """
-        assert not self._servers, "started twice"
-        places = await asyncio.to_thread(places_of, host)
-        bound = bind(places, port)
-        taken: int = bound[0].getsockname()[1]
-        try:
-            for one in bound:
-                self._servers.append(
-                    await asyncio.start_server(self._serve, sock=one, limit=HTTP_REQUEST_BYTES_MAX)
-                )
-        except BaseException:  # a start that is given up, too
-            for one in bound:
-                one.close()
-            await self.stop()
-            raise
-        return taken
+        return await self._acceptor.start(host, port)
 
     async def stop(self) -> None:
         """Stop listening and drop every connection. Harmless if it was not started."""
-        servers, self._servers = self._servers, []
-        for server in servers:
-            server.close()
-        for writer in self._connections:
-            writer.close()
-        if self._connections:
-            await asyncio.wait(self._connections.values())
-        for server in servers:
-            await server.wait_closed()
+        await self._acceptor.stop()
 
-    async def respond(self, method: bytes, target: bytes) -> Response:
+    async def _respond(self, request: h11.Request, client: Client) -> Response:
         """Decide what to answer. Waits only for ``/metrics``, which is put together in a thread."""
+        method, target = request.method, request.target
         path = target.partition(b"?")[0]
         probe = self._probes.get(path)
+        if probe is None and self._lacks_tls(client):
+            return _sentence(403, "This is served over TLS only (http.tls.required); use https.")
         if probe is None and path != b"/metrics":
             return _sentence(404, "There is /metrics, /healthz and /readyz here, nothing else.")
         if method not in _METHODS:
@@ -121,29 +128,70 @@ class HttpServer:
         if probe is not None:
             reason = probe()
             return _sentence(200, "ok") if reason is None else _sentence(503, reason)
+        if (refusal := await self._refusal_of_metrics(request, client)) is not None:
+            return refusal
         self._metrics.is_ready.set(self._probes[b"/readyz"]() is None)
         await self._metrics.sample()
-        return Response(200, await asyncio.to_thread(self._metrics.render), CONTENT_TYPE)
+        page = await asyncio.to_thread(self._metrics.render)
+        content_type = metrics_content_type(_header(request, b"accept"))
+        return Response(200, page, content_type, (("Vary", "Accept"),))
 
-    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        task = asyncio.current_task()
-        assert task is not None
-        self._connections[writer] = task
+    def _lacks_tls(self, client: Client) -> bool:
+        return self._requires_tls and not client.is_encrypted
+
+    async def _refusal_of_metrics(self, request: h11.Request, client: Client) -> Response | None:
+        if self._admit_to_metrics is None:
+            return None
+        if not client.is_private:
+            return _sentence(
+                403,
+                "/metrics needs a login, which would be sent in plaintext; use https, for which "
+                "the broker needs ssl.certificate.location.",
+            )
         try:
-            # A reader that vanishes, or is too slow, harms only itself.
-            with contextlib.suppress(ConnectionError, TimeoutError):
-                await self._serve_all(reader, writer)
-        finally:
-            del self._connections[writer]
-            writer.close()
+            await self._admit_to_metrics(client, _header(request, b"authorization"))
+        except OttlaError as error:
+            if error.retriable:
+                return _sentence(503, str(error))
+            is_unknown = isinstance(error, AuthenticationError)
+            return _sentence(401, str(error), LOGIN) if is_unknown else _sentence(403, str(error))
+        return None
 
-    async def _serve_all(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _serve(self, accepted: socket.socket) -> None:
+        is_excess = self._acceptor.connection_count > HTTP_CONNECTIONS_MAX
+        local, remote = accepted.getsockname(), accepted.getpeername()
+        loop = asyncio.get_running_loop()
+        reader = asyncio.StreamReader(HTTP_REQUEST_BYTES_MAX)
+        protocol = asyncio.StreamReaderProtocol(reader)
+        timeout_s = HTTP_LINGER_S if is_excess else HTTP_REQUEST_TIMEOUT_S
+        if self._tls and await first_byte(accepted, timeout_s=timeout_s) == _TLS_HANDSHAKE:
+            transport = await accept_tls(accepted, protocol, self._tls(), port="HTTP")
+        else:
+            transport, _ = await loop.connect_accepted_socket(lambda: protocol, accepted)
+        writer = asyncio.StreamWriter(transport, protocol, reader, loop)
+        try:
+            client = Client.of(local, remote, transport.get_extra_info("ssl_object"))
+            await self._serve_all(reader, writer, client, is_excess=is_excess)
+            writer.close()
+            async with asyncio.timeout(HTTP_RESPONSE_TIMEOUT_S):
+                await writer.wait_closed()
+        finally:
+            transport.abort()
+
+    async def _serve_all(
+        self,
+        reader: asyncio.StreamReader,
+        writer: asyncio.StreamWriter,
+        client: Client,
+        *,
+        is_excess: bool,
+    ) -> None:
         connection = h11.Connection(h11.SERVER, max_incomplete_event_size=HTTP_REQUEST_BYTES_MAX)
-        if len(self._connections) > HTTP_CONNECTIONS_MAX:
+        if is_excess:
             full = f"{HTTP_CONNECTIONS_MAX} connections are open already; try again later."
             await _send(connection, writer, _sentence(503, full), with_body=True)
         else:
-            while await self._serve_one(connection, reader, writer):
+            while await self._serve_one(connection, reader, writer, client):
                 connection.start_next_cycle()
         await _linger(reader, writer)
 
@@ -152,6 +200,7 @@ class HttpServer:
         connection: h11.Connection,
         reader: asyncio.StreamReader,
         writer: asyncio.StreamWriter,
+        client: Client,
     ) -> bool:
         """Answer one request; return whether the connection can take another."""
         request: h11.Request | None = None
@@ -173,11 +222,13 @@ class HttpServer:
         else:
             if request is None:
                 return False
-            if (pages := self._pages_for(request.target)) is not None:
-                exchange = Exchange(connection, reader, writer, request=request, body=body)
+            if not self._lacks_tls(client) and (pages := self._pages_for(request.target)):
+                exchange = Exchange(
+                    connection, reader, writer, client=client, request=request, body=body
+                )
                 await exchange.run(pages)
                 return _can_go_on(connection)
-            response = await self.respond(request.method, request.target)
+            response = await self._respond(request, client)
         with_body = request is None or request.method != b"HEAD"
         await _send(connection, writer, response, with_body=with_body)
         return _can_go_on(connection)
@@ -189,6 +240,10 @@ class HttpServer:
         if self._pages is None:
             self._pages = self._make_pages()
         return self._pages
+
+
+def _header(request: h11.Request, name: bytes) -> str:
+    return b",".join(value for key, value in request.headers if key == name).decode("latin-1")
 
 
 def _can_go_on(connection: h11.Connection) -> bool:
@@ -264,9 +319,12 @@ async def _linger(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) ->
 
     Closing with bytes unread makes TCP reset the connection, which throws the answer away.
     """
-    if writer.can_write_eof() and not writer.is_closing():
+    if not writer.can_write_eof():
+        return  # closing a TLS connection waits for the peer anyway
+    if not writer.is_closing():
         writer.write_eof()
-    async with asyncio.timeout(HTTP_LINGER_S):
-        for _ in range(HTTP_LINGER_READS_MAX):
-            if not await reader.read(_READ_BYTES):
-                return
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(HTTP_LINGER_S):
+            for _ in range(HTTP_LINGER_READS_MAX):
+                if not await reader.read(_READ_BYTES):
+                    return

@@ -7,6 +7,7 @@ another, so a key may not belong to its certificate for a moment: then what ther
 
 from __future__ import annotations
 
+import ssl
 from collections.abc import Callable
 from typing import Any, Generic, TypeVar
 
@@ -91,6 +92,31 @@ class CertificateFiles:
         return grpc.dynamic_ssl_server_credentials(
             newest(), newest, require_client_authentication=tls.client_certificate_required
         )
+
+    def with_optional_client(self, protocol: str) -> Current[ssl.SSLContext] | None:
+        """Return TLS for a port whose clients may log in instead of showing a certificate.
+
+        ``protocol`` is its name in ALPN. ``None``: no TLS.
+        """
+        tls = self.tls
+        if tls.certificate is None or tls.key is None:
+            return None
+        from ottla.security.tls import server_context  # noqa: PLC0415 -- few brokers do
+
+        certificate, key = tls.certificate, tls.key
+
+        def make() -> ssl.SSLContext:
+            context = server_context(
+                certificate=certificate,
+                key=key,
+                ca=tls.ca,
+                client_certificate_required=tls.client_certificate_required,
+                is_optional=True,
+            )
+            context.set_alpn_protocols([protocol])
+            return context
+
+        return self.use(make)
 
     def _stamps(self) -> list[tuple[int, int, int] | None]:
         """Return what changes with each file."""

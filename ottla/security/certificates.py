@@ -27,6 +27,7 @@ from cryptography import x509
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.asymmetric.types import CertificatePublicKeyTypes
 from cryptography.hazmat.primitives.serialization import (
     Encoding,
     NoEncryption,
@@ -129,8 +130,8 @@ class Authority:
         names = x509.SubjectAlternativeName([_host(host) for host in hosts]) if hosts else None
         return _as_pem(self._sign(_name(name), key.public_key(), names, days=days), key)
 
-    def renew(self, certificate: bytes, *, days: int) -> bytes:
-        """Return ``certificate`` with a later end, for the key that it has.
+    def renew(self, certificate: bytes, *, days: int, hosts: Sequence[str] = ()) -> bytes:
+        """Return ``certificate`` with a later end, for its key; ``hosts`` replace its hosts.
 
         Raises :exc:`InvalidConfigError` if it is none of this authority.
         """
@@ -140,17 +141,18 @@ class Authority:
         except (ValueError, TypeError, InvalidSignature) as error:
             raise InvalidConfigError("it is no certificate of this authority") from error
         key = old.public_key()
-        assert isinstance(key, ec.EllipticCurvePublicKey), "this authority signs no others"
         try:
             names = old.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
         except x509.ExtensionNotFound:
             names = None
+        if hosts:
+            names = x509.SubjectAlternativeName([_host(host) for host in hosts])
         return self._sign(old.subject, key, names, days=days).public_bytes(Encoding.PEM)
 
     def _sign(
         self,
         name: x509.Name,
-        key: ec.EllipticCurvePublicKey,
+        key: CertificatePublicKeyTypes,
         names: x509.SubjectAlternativeName | None,
         *,
         days: int,
@@ -183,7 +185,7 @@ class Authority:
 def _builder(
     name: x509.Name,
     issuer: x509.Name,
-    public_key: ec.EllipticCurvePublicKey,
+    public_key: CertificatePublicKeyTypes,
     *,
     now: datetime,
     days: int,

@@ -1,9 +1,16 @@
-"""Says why a TLS handshake failed, in words for an operator: OpenSSL's are for its authors."""
+"""Performs a server's TLS handshake, and explains a failure in an operator's terms."""
 
 from __future__ import annotations
 
+import asyncio
+import socket
 import ssl
 from typing import Final
+
+from ottla.model.limits import KAFKA_TLS_HANDSHAKE_TIME_MAX_S, KAFKA_TLS_SHUTDOWN_TIME_MAX_S
+from ottla.runtime.logging import Event, Severity, emit
+
+HANDSHAKE_FAILED: Final = Event("tls.handshake_failed", Severity.WARNING)
 
 _NO_TLS: Final = "the client does not speak TLS, and this listener does; set security.protocol"
 
@@ -23,6 +30,26 @@ _REASONS: Final = {
     "SSLV3_ALERT_CERTIFICATE_EXPIRED": "for the client, this broker's certificate has ended; see "
     "ottla certs renew, and both clocks",
 }
+
+
+async def accept_tls(
+    accepted: socket.socket, protocol: asyncio.Protocol, context: ssl.SSLContext, *, port: str
+) -> asyncio.Transport:
+    """Connect ``protocol`` to a client over TLS; log and raise :exc:`OSError` if that fails."""
+    host = accepted.getpeername()[0]
+    try:
+        transport, _ = await asyncio.get_running_loop().connect_accepted_socket(
+            lambda: protocol,
+            accepted,
+            ssl=context,
+            ssl_handshake_timeout=KAFKA_TLS_HANDSHAKE_TIME_MAX_S,
+            ssl_shutdown_timeout=KAFKA_TLS_SHUTDOWN_TIME_MAX_S,
+        )
+    except OSError as error:
+        reason = why_no_handshake(error)
+        emit(HANDSHAKE_FAILED, about=(port, host, reason), port=port, client=host, reason=reason)
+        raise
+    return transport
 
 
 def why_no_handshake(error: OSError) -> str:

@@ -5,12 +5,13 @@ much later and in the log of the other side. So the files are first shown to Ope
 standard library: are they PEM, is the key without password, do key and certificate belong
 together? Every problem is an :exc:`~ottla.model.errors.InvalidConfigError` that names the file.
 
-What is *not* checked here is whether the other side will accept the certificate: its dates, its
-names, who signed it. That is decided in the handshake.
+Whether others would accept a broker's certificate is decided in
+:mod:`ottla.security.certificate_checks`.
 """
 
 from __future__ import annotations
 
+import codecs
 import ssl
 from pathlib import Path
 from typing import Final
@@ -58,21 +59,34 @@ def server_configuration(
 
 
 def server_context(
-    *, certificate: Path, key: Path, ca: Path | None, client_certificate_required: bool
+    *,
+    certificate: Path,
+    key: Path,
+    ca: Path | None,
+    client_certificate_required: bool,
+    is_optional: bool = False,
 ) -> ssl.SSLContext:
-    """Return what Kafka's listeners need to serve TLS; the files mean what they mean for gRPC.
+    """Return what a port needs to serve TLS by OpenSSL; the files mean what they mean for gRPC.
+
+    With ``is_optional`` a client may omit the required certificate; one that it shows is verified.
 
     Raises :exc:`InvalidConfigError`. Reads files: may wait for the disk.
     """
     assert ca is not None or not client_certificate_required, "nothing to check clients against"
-    _checked_pair(certificate, key)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
-    context.load_cert_chain(certificate, key)
+    _checked_pair(certificate, key, context)
     if ca is not None and client_certificate_required:
-        _checked_authorities(ca)
-        context.load_verify_locations(cafile=ca)
-        context.verify_mode = ssl.CERT_REQUIRED
+        _checked_authorities(ca, context)
+        context.verify_mode = ssl.CERT_OPTIONAL if is_optional else ssl.CERT_REQUIRED
+    return context
+
+
+def client_context(*, certificate: Path, key: Path, ca: Path) -> ssl.SSLContext:
+    """Return the other side of :func:`server_context`. Raises as that does."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    _checked_pair(certificate, key, context)
+    _checked_authorities(ca, context)
     return context
 
 
@@ -91,13 +105,14 @@ def channel_credentials(
             f"a certificate and its private key go together: {certificate or key} is there without "
             "the other one"
         )
-    authorities = None if ca is None else _checked_authorities(ca)
-    key_pem = certificate_pem = None
-    if certificate is not None and key is not None:
-        key_pem, certificate_pem = _checked_pair(certificate, key)
-    return grpc.ssl_channel_credentials(
-        root_certificates=authorities, private_key=key_pem, certificate_chain=certificate_pem
-    )
+    if certificate is None or key is None:
+        return grpc.ssl_channel_credentials(None if ca is None else _checked_authorities(ca))
+    credentials = peer_credentials(certificate=certificate, key=key, ca=ca)
+    from ottla.security.chains import chain_of, why_unusable_by_grpc  # noqa: PLC0415 -- large
+
+    if reason := why_unusable_by_grpc(chain_of(certificate, ca)):
+        raise InvalidConfigError(f"gRPC cannot use the certificate in {certificate}: {reason}")
+    return credentials
 
 
 def peer_credentials(*, certificate: Path, key: Path, ca: Path | None) -> grpc.ChannelCredentials:
@@ -108,13 +123,18 @@ def peer_credentials(*, certificate: Path, key: Path, ca: Path | None) -> grpc.C
 
     Raises :exc:`InvalidConfigError`. Reads files: may wait for the disk.
     """
-    return channel_credentials(ca=ca, certificate=certificate, key=key)
+    authorities = None if ca is None else _checked_authorities(ca)
+    return grpc.ssl_channel_credentials(authorities, *_checked_pair(certificate, key))
 
 
-def _checked_authorities(ca: Path) -> bytes:
+def _checked_authorities(ca: Path, context: ssl.SSLContext | None = None) -> bytes:
+    """Return the file's content, after loading it into ``context``."""
     content = _read(ca, "certificates of authorities")
+    context = context or ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    # As for gRPC and Java, an intermediate authority in the file is trusted without its root.
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     try:
-        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cafile=ca)
+        context.load_verify_locations(cafile=ca)
     except ssl.SSLError as error:
         raise InvalidConfigError(
             f"{ca} has no certificate in PEM form (-----BEGIN CERTIFICATE-----); give a file with "
@@ -123,7 +143,10 @@ def _checked_authorities(ca: Path) -> bytes:
     return content
 
 
-def _checked_pair(certificate: Path, key: Path) -> tuple[bytes, bytes]:
+def _checked_pair(
+    certificate: Path, key: Path, context: ssl.SSLContext | None = None
+) -> tuple[bytes, bytes]:
+    """Return the contents of key and certificate, after loading them into ``context``."""
     certificate_pem = _read(certificate, "certificate")
     key_pem = _read(key, "private key")
     _check_has(certificate, certificate_pem, b"CERTIFICATE-----", "certificate")
@@ -131,22 +154,25 @@ def _checked_pair(certificate: Path, key: Path) -> tuple[bytes, bytes]:
 
     def no_password() -> str:
         raise InvalidConfigError(
-            f"the private key {key} has a password, which the broker cannot ask for; "
+            f"the private key {key} has a password, which Ottla cannot ask for; "
             f"remove it with: openssl pkey -in {key} -out NEW"
         )
 
+    context = context or ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     try:
-        ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(certificate, key, no_password)
+        context.load_cert_chain(certificate, key, no_password)
     except ssl.SSLError as error:
         if error.reason == "KEY_VALUES_MISMATCH":
             raise InvalidConfigError(
                 f"the private key {key} does not belong to the certificate {certificate}; give the "
-                "key that the certificate was made for"
+                "key that the certificate was made for, and put that certificate first in its file"
             ) from error
         raise InvalidConfigError(
             f"OpenSSL cannot use the certificate {certificate} with the private key {key}: "
             f"{error.reason or error}; look at both with: openssl x509 -text, openssl pkey -check"
         ) from error
+    except OSError as error:  # replaced since it was read
+        raise InvalidConfigError(f"cannot read {certificate} or {key}: {error.strerror}") from error
     return key_pem, certificate_pem
 
 
@@ -165,4 +191,5 @@ def _read(file: Path, what: str) -> bytes:
         raise InvalidConfigError(f"cannot read the {what} in {file}: {error.strerror}") from error
     if len(content) > PEM_BYTES_MAX:
         raise InvalidConfigError(f"{file} has more than {PEM_BYTES_MAX} bytes; give a PEM file")
-    return content
+    # OpenSSL skips byte order marks, and gRPC's library does not.
+    return content.replace(codecs.BOM_UTF8, b"")

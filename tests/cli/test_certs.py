@@ -8,6 +8,9 @@ import pytest
 
 from ottla.cli.connection import Connection
 from ottla.cli.main import run
+from ottla.cli.server import secure
+from ottla.cli.server.options import Sources
+from ottla.security.chains import missing_hosts
 from ottla.security.tls import channel_credentials, peer_credentials
 
 CaptureFixture = pytest.CaptureFixture[str]
@@ -118,3 +121,43 @@ def test_file_that_is_named_outranks_the_directory() -> None:
     options = Connection(certs=Path("certs"), ssl_ca_location=Path("mine.pem")).options()
 
     assert options["ssl_ca_location"] == Path("mine.pem")
+
+
+def test_hosts_of_each_broker_are_printed_with_those_that_a_kept_one_lacks(tmp_path, capsys):
+    create(tmp_path, "--brokers", "1")
+    capsys.readouterr()
+
+    create(tmp_path, "--brokers", "2", "--host", "b.example")
+
+    printed = capsys.readouterr().out
+    assert "broker-0\n    lacks b.example; to change that, add --replace broker-0\n" in printed
+    assert "b.example, broker-1\n\n" in printed
+
+
+def test_replace_changes_the_hosts_of_one_certificate_and_nothing_else(tmp_path):
+    create(tmp_path, "--host", "old.example")
+    before = contents(tmp_path)
+
+    assert create(tmp_path, "--host", "10.0.0.7", "--replace", "broker-1") == 0
+
+    after, file = contents(tmp_path), tmp_path / "broker-1.pem"
+    assert [name for name in after if after[name] != before[name]] == [file.name]
+    assert missing_hosts(file, ["old.example", "10.0.0.7", "broker-1"]) == ["old.example"]
+    peer_credentials(certificate=file, key=tmp_path / "broker-1-key.pem", ca=None)
+
+
+@pytest.mark.parametrize("name", ["ca", "client", "broker-7", "broker-0-key"])
+def test_only_an_existing_broker_can_be_replaced(tmp_path, name):
+    create(tmp_path)
+    before = contents(tmp_path)
+
+    assert create(tmp_path, "--replace", name) == 1
+    assert contents(tmp_path) == before
+
+
+def test_secure_cluster_gets_certificates_for_each_host_that_it_is_started_at(tmp_path):
+    for host in ("10.0.0.1", "10.0.0.2"):
+        directory = secure.certificates(None, Sources(None, (), tmp_path), brokers=2, host=host)
+
+    assert missing_hosts(directory / "broker-1.pem", ["10.0.0.1", "10.0.0.2"]) == []
+    assert missing_hosts(directory / "broker-1.pem", ["broker-0", "broker-1"]) == ["broker-0"]

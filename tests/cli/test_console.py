@@ -29,8 +29,8 @@ def test_console_is_served(settings: dict[str, str]) -> None:
     [
         ({"http.console.enable": "false"}, "http.console.enable"),
         ({**OPEN, "authorizer.enable": "true"}, "Passwords"),
-        ({**OPEN, **CERTIFICATE}, "other ports keep out"),
-        ({"http.listen": "0.0.0.0:8092"}, "other ports keep out"),
+        ({**OPEN, **CERTIFICATE}, "client certificate"),
+        ({"http.listen": "0.0.0.0:8092"}, "this machine only"),
     ],
 )
 def test_console_is_closed_with_a_reason(settings: dict[str, str], reason: str) -> None:
@@ -41,3 +41,25 @@ def test_names_of_the_setting_are_known() -> None:
     config = config_of({"http.console.hosts": "Kafka.example, proxy"})
 
     assert {"kafka.example", "proxy"} <= names_of(config)
+
+
+RULES = {"authorizer.enable": "true"}
+LOGINS = {**RULES, "listeners": "SASL_SSL://0.0.0.0:9092"}
+
+
+@pytest.mark.parametrize(
+    ("settings", "needs_certificate"),
+    [
+        ({}, True),
+        (RULES, True),
+        ({**LOGINS, "ssl.client.auth": "required"}, True),
+        ({"ssl.client.auth": "unless-login"}, True),
+        (LOGINS, False),
+        ({**RULES, "ssl.client.auth": "none"}, False),
+    ],
+)
+def test_console_over_tls_needs_what_the_other_ports_need(settings, needs_certificate):
+    config = config_of({**OPEN, **CERTIFICATE, **settings})
+
+    assert (why_closed(config, is_encrypted=True) is not None) == needs_certificate
+    assert why_closed(config, is_encrypted=True, has_certificate=True) is None

@@ -33,10 +33,11 @@ async def visit(
     fields: dict[str, str] | None = None,
     *,
     server: str = "127.0.0.1",
+    raw: bytes | None = None,
     **headers: str,
 ) -> Reply:
     """Send ``fields`` as the form of a POST, or as the query of another method."""
-    encoded = urlencode(fields or {}).encode()
+    encoded = raw or urlencode(fields or {}).encode()
     body, query = (encoded, b"") if method == "POST" else (b"", encoded)
     scope = {
         "type": "http",

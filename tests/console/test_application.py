@@ -116,3 +116,54 @@ async def test_console_that_holds_the_brokers_certificate_requires_a_login_on_ev
     ):
         assert await statuses(application, PAGES, authorization=authorization) == {401}
     assert "Basic" in (await visit(application, "GET", "/")).headers["www-authenticate"]
+
+
+@pytest.mark.parametrize(
+    ("kind", "body"),
+    [
+        ("application/json", b'{"name": "web"}'),
+        ("text/plain", b"name=web"),
+        ("multipart/form-data; boundary=x", b"--x--"),
+        ("application/x-www-form-urlencoded", b'{"name": "a=b"}'),
+    ],
+)
+async def test_body_that_is_not_a_form_is_rejected_by_every_route(kind, body):
+    assert await statuses(CONSOLE, CHANGES, raw=body, content_type=kind) == {415}
+
+
+async def test_form_may_name_its_character_set():
+    kind = "Application/X-WWW-Form-Urlencoded; charset=UTF-8"
+
+    assert 415 not in await statuses(CONSOLE, CHANGES, raw=b"name=web", content_type=kind)
+
+
+@pytest.mark.parametrize(
+    ("headers", "is_served"),
+    [
+        ({"origin": "https://proxy.example"}, True),
+        ({"origin": "http://other.example:8080"}, True),
+        ({"origin": "https://proxy.example:8443", "sec_fetch_site": "same-origin"}, True),
+        ({"origin": "http://proxy.example:81", "x_forwarded_host": "proxy.example:81, b"}, True),
+        ({"origin": "http://proxy.example:81"}, False),
+        ({"origin": "https://proxy.example", "sec_fetch_site": "same-site"}, False),
+        ({"origin": "http://unknown.example", "x_forwarded_host": "unknown.example"}, False),
+    ],
+)
+async def test_form_through_a_proxy_that_hides_the_host_needs_a_known_origin(headers, is_served):
+    application = configured({"http.console.hosts": "Proxy.example,other.example:8080"})
+
+    assert (await statuses(application, ["POST /topics"], **headers) != {403}) == is_served
+
+
+@pytest.mark.parametrize(
+    ("given", "prefix"),
+    [("/a/ottla/", "/a/ottla"), ("//other.example", ""), ('/"><b>', ""), ("/\\x", "")],
+)
+async def test_links_and_redirects_have_the_prefix_of_the_proxy(given, prefix):
+    page = await visit(CONSOLE, "GET", "/topics", x_forwarded_prefix=given)
+    redirect = await visit(CONSOLE, "GET", "/topics/", {"a": "b"}, x_forwarded_prefix=given)
+
+    links = re.findall(r'(?:href|src|action)="(/[^"]*)"', page.text)
+    assert f"{prefix}/groups" in links
+    assert all(link.startswith(f"{prefix}/") for link in links)
+    assert redirect.headers["location"] == f"{prefix}/topics?a=b"

@@ -43,7 +43,7 @@ def test_a_name_that_is_not_known_is_refused(host: str) -> None:
 def test_a_change_from_another_site_is_refused(headers: dict[str, str]) -> None:
     refused = why_refused("POST", {"host": "localhost:8092", **headers}, NAMES)
 
-    assert refused == "A page of another site sent this. Nothing was changed."
+    assert refused.startswith("A page of another site sent this. Nothing was changed.")
 
 
 @pytest.mark.parametrize(

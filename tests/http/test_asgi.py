@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+import socket
+import struct
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any
 
+import h11
 import pytest
+import uvloop
 
 from ottla.http.asgi import Message, Receive, Send
-from ottla.http.server import HttpServer
+from ottla.http.server import HttpServer, _receive
 from ottla.metrics.registry import BrokerMetrics
 from ottla.model.limits import HTTP_BODY_BYTES_MAX
 from tests.http.test_server import body, status
@@ -104,6 +108,27 @@ async def test_client_that_waits_for_permission_to_send_a_body_gets_it(pages: Pa
     writer.write(b"ok")
     assert (await reader.read()).endswith(b"b'ok'")
     writer.close()
+
+
+def test_reset_just_before_permission_to_send_a_body_is_no_failure():
+    async def reset_while_waiting():
+        with socket.create_server(("127.0.0.1", 0)) as listening:
+            client = socket.create_connection(listening.getsockname())
+            reader, writer = await asyncio.open_connection(sock=listening.accept()[0])
+        connection = h11.Connection(h11.SERVER)
+        connection.receive_data(
+            b"POST / HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n"
+        )
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        client.close()
+        with pytest.raises(ConnectionResetError):
+            await writer.wait_closed()
+
+        # A write to the closed transport would raise RuntimeError, which nothing expects.
+        with pytest.raises(ConnectionResetError):
+            await _receive(connection, reader, writer, body_max=HTTP_BODY_BYTES_MAX)
+
+    uvloop.run(reset_while_waiting())
 
 
 async def test_head_gets_no_body(pages: Pages) -> None:

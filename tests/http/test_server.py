@@ -70,8 +70,26 @@ async def test_metrics_come_in_prometheus_text_format(port: Port) -> None:
     answer = await port.get("/metrics")
 
     assert status(answer) == 200
-    assert "Content-Type: text/plain; version=1.0.0" in answer
+    assert "Content-Type: text/plain; version=0.0.4" in answer
     assert 'ottla_produced_bytes_total{topic="web"} 5.0\n' in body(answer)
+
+
+@pytest.mark.parametrize(
+    ("accept", "version"),
+    [
+        ("*/*", "0.0.4; charset=utf-8"),
+        ("application/openmetrics-text;version=1.0.0,text/plain;version=0.0.4;q=0.5", "0.0.4"),
+        ("text/plain;version=0.0.4;q=0.3, text/plain;version=1.0.0;q=0.4,*/*;q=0.2", "1.0.0"),
+        ("text/plain;version=1.0.0;escaping=allow-utf-8", "1.0.0; charset=utf-8; escaping=allow"),
+        ("text/plain;version=1.0.0;escaping=dots", "0.0.4"),
+        ("text/plain;version=1.0.0;q=0", "0.0.4"),
+        ("text/plain;version=1.0.0;q=x,;;=", "0.0.4"),
+    ],
+)
+async def test_metrics_have_the_version_that_the_scraper_prefers(port, accept, version):
+    request = f"GET /metrics HTTP/1.1\r\nHost: x\r\nAccept: {accept}\r\nConnection: close\r\n\r\n"
+
+    assert f"Content-Type: text/plain; version={version}" in await port.send(request.encode())
 
 
 async def test_healthy_broker_answers_200(port: Port) -> None:

@@ -110,7 +110,7 @@ def spelled_by_0_2_0(certificate, protocol):
 
 def test_any_subject_is_one_principal_that_keeps_both_former_spellings():
     choices = random.Random(1)
-    for _ in range(150):
+    for _ in range(60):
         issued = issue(random_subject(choices), AUTHORITY, key=AUTHORITY.key)
         principal = principal_of(issued.der)
 

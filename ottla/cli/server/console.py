@@ -23,52 +23,80 @@ def console_of(config: BrokerConfig, broker: Broker) -> Application:
     def reach() -> Reach | None:
         if not broker.is_started:
             return None
-        grpc = broker.addresses.grpc
-        reached = Address("127.0.0.1", grpc.port) if grpc.is_wildcard else grpc
-        return Reach(str(reached), _options(config))
+        # Brokers reach each other by this listener, so its addresses work on this machine.
+        listener = config.listeners.to_brokers
+        listen, advertised = broker.addresses_of(listener)
+        if listener.is_encrypted:
+            return Reach(str(advertised), _tls_options(config))  # the certificate names this host
+        return Reach(str(Address("127.0.0.1", listen.port) if listen.is_wildcard else listen), {})
 
+    is_exposed = config.tls.client_certificate_required or not config.listeners.http.is_loopback
     return console(
         reach,
         names=names_of(config),
+        proxies=frozenset(name.lower() for name in config.listeners.console_hosts),
         has_users=config.access.is_enforced,
-        needs_user=config.access.is_enforced and config.tls.client_certificate_required,
-        closed=why_closed(config),
+        needs_user=config.access.is_enforced and is_exposed,
+        closed=lambda transport: why_closed(config, **transport._asdict()),
         connect_worker=config.listeners.connect_worker,
     )
 
 
-def _options(config: BrokerConfig) -> ConnectionOptions:
+def _tls_options(config: BrokerConfig) -> ConnectionOptions:
+    from ottla.console.clients import CannotConnectError  # noqa: PLC0415
+    from ottla.security.certificate_checks import why_untrusted  # noqa: PLC0415
+
     tls = config.tls
-    if not tls.enabled:
-        return {}
-    if tls.client_certificate_required:
-        # With rules, what counts is the user who has logged in. Without, those who reach a console
-        # that serves this machine alone may do what the broker may.
-        return {
-            "ssl_ca_location": tls.ca,
-            "ssl_certificate_location": tls.certificate,
-            "ssl_key_location": tls.key,
-        }
-    return {"ssl_ca_location": tls.ca, "security_protocol": "SSL"}
+    trusted = tls.ca
+    if config.quorum.is_alone(config.node.node_id) and (tls.ca is None or why_untrusted(tls)):
+        trusted = tls.certificate  # the authorities are those of clients only
+    if not _needs_certificate(config):
+        return {"ssl_ca_location": trusted, "security_protocol": "SSL"}
+    # With rules, what counts is the user who has logged in. Without, those who may open the console
+    # may do what the broker may.
+    if reason := why_untrusted(tls, as_client=True):
+        raise CannotConnectError(
+            f"the console connects with the broker's certificate, which {tls.ca} does not admit as "
+            f"a client's: {reason}; use one that it admits, or logins (authorizer.enable with "
+            "ssl.client.auth=unless-login)"
+        )
+    return {
+        "ssl_ca_location": trusted,
+        "ssl_certificate_location": tls.certificate,
+        "ssl_key_location": tls.key,
+    }
 
 
-def why_closed(config: BrokerConfig) -> str | None:
-    """Return why the console serves nobody: it must open nothing that is closed otherwise."""
+def _needs_certificate(config: BrokerConfig) -> bool:
+    tls = config.tls
+    return tls.client_certificate_required and not (
+        tls.login_suffices and config.access.is_enforced
+    )
+
+
+def why_closed(
+    config: BrokerConfig, *, is_encrypted: bool = False, has_certificate: bool = False
+) -> str | None:
+    """Return why the console rejects a connection: it must not bypass the other ports' checks."""
     listeners = config.listeners
     if not listeners.console_enabled:
         return "The console is off (http.console.enable)."
     if listeners.http.is_loopback:
         return None
-    if config.access.is_enforced:
+    instead = "Or set http.listen to 127.0.0.1, and open the console there or through SSH."
+    if config.access.is_enforced and not is_encrypted:
+        needs = "" if config.tls.enabled else ", for which the broker needs a certificate"
+        return f"Passwords would be sent in plaintext. Use https{needs}. {instead}"
+    if _needs_certificate(config) and not has_certificate:
         return (
-            "Passwords would cross the network readable. Have http.listen at 127.0.0.1, and open "
-            "the console there, or through SSH."
+            "The broker's other ports need a client certificate, and so does the console. Use "
+            f"https with a certificate of ssl.ca.location. {instead}"
         )
-    clients_are_checked = config.tls.client_certificate_required
-    if clients_are_checked or all(one.listen.is_loopback for one in listeners.grpc_listeners):
+    is_local = all(one.listen.is_loopback for one in listeners.grpc_listeners)
+    if is_local and not (config.access.is_enforced or has_certificate):
         return (
-            "The console would let in whom the broker's other ports keep out. Have http.listen at "
-            "127.0.0.1, and open the console there, or through SSH."
+            "The broker's other ports serve this machine only, and the console would bypass that. "
+            f"Turn on authorizer.enable and use https. {instead}"
         )
     return None
 

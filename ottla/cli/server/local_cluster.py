@@ -143,10 +143,11 @@ class _Cluster:
             self._administrator.log_in(
                 bootstrap=self._plan.bootstrap, kafka_bootstrap=self._plan.kafka_bootstrap
             )
+        is_ready = all(each.get("status") != "degraded" for each in ready.values())
         if self._as_json:
             print_json(
                 {
-                    "status": "ready",
+                    "status": "ready" if is_ready else "degraded",
                     "version": __version__,
                     "brokers": [
                         {
@@ -161,10 +162,12 @@ class _Cluster:
                 }
             )
             return
-        print(summary(self._plan, profile, cores=usable_cores()), flush=True)
+        print(summary(self._plan, profile, cores=usable_cores(), is_ready=is_ready), flush=True)
 
 
-def summary(plan: ClusterPlan, profile: Path | None = None, *, cores: int = 1) -> str:
+def summary(
+    plan: ClusterPlan, profile: Path | None = None, *, cores: int = 1, is_ready: bool = True
+) -> str:
     """Say where everything is, and what to do next."""
     tls = ", TLS" if plan.common.tls.enabled else ""
     kept = ", gone when they stop" if plan.common.storage.ephemeral else ""
@@ -172,7 +175,7 @@ def summary(plan: ClusterPlan, profile: Path | None = None, *, cores: int = 1) -
         (
             f"gRPC  {broker.grpc}{tls}",
             _kafka(plan, broker),
-            f"HTTP  http://{broker.http}",
+            f"HTTP  {plan.common.listeners.http_scheme}://{broker.http}",
             f"data  {broker.log_dir}",
         )
         for broker in plan.brokers
@@ -185,9 +188,10 @@ def summary(plan: ClusterPlan, profile: Path | None = None, *, cores: int = 1) -
         for broker, row in zip(plan.brokers, rows, strict=True)
     )
     reached = [str(broker.reached) for broker in plan.brokers]
+    state = "are ready" if is_ready else "serve, but some log a defective certificate"
     options = options_to_reach(reached, plan.common.tls, profile)
     return (
-        f"Ottla {__version__}: {len(plan.brokers)} brokers are ready.\n\n{listing}\n\n"
+        f"Ottla {__version__}: {len(plan.brokers)} brokers {state}.\n\n{listing}\n\n"
         f"Try   ottla topic create web{options}\n"
         f"{_unused_cores(plan, cores)}"
         "Stop  Ctrl-C"

@@ -309,7 +309,7 @@ def _voters(directories: Sequence[Path]) -> frozenset[BrokerId]:
 def _shared(
     common: BrokerConfig, grpc: Sequence[Address], voters: frozenset[BrokerId]
 ) -> dict[str, str]:
-    keys = ("min.insync.replicas", *(found.key for found in UP_DEFAULTS))
+    keys = ("min.insync.replicas", "ssl.client.auth", *(found.key for found in UP_DEFAULTS))
     return {
         "default.replication.factor": str(common.topics.replication_factor),
         **{key: common.values[key] for key in keys if key in common.values},

@@ -197,7 +197,7 @@ class _Serving:
                         str(_reached(address)) for address in broker.addresses.kafka.values()
                     ),
                 )
-            self._announce(broker.addresses)
+            self._announce(broker.addresses, broker.certificate_defect)
             await self._wait(broker)
         finally:
             await broker.stop(hand_over=not self._all_stop)
@@ -238,13 +238,13 @@ class _Serving:
             self._all_stop = not self._stop.is_set()
             self._stop.set()
 
-    def _announce(self, addresses: BrokerAddresses) -> None:
+    def _announce(self, addresses: BrokerAddresses, defect: str | None) -> None:
         grpc, http = addresses.grpc, addresses.http
         directory = self._config.storage.log_dir
         if self._as_json:
             print_json(
                 {
-                    "status": "ready",
+                    "status": "ready" if defect is None else "degraded",
                     "version": __version__,
                     "node_id": self._config.node.node_id,
                     "pid": os.getpid(),
@@ -257,12 +257,14 @@ class _Serving:
             )
             return
         to_reach = options_to_reach([str(_reached(grpc))], self._config.tls, self._profile())
+        state = "is ready." if defect is None else f"serves, but is not ready. {defect}"
+        scheme = self._config.listeners.http_scheme
         kept = ", gone when it stops" if self._config.storage.ephemeral else ""
         print(
-            f"Ottla {__version__}: broker {self._config.node.node_id} is ready.\n\n"
+            f"Ottla {__version__}: broker {self._config.node.node_id} {state}\n\n"
             f"  gRPC  {grpc}{', TLS' if self._config.tls.enabled else ''}\n"
             f"{self._kafka(addresses)}"
-            f"  HTTP  http://{http}  (console, /metrics, /healthz, /readyz)\n"
+            f"  HTTP  {scheme}://{http}  (console, /metrics, /healthz, /readyz)\n"
             f"  data  {directory}{kept}\n\n"
             f"Try   ottla topic create web{to_reach}\n"
             "Stop  Ctrl-C",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import secrets
+import socket
 import subprocess
 import sys
 from dataclasses import dataclass
@@ -11,10 +12,14 @@ from pathlib import Path
 from typing import Final
 
 from ottla.cli.failure import CommandError
+from ottla.cli.server.local_cluster_plan import certificate_settings, chosen_address
+from ottla.cli.server.options import Sources, load
 from ottla.cli.tools.certs import DAYS_DEFAULT
 from ottla.cli.tools.certs_create import CLIENT_DEFAULT, make_certificates
 from ottla.client.profile import load_profile
 from ottla.config.sources import ENVIRONMENT_PREFIX, Found, default_data_directory
+from ottla.security.chains import hosts_in, missing_hosts
+from ottla.security.identity import BROKER_NAME_PREFIX
 
 _FLAG: Final = "--secure"
 
@@ -28,17 +33,39 @@ SETTINGS: Final = (
 )
 """The certificate that ``--certs`` of every command shows is the administrator's, too."""
 
-DEFAULTS: Final = (Found("listeners", "SASL_SSL://127.0.0.1:9092", _FLAG),)
+DEFAULTS: Final = (
+    Found("listeners", "SASL_SSL://127.0.0.1:9092", _FLAG),
+    Found("ssl.client.auth", "unless-login", _FLAG),
+)
 
 
-def certificates(given: Path | None, *, data: Path | None, brokers: int) -> Path:
+def certificates(given: Path | None, sources: Sources, *, brokers: int, host: str | None) -> Path:
     """Return the directory with the certificates, after making those that are missing.
 
-    They are beside the data if no directory was ``given``.
+    They name ``host`` and the hosts in the settings. If no directory was ``given``, they are beside
+    the data, and one that lacks a host is issued again.
     """
-    directory = given or (data or default_data_directory(os.environ)) / "certs"
+    directory = given or (sources.data or default_data_directory(os.environ)) / "certs"
+    flags = [Found(*pair, _FLAG) for pair in certificate_settings(directory, 0).items()]
+    listeners = load(sources, flags=flags, defaults=DEFAULTS).listeners
+    addresses = [one.advertised or one.listen for one in listeners.grpc_listeners]
+    addresses += [one.advertised or one.listen for one in listeners.kafka]
+    addresses.append(chosen_address(listeners.http, host=host, port=None))
+    hosts = [socket.gethostname() if one.is_wildcard else one.host for one in addresses]
+    files = [directory / f"{BROKER_NAME_PREFIX}{node_id}.pem" for node_id in range(brokers)]
+    replaced = [
+        file.stem for file in files if not given and file.exists() and missing_hosts(file, hosts)
+    ]
+    hosts += [
+        name for stem in replaced for name in hosts_in(directory / f"{stem}.pem") if name != stem
+    ]
     make_certificates(
-        directory, brokers=brokers, hosts=(), clients=(CLIENT_DEFAULT,), days=DAYS_DEFAULT
+        directory,
+        brokers=brokers,
+        hosts=hosts,
+        clients=(CLIENT_DEFAULT,),
+        days=DAYS_DEFAULT,
+        replaced=replaced,
     )
     return directory
 

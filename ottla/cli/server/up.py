@@ -96,7 +96,7 @@ def _as_count(context: click.Context, parameter: click.Parameter, value: str) ->
     "--secure",
     is_flag=True,
     help="Let in only who is known: certificates are made where there are none, rules are "
-    "enforced, and Kafka clients log in with a password.",
+    "enforced, and clients log in with a password.",
 )
 @click.option("--no-restart", is_flag=True, help="Leave a broker that dies as it is.")
 @source_options
@@ -132,7 +132,7 @@ def up(
         if secure:
             from ottla.cli.server import secure as securing  # noqa: PLC0415 -- makes certificates
 
-            certificates = securing.certificates(certificates, data=directory, brokers=brokers)
+            certificates = securing.certificates(certificates, sources, brokers=brokers, host=host)
             flags += securing.SETTINGS
             defaults += securing.DEFAULTS
             administrator = securing.Administrator(certificates.absolute())

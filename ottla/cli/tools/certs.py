@@ -59,19 +59,38 @@ def certs() -> None:
     metavar="NAME",
     help="A certificate for a client of that name; may be repeated.  [default: client]",
 )
+@click.option(
+    "--replace",
+    "replaced",
+    multiple=True,
+    metavar="NAME",
+    help="Issue the certificate of this broker, such as broker-3, again with the hosts given now; "
+    "its key stays. May be repeated.",
+)
 @_DAYS
 def create(
-    *, out: Path, brokers: int, hosts: Sequence[str], clients: Sequence[str], days: int
+    *,
+    out: Path,
+    brokers: int,
+    hosts: Sequence[str],
+    clients: Sequence[str],
+    replaced: Sequence[str],
+    days: int,
 ) -> None:
     """Create an authority, and certificates for brokers and clients.
 
-    Good for a test or a small cluster. Nothing is overwritten: what is there already is kept, and
-    what is missing is added.
+    Good for a test or a small cluster. Missing files are added; existing ones are kept, except
+    with --replace. Prints the hosts in each broker's certificate.
     """
     from ottla.cli.tools.certs_create import create_certificates  # noqa: PLC0415 -- brings OpenSSL along
 
     create_certificates(
-        out, brokers=brokers, hosts=hosts, clients=clients or ("client",), days=days
+        out,
+        brokers=brokers,
+        hosts=hosts,
+        clients=clients or ("client",),
+        days=days,
+        replaced=replaced,
     )
 
 
@@ -87,7 +106,8 @@ def create(
 def renew(*, out: Path, days: int) -> None:
     """Give all certificates in a directory a later end.
 
-    The keys stay, and so do names and hosts. Brokers read their files when they start.
+    The keys stay, and so do names and hosts. A running broker takes its new file within seconds;
+    clients read theirs when they start. The authority is renewed too if it would expire earlier.
     """
     from ottla.cli.tools.certs_create import renew_certificates  # noqa: PLC0415 -- brings OpenSSL along
 

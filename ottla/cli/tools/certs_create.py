@@ -18,6 +18,7 @@ from ottla.cli.output import say
 from ottla.config.sources import environment_variable
 from ottla.model.errors import InvalidConfigError
 from ottla.security.certificates import Authority, Credential
+from ottla.security.chains import hosts_in, missing_hosts
 from ottla.security.expiry import validities
 from ottla.security.identity import BROKER_NAME_PREFIX
 
@@ -42,17 +43,49 @@ _DIRECTORY_MODE: Final = 0o755
 
 
 def create_certificates(
-    out: Path, *, brokers: int, hosts: Sequence[str], clients: Sequence[str], days: int
+    out: Path,
+    *,
+    brokers: int,
+    hosts: Sequence[str],
+    clients: Sequence[str],
+    days: int,
+    replaced: Sequence[str] = (),
 ) -> None:
     """Make what is missing in ``out``, and say what to do with it; raises as what makes them."""
-    make_certificates(out, brokers=brokers, hosts=hosts, clients=clients, days=days)
-    print(_advice(out, brokers, clients[0]))
+    for name in replaced:
+        if name not in _brokers_in(out):
+            raise CommandError(
+                f"--replace {name}: {out} has no certificate of such a broker; it has those of "
+                f"{', '.join(_brokers_in(out)) or 'none'}"
+            )
+    make_certificates(
+        out, brokers=brokers, hosts=hosts, clients=clients, days=days, replaced=replaced
+    )
+    print("Hosts in the certificates:")
+    for name in _brokers_in(out):
+        named = hosts_in(out / f"{name}.pem")
+        print(f"  {name}  {', '.join(named) or 'none'}")
+        if missing := missing_hosts(out / f"{name}.pem", hosts):
+            print(f"    lacks {', '.join(missing)}; to change that, add --replace {name}")
+    print(f"\n{_advice(out, brokers, clients[0])}")
+
+
+def _brokers_in(out: Path) -> list[str]:
+    names = (file.stem for file in out.glob(f"{BROKER_NAME_PREFIX}*.pem"))
+    found = (name for name in names if name.removeprefix(BROKER_NAME_PREFIX).isdecimal())
+    return sorted(found, key=lambda name: (len(name), name))
 
 
 def make_certificates(
-    out: Path, *, brokers: int, hosts: Sequence[str], clients: Sequence[str], days: int
+    out: Path,
+    *,
+    brokers: int,
+    hosts: Sequence[str],
+    clients: Sequence[str],
+    days: int,
+    replaced: Sequence[str] = (),
 ) -> None:
-    """Make what is missing in ``out``.
+    """Make what is missing in ``out``, and give the ``replaced`` brokers these hosts.
 
     Raises :exc:`CommandError` if a name cannot be one, or the files cannot be written.
     """
@@ -62,8 +95,12 @@ def make_certificates(
         out.mkdir(mode=_DIRECTORY_MODE, parents=True, exist_ok=True)
         authority = _authority(out, days)
         found_at = _distinct([*HERE, *_own_names(), *hosts])
+        for name in replaced:
+            file = out / f"{name}.pem"
+            _replace(file, _renewed(file, authority, days, hosts=_distinct([*found_at, name])))
         for name in names:
-            _add(out, name, authority, hosts=[*found_at, name], days=days)
+            if name not in replaced:
+                _add(out, name, authority, hosts=_distinct([*found_at, name]), days=days)
         for name in _distinct(clients):
             _add(out, name, authority, hosts=(), days=days)
     except OSError as error:
@@ -117,9 +154,9 @@ def renew_certificates(out: Path, *, days: int) -> None:
         )
 
 
-def _renewed(file: Path, authority: Authority, days: int) -> bytes:
+def _renewed(file: Path, authority: Authority, days: int, *, hosts: Sequence[str] = ()) -> bytes:
     try:
-        return authority.renew(file.read_bytes(), days=days)
+        return authority.renew(file.read_bytes(), days=days, hosts=hosts)
     except InvalidConfigError as error:
         raise CommandError(
             f"cannot renew {file}: {error}; take it out of the directory, or renew it where it was "

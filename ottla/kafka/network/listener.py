@@ -28,6 +28,7 @@ from ottla.model.limits import (
     KAFKA_TLS_HANDSHAKE_TIME_MAX_S,
     KAFKA_TLS_SHUTDOWN_TIME_MAX_S,
 )
+from ottla.runtime.accepting import first_byte
 from ottla.runtime.listening import bind, places_of
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.security.handshake import why_no_handshake
@@ -153,6 +154,10 @@ class Listener:
         try:
             accepted.settimeout(0)
             accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if self._tls is not None and not await first_byte(
+                accepted, timeout_s=KAFKA_TLS_HANDSHAKE_TIME_MAX_S
+            ):
+                return  # a check of the port, as by ottla doctor or a load balancer
             connection = Connection(
                 listener=self.config.name,
                 client=client,

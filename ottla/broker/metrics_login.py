@@ -1,0 +1,64 @@
+"""Decides who may read ``/metrics``, by the users and rules of the other ports."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, cast
+
+from msgspec import Struct
+
+from ottla.broker.access_parts import authorizer_of, callers_of
+from ottla.cluster.access.authorizer import Authorizer
+from ottla.cluster.api.access import CALLER
+from ottla.cluster.metadata_cache import MetadataCache
+from ottla.config.broker_config import BrokerConfig
+from ottla.grpc_api.callers import Callers
+from ottla.grpc_api.tls_relay import peer_name
+from ottla.http.client import Client
+from ottla.model.acls import CLUSTER, Operation
+from ottla.model.errors import BrokerNotAvailableError
+from ottla.security.identity import authentication_of
+
+if TYPE_CHECKING:
+    from ottla.grpc_common.errors import Context
+    from ottla.security.tokens import TokenVerifier
+
+
+class MetricsLogin:
+    """Admits nobody until the broker knows its users."""
+
+    def __init__(self) -> None:
+        self._callers: Callers | None = None
+        self._authorizer: Authorizer | None = None
+
+    def open(
+        self, config: BrokerConfig, metadata: MetadataCache, tokens: TokenVerifier | None
+    ) -> None:
+        """Admit users from now on; ``metadata`` is up to date."""
+        self._callers = callers_of(config, metadata, tokens, checks_users=True, requires_user=True)
+        self._authorizer = authorizer_of(config, metadata)
+
+    async def admit(self, client: Client, authorization: str) -> None:
+        """Raise :exc:`OttlaError` unless the client is a user who may describe the cluster."""
+        if self._callers is None:
+            raise BrokerNotAvailableError("the broker is starting, and cannot check logins yet")
+        identified = await self._callers.caller_of(cast("Context", _AsCall(client, authorization)))
+        if self._authorizer is not None:
+            CALLER.set(identified.caller)
+            self._authorizer.check(Operation.DESCRIBE, CLUSTER)
+
+
+class _AsCall(Struct, frozen=True):
+    """An HTTP request as a gRPC call, which carries the same credentials in the same form."""
+
+    client: Client
+    authorization: str
+
+    def peer(self) -> str:
+        return peer_name(*self.client.remote)
+
+    def invocation_metadata(self) -> list[tuple[str, str]]:
+        return [("authorization", self.authorization)] if self.authorization else []
+
+    def auth_context(self) -> dict[str, list[bytes]]:
+        certificate = self.client.certificate
+        return {} if certificate is None else authentication_of(certificate, None)

@@ -1,0 +1,96 @@
+"""The HTTP port of a closed cluster: TLS, a login for metrics and console, and open probes."""
+
+import asyncio
+import http.client
+import ssl
+
+import pytest
+
+from ottla.client import Admin
+from ottla.model.acls import CLUSTER, Operation
+from ottla.security.tls import client_context
+from tests.access.test_certificate_or_login import PASSWORD, RULES, closed
+from tests.console.browser import basic
+from tests.security.test_access_rules import rule
+
+ANN, BOB = basic("ann", PASSWORD), basic("bob", PASSWORD)
+LOGIN = {**RULES, "http.metrics.authentication.required": "true"}
+
+
+async def status(made, path, authorization=None, *, subject=None, tls=True):
+    def get():
+        port = made.broker.http_address.port
+        if not tls:
+            connection = http.client.HTTPConnection("localhost", port, timeout=20)
+        elif subject is None:
+            context = ssl.create_default_context(cafile=made.ca)
+            context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+            connection = http.client.HTTPSConnection("localhost", port, context=context)
+        else:
+            context = client_context(**made.files(subject))
+            connection = http.client.HTTPSConnection("localhost", port, context=context)
+        try:
+            headers = {"Authorization": authorization} if authorization else {}
+            connection.request("GET", path, headers=headers)
+            with connection.getresponse() as response:
+                response.read()
+                return response.status
+        finally:
+            connection.close()
+
+    return await asyncio.to_thread(get)
+
+
+async def test_metrics_need_a_user_who_may_describe_the_cluster(tmp_path):
+    async def allow_bob(operation):
+        async with made.client(Admin, made.files("CN=admin")) as admin:
+            await admin.create_acls(
+                [
+                    rule(
+                        CLUSTER.name,
+                        kind=CLUSTER.type,
+                        principal="User:bob",
+                        operation=operation,
+                    )
+                ]
+            )
+
+    async with closed(tmp_path, LOGIN) as made:
+        assert await status(made, "/metrics") == 401
+        assert await status(made, "/metrics?a", basic("ann", "wrong")) == 401
+        assert await status(made, "/metrics", ANN) == 200
+        assert await status(made, "/metrics", subject="CN=admin") == 200
+        assert await status(made, "/metrics", subject="CN=other") == 403
+        await allow_bob(Operation.DESCRIBE_CONFIGS)
+        assert await status(made, "/metrics", BOB) == 403
+        await allow_bob(Operation.DESCRIBE)
+        assert await status(made, "/metrics", BOB) == 200
+
+
+@pytest.mark.slow
+async def test_only_probes_are_served_in_plaintext_if_tls_is_required(tmp_path):
+    async with closed(tmp_path, {**LOGIN, "http.tls.required": "true"}) as made:
+        for path in ("/healthz", "/readyz"):
+            assert [await status(made, path, tls=tls) for tls in (False, True)] == [200, 200]
+        for path in ("/metrics", "/topics"):
+            assert [await status(made, path, ANN, tls=tls) for tls in (False, True)] == [403, 200]
+
+
+@pytest.mark.parametrize("client_auth", ["unless-login", "none"])
+@pytest.mark.slow
+async def test_console_at_every_address_takes_a_login_over_tls_only(tmp_path, client_auth):
+    settings = {**RULES, "http.listen": "0.0.0.0:0", "ssl.client.auth": client_auth}
+    if client_auth == "none":
+        settings |= {"super.users": "User:ANONYMOUS", "ssl.ca.location": ""}
+    async with closed(tmp_path, settings) as made:
+        assert await status(made, "/topics", ANN, tls=False) == 403
+        assert await status(made, "/topics") == 401
+        assert await status(made, "/topics", basic("ann", "wrong")) == 401
+        assert await status(made, "/topics", ANN) == 200
+
+
+@pytest.mark.slow
+async def test_console_of_a_cluster_with_mutual_tls_takes_a_certificate(tmp_path):
+    async with closed(tmp_path, {"http.listen": "0.0.0.0:0", "listeners": ""}) as made:
+        assert await status(made, "/topics") == 403
+        assert await status(made, "/topics", subject="CN=anyone") == 200
