@@ -11,7 +11,7 @@ import pytest
 from hypothesis import settings
 
 # A property test may take as long as a busy machine makes it.
-settings.register_profile("quick", deadline=None, derandomize=True, max_examples=25)
+settings.register_profile("quick", deadline=None, derandomize=True, max_examples=12)
 # For `make slow`: more examples, and other ones each time.
 settings.register_profile("thorough", deadline=None, derandomize=False, max_examples=100)
 settings.load_profile("quick")

@@ -132,6 +132,7 @@ def test_listing_the_commands_imports_none_of_them() -> None:
     assert done.stderr == b""
 
 
+@pytest.mark.slow
 def test_broker_imports_nothing_for_certificates_and_tokens_until_it_has_some() -> None:
     script = (
         "import sys, ottla.cli.server.run_broker;"

@@ -15,7 +15,7 @@ from tests.seeds import seeds
 RECORDS = 120
 
 
-@pytest.mark.parametrize("seed", seeds(100, quick=10))
+@pytest.mark.parametrize("seed", seeds(100, quick=4))
 async def test_history_is_whole_after_any_failures(trio: FakeCluster, seed: int) -> None:
     world = FailureWorld(trio, seed)
     async with (

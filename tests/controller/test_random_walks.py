@@ -24,6 +24,7 @@ from ottla.model.ids import NO_BROKER, BrokerId, MetadataOffset, TopicPartition
 from ottla.model.image import ClusterImage, PartitionImage, TopicImage
 from ottla.model.replacing import replace
 from tests.controller.metadata import Metadata
+from tests.seeds import seeds
 
 BROKERS = range(1, 6)
 STEPS = 150
@@ -233,7 +234,7 @@ def check_partition(image: ClusterImage, topic: TopicImage, partition: Partition
     assert {*partition.adding_replicas} <= {*partition.replicas} - {*partition.removing_replicas}
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", seeds(12, quick=4))
 def test_partitions_keep_their_holders_whatever_is_asked(seed: int) -> None:
     walk = Walk(seed)
 

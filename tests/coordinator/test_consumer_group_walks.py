@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 
 from tests.coordinator.consumer_walk import Walk
+from tests.seeds import seeds
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", seeds(8, quick=2))
 def test_partitions_have_one_owner_throughout_and_a_fair_one_in_the_end(seed: int) -> None:
     walk = Walk(seed)
     for _ in range(3):

@@ -20,6 +20,7 @@ from ottla.wire.group_records import (
     read_record_value,
 )
 from tests.coordinator.walk import GROUPS, MIXED_GROUP, LossyShell, Walk
+from tests.seeds import seeds
 
 STEPS = 300
 
@@ -147,7 +148,7 @@ class Generations:
             assert known.setdefault(answer.generation_id, told) == told
 
 
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", seeds(10, quick=3))
 def test_groups_stay_whole(seed: int) -> None:
     walk = Walk(seed)
     shell = walk.shell

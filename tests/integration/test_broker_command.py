@@ -41,6 +41,7 @@ def test_broker_that_is_open_to_other_machines_says_so_and_what_to_do(tmp_path: 
         assert "ssl.ca.location, for which 'ottla certs create' makes files" in warning
 
 
+@pytest.mark.slow
 def test_diagnostics_have_the_form_and_the_level_that_are_set(tmp_path: Path) -> None:
     with BrokerProcess(
         data_directory=tmp_path,
@@ -56,6 +57,7 @@ def test_diagnostics_have_the_form_and_the_level_that_are_set(tmp_path: Path) ->
     assert {each["event"] for each in said} == {"broker.open_to_all"}
 
 
+@pytest.mark.slow
 def test_end_of_its_input_stops_a_supervised_broker(tmp_path: Path) -> None:
     process = subprocess.Popen(
         [
@@ -75,6 +77,7 @@ def test_end_of_its_input_stops_a_supervised_broker(tmp_path: Path) -> None:
     assert b"broker.stopped node_id=0 clean=true" in said
 
 
+@pytest.mark.slow
 def test_taken_port_is_refused_with_the_setting_for_another(tmp_path: Path) -> None:
     with socket.socket() as holder:
         holder.bind(("127.0.0.1", 0))
@@ -87,6 +90,7 @@ def test_taken_port_is_refused_with_the_setting_for_another(tmp_path: Path) -> N
             broker.start()
 
 
+@pytest.mark.slow
 def test_data_of_three_voters_is_refused_to_one_alone(tmp_path: Path) -> None:
     directory = tmp_path / "broker-0"
     directory.mkdir()

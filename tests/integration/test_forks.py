@@ -56,6 +56,7 @@ print(producer.statistics().records_acknowledged)
     assert offsets == ["0", "1", "2", "3", "2"]
 
 
+@pytest.mark.slow
 def test_what_was_sent_right_before_the_fork_arrives_once(shared_broker: BrokerProcess) -> None:
     offsets = run(
         """
@@ -70,6 +71,7 @@ print(handle.result(10).offset, producer.send_and_wait("once", b"next").offset)
     assert offsets == ["0", "0", "1"]
 
 
+@pytest.mark.slow
 def test_producer_that_was_not_used_yet_is_made_for_the_child(shared_broker: BrokerProcess) -> None:
     assert run(
         """
@@ -80,6 +82,7 @@ child(lambda: producer.send("unused", b"child").result(10).offset)
     ) == ["0"]
 
 
+@pytest.mark.slow
 def test_new_client_works_in_a_child_after_another_was_stopped(
     shared_broker: BrokerProcess,
 ) -> None:
@@ -93,6 +96,7 @@ child(lambda: Producer(sys.argv[1]).send("stopped", b"child").result(10).offset)
     ) == ["1"]
 
 
+@pytest.mark.slow
 def test_admin_asks_in_the_child_and_in_the_parent(shared_broker: BrokerProcess) -> None:
     counts = run(
         """

@@ -13,6 +13,7 @@ from ottla.testing.cluster_processes import ClusterProcesses
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(60)]
 
 
+@pytest.mark.slow
 def test_broker_that_stops_leaves_nothing_without_a_leader(tmp_path: Path) -> None:
     settings = {"log.ephemeral": "true"}
     with ClusterProcesses(data_directory=tmp_path, settings=settings) as cluster:

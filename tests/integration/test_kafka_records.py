@@ -144,6 +144,7 @@ def test_fetched_bytes_are_those_that_were_produced(
     assert bytes(answer.records)[16:] == sent[16:]
 
 
+@pytest.mark.slow
 def test_offsets_are_in_range_and_sessions_unknown_after_a_restart(broker: BrokerProcess) -> None:
     """Records and producers are there as before, offsets too; sessions are not."""
     create(broker, "kept")
@@ -305,6 +306,7 @@ def test_records_of_one_protocol_are_read_by_the_other(
     ]
 
 
+@pytest.mark.slow
 def test_a_batch_of_the_log_holds_what_one_client_sent_together(
     shared_broker: BrokerProcess, connection: KafkaConnection
 ) -> None:

@@ -53,6 +53,7 @@ def test_streams_of_clients_that_left_are_not_open(shared_broker: BrokerProcess)
     wait_for(shared_broker, r'ottla_open_streams\{method="ProduceStream"\} 0\.0')
 
 
+@pytest.mark.slow
 def test_broker_with_access_control_names_topics_if_it_is_told_to() -> None:
     settings = (
         "authorizer.enable=true",

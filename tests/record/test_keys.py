@@ -11,6 +11,7 @@ from ottla.record.batch import RecordBatch
 from ottla.record.builder import BatchBuilder
 from ottla.record.keys import latest_timestamp_delta, read_pairs, record_ends, scan_keys
 from ottla.record.records import iterate_records, record_bytes
+from tests.seeds import seeds
 
 
 def random_batch(random: Random) -> RecordBatch:
@@ -24,7 +25,7 @@ def random_batch(random: Random) -> RecordBatch:
     return RecordBatch.at(builder.build())
 
 
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", seeds(5, quick=2))
 def test_shortcuts_find_what_decoding_finds(seed: int) -> None:
     random = Random(seed)
     for _ in range(20):
@@ -43,7 +44,7 @@ def test_shortcuts_find_what_decoding_finds(seed: int) -> None:
         assert header.base_timestamp + latest == max(record.timestamp_ms for record in decoded)
 
 
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", seeds(5, quick=2))
 def test_pairs_of_records_that_are_alike_are_what_decoding_finds(seed: int) -> None:
     random = Random(seed)
     for _ in range(100):

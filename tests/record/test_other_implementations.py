@@ -15,7 +15,7 @@ import pytest
 from aiokafka.record.default_records import DefaultRecordBatchBuilder as AiokafkaBuilder
 from aiokafka.record.default_records import _DefaultRecordBatchBuilderPy as AiokafkaPythonBuilder
 from aiokafka.record.memory_records import MemoryRecords as AiokafkaMemoryRecords
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from kafka.record.default_records import DefaultRecordBatchBuilder as KafkaPythonBuilder
 from kafka.record.memory_records import MemoryRecords as KafkaPythonMemoryRecords
@@ -180,7 +180,6 @@ def test_we_build_the_very_same_bytes_for_thousands_of_records(other: Implementa
 
 
 @EACH_CODEC
-@settings(max_examples=30)
 @given(records=RECORDS)
 def test_they_read_what_we_build(
     other: Implementation, codec: Codec, records: list[Content]
@@ -191,7 +190,6 @@ def test_they_read_what_we_build(
 
 
 @EACH_CODEC
-@settings(max_examples=30)
 @given(records=RECORDS)
 def test_we_read_what_they_build(
     other: Implementation, codec: Codec, records: list[Content]

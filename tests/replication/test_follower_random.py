@@ -22,6 +22,7 @@ from ottla.replication.follower import PartitionFollower
 from ottla.replication.leader import IsrMember, PartitionLeader
 from ottla.storage.log.log import PartitionLog
 from tests.replication.copying import ModelLog, Record
+from tests.seeds import seeds
 
 LAG_TIME_MAX_MS = 500
 REPLICAS = frozenset({BrokerId(1), BrokerId(2)})
@@ -379,7 +380,7 @@ class World:
                 host.sync()
 
 
-@pytest.mark.parametrize("seed", range(60))
+@pytest.mark.parametrize("seed", seeds(60, quick=20))
 def test_nothing_committed_differs_or_is_lost(seed: int) -> None:
     world = World(seed)
     for _ in range(600):

@@ -30,6 +30,7 @@ from ottla.replication.leader import (
     ServingChanged,
     Tick,
 )
+from tests.seeds import seeds
 
 LEADER = BrokerId(1)
 REPLICAS = frozenset(BrokerId(i) for i in (1, 2, 3))
@@ -219,14 +220,14 @@ class World:
             self.step(Tick())
 
 
-@pytest.mark.parametrize("seed", range(300))
+@pytest.mark.parametrize("seed", seeds(300, quick=100))
 def test_every_electable_replica_holds_what_is_committed(seed: int) -> None:
     world = World(seed)
     for _ in range(200):
         world.act()
 
 
-@pytest.mark.parametrize("seed", range(50))
+@pytest.mark.parametrize("seed", seeds(50, quick=16))
 def test_everything_is_committed_and_all_in_sync_after_healing(seed: int) -> None:
     world = World(seed)
     for _ in range(200):

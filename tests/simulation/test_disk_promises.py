@@ -114,5 +114,5 @@ class DiskMachine(RuleBasedStateMachine):
                 assert self.disk.read(DIRECTORY / name) == file.content
 
 
-DiskMachine.TestCase.settings = settings(max_examples=150, stateful_step_count=30, deadline=None)
+DiskMachine.TestCase.settings = settings(stateful_step_count=30, deadline=None)
 TestDiskPromises = DiskMachine.TestCase

@@ -15,6 +15,7 @@ from ottla.record.compression import Codec
 from ottla.record.records import iterate_records
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log_config import CompactionConfig
+from tests.seeds import seeds
 from tests.storage.compacting import compact, keyed, records_in, table_of
 from tests.storage.world import NOW_MS, World, batches_in, marker
 
@@ -265,7 +266,7 @@ def test_gaps_separate_leader_epochs() -> None:
     assert world.epochs() == [(1, 0), (2, 2), (3, 4)]
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", seeds(12, quick=4))
 def test_compacted_log_is_the_table_that_was_kept_beside_it(seed: int) -> None:
     random = Random(seed)
     world = World(
@@ -360,7 +361,7 @@ def test_log_is_cut_and_closed_in_the_midst_of_a_swap() -> None:
         assert world.findings() == []
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", seeds(8, quick=2))
 def test_readers_in_the_midst_of_a_compaction_miss_nothing_and_see_no_older_value_later(
     seed: int,
 ) -> None:

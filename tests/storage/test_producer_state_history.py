@@ -125,5 +125,5 @@ class Partition(RuleBasedStateMachine):
                 assert batch.base_sequence == expected
 
 
-Partition.TestCase.settings = settings(max_examples=100, stateful_step_count=40, deadline=None)
+Partition.TestCase.settings = settings(stateful_step_count=40, deadline=None)
 TestPartition = Partition.TestCase

@@ -8,6 +8,7 @@ import pytest
 
 from ottla.model.ids import Offset
 from ottla.record.compression import Codec
+from tests.seeds import seeds
 from tests.storage.world import NOW_MS, World, batch, batch_at, marker
 
 END = Offset(1 << 60)
@@ -128,7 +129,7 @@ def test_lookup_in_a_large_segment_reads_little_of_it() -> None:
     assert sum(reads) < 200_000
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", seeds(12, quick=4))
 def test_every_lookup_agrees_with_a_look_at_all_records(seed: int) -> None:
     random = Random(seed)
     world = World(segment_bytes=random.choice([600, 5_000]), index_interval_bytes=200)

@@ -8,6 +8,7 @@ from typing import NamedTuple
 import pytest
 
 from ottla.model.ids import Offset
+from tests.seeds import seeds
 from tests.storage.test_producers_across_leaders import Replicas
 from tests.storage.world import NOW_MS, World, batch, marker
 
@@ -96,7 +97,7 @@ def disturb(world: World, expected: Expected, rng: random.Random) -> bool:
     return False
 
 
-@pytest.mark.parametrize("seed", range(25))
+@pytest.mark.parametrize("seed", seeds(25, quick=8))
 def test_log_knows_its_transactions_whatever_happens_to_it(seed: int) -> None:
     rng = random.Random(seed)
     world, expected = World(), Expected()
@@ -113,7 +114,7 @@ def test_log_knows_its_transactions_whatever_happens_to_it(seed: int) -> None:
         check(world, expected)
 
 
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", seeds(10, quick=3))
 def test_follower_knows_the_transactions_of_its_leader(seed: int) -> None:
     rng = random.Random(seed)
     replicas, expected = Replicas(), Expected()

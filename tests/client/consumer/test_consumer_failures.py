@@ -22,6 +22,7 @@ from ottla.model.ids import TopicPartition
 from tests.client.consumer.test_consumer import WEB_0, fill, offsets, reading, take
 from tests.client.fake_broker import Damage, FakeCluster, Refusal
 from tests.client.waiting import until
+from tests.seeds import seeds
 
 NOT_LEADER = Refusal(6)
 STORAGE_ERROR = Refusal(56)
@@ -102,7 +103,7 @@ async def test_passing_error_of_a_partition_is_got_over(
         assert offsets(await take(consumer, 1_000)) == list(range(1_000))
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", seeds(6, quick=2))
 async def test_random_faults_neither_lose_nor_repeat(trio: FakeCluster, seed: int) -> None:
     for partition in range(3):
         await fill(trio, 400, partition=partition)

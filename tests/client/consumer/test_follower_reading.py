@@ -21,6 +21,7 @@ from tests.client.consumer.test_consumer import WEB_0, fill, offsets, reading, t
 from tests.client.fake_broker import Damage, FakeBroker, FakeCluster, Refusal
 from tests.client.fake_log import FakeFollower, FakePartition
 from tests.client.waiting import until
+from tests.seeds import seeds
 
 LEADER, FOLLOWER = 1, 2
 
@@ -317,7 +318,7 @@ async def test_paused_partition_is_not_read_and_goes_on_at_the_follower(
     assert partition.preferred == FOLLOWER
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", seeds(6, quick=2))
 async def test_random_changes_of_the_replica_neither_lose_nor_repeat(
     trio: FakeCluster, seed: int
 ) -> None:

@@ -17,6 +17,7 @@ from ottla.record.records import iterate_records
 from tests.client.fake_broker import FakeCluster
 from tests.client.fake_log import FakePartition
 from tests.client.producer.test_partition_queue import LATE, LOST, Desk, World
+from tests.seeds import seeds
 
 TOO_LARGE = MessageTooLargeError("too large")
 
@@ -224,7 +225,7 @@ class CrampedWorld(World):
         super().serve()
 
 
-@pytest.mark.parametrize("seed", range(60))
+@pytest.mark.parametrize("seed", seeds(60, quick=20))
 def test_parts_are_in_the_log_once_and_in_order(seed: int) -> None:
     source = random.Random(seed)
     limits = [(95,), (120,), (10_000, 90), (10_000, 120, 60)][seed % 4]

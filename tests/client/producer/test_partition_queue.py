@@ -24,6 +24,7 @@ from ottla.model.ids import TopicPartition
 from ottla.record.batch import read_header
 from ottla.record.builder import BatchBuilder
 from tests.client.fake_log import FakePartition
+from tests.seeds import seeds
 
 WEB_0 = TopicPartition("web", 0)
 LATE = DeliveryTimeoutError("too late")
@@ -517,7 +518,7 @@ class World:
             self.desk.queue.expire(unsettled[0], LATE)
 
 
-@pytest.mark.parametrize("seed", range(150))
+@pytest.mark.parametrize("seed", seeds(150, quick=50))
 def test_acknowledged_batches_are_in_the_log_once_and_in_order(seed: int) -> None:
     source = random.Random(seed)
     world = World(

@@ -31,6 +31,7 @@ from tests.client.fake_broker import (
     StreamRefusal,
 )
 from tests.client.waiting import until
+from tests.seeds import seeds
 
 NOT_LEADER = Refusal(6)
 NOT_ENOUGH_REPLICAS_AFTER_APPEND = LateError(20)
@@ -97,7 +98,7 @@ def faults(seed: int) -> Iterator[AnyFault]:
         yield source.choice(kinds) if source.random() < 0.3 else None
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", seeds(8, quick=2))
 async def test_random_faults_neither_lose_nor_repeat_nor_reorder(
     trio: FakeCluster, seed: int
 ) -> None:

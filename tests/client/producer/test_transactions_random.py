@@ -18,6 +18,7 @@ from ottla.model.errors import (
     TransactionAbortableError,
 )
 from tests.client.fake_broker import AnyFault, FakeCluster, Fault, LateError, Refusal
+from tests.seeds import seeds
 
 TRANSACTIONS = 40
 
@@ -61,7 +62,7 @@ async def transact(producer: Producer, name: bytes, chance: random.Random) -> li
     return []
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", seeds(6, quick=2))
 async def test_each_transaction_ends_as_its_producer_was_answered(
     trio: FakeCluster, seed: int
 ) -> None:

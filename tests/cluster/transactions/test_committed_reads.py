@@ -19,6 +19,7 @@ from ottla.record.records import iterate_records
 from ottla.runtime.files import Buffer
 from tests.cluster.transactions.transactional_world import WEB_0, TransactionalWorld, producer
 from tests.cluster.world import batch, until
+from tests.seeds import seeds
 
 
 async def read(
@@ -196,7 +197,7 @@ class Model:
         return seen
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", seeds(12, quick=4))
 async def test_any_history_is_read_as_a_list_beside_the_log_says(
     world: TransactionalWorld, seed: int
 ) -> None:

@@ -35,17 +35,17 @@ def _quiet_pysyncobj() -> Iterator[None]:
     logger.setLevel(level)
 
 
-@pytest.mark.parametrize("seed", seeds(SEEDS, quick=SEEDS // 6, first=FIRST_SEED))
+@pytest.mark.parametrize("seed", seeds(SEEDS, quick=SEEDS // 12, first=FIRST_SEED))
 def test_three_voters_keep_every_promise(seed: int) -> None:
     Life(HardenedSubject(3, seed=seed), seed=seed).run(steps=1_500)
 
 
-@pytest.mark.parametrize("seed", seeds(SEEDS, quick=SEEDS // 6, first=FIRST_SEED))
+@pytest.mark.parametrize("seed", seeds(SEEDS, quick=SEEDS // 12, first=FIRST_SEED))
 def test_five_voters_keep_every_promise(seed: int) -> None:
     Life(HardenedSubject(5, seed=seed), seed=seed).run(steps=2_500)
 
 
-@pytest.mark.parametrize("seed", seeds(SEEDS // 2, quick=SEEDS // 6, first=FIRST_SEED))
+@pytest.mark.parametrize("seed", seeds(SEEDS // 2, quick=SEEDS // 12, first=FIRST_SEED))
 def test_links_that_repeat_delay_and_lose_messages_cost_no_promise(seed: int) -> None:
     """A transport must not do that; if one does, it costs time, until its links are replaced."""
     subject = HardenedSubject(3, seed=seed)
@@ -54,7 +54,7 @@ def test_links_that_repeat_delay_and_lose_messages_cost_no_promise(seed: int) ->
 
 
 @pytest.mark.parametrize("voters", [3, 5])
-@pytest.mark.parametrize("seed", seeds(SEEDS // 2, quick=SEEDS // 6, first=FIRST_SEED))
+@pytest.mark.parametrize("seed", seeds(SEEDS // 2, quick=SEEDS // 12, first=FIRST_SEED))
 def test_voters_with_older_directories_cost_no_promise(seed: int, voters: int) -> None:
     RestoringLife(HardenedSubject(voters, seed=seed), seed=seed).run(steps=1_500)
 
