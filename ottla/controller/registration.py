@@ -7,7 +7,8 @@ with the incarnation id it has had -- because the first answer was lost -- gets 
 A broker that registers with an id takes it over, whether or not another process of this id was seen
 from a moment ago. A broker that was killed is so back at once, and two processes that were given
 one id show it by fencing each other, not by writing to one log: the lock on the data directory and
-the epochs see to that.
+the epochs see to that. A request names the registration that it replaces, so that the delayed
+request of a process that has died cannot displace its successor.
 
 What it still has
 -----------------
@@ -47,6 +48,7 @@ from ottla.model.errors import (
     InconsistentClusterIdError,
     InconsistentVoterSetError,
     InvalidRequestError,
+    StaleBrokerEpochError,
     UnsupportedVersionError,
 )
 from ottla.model.ids import NO_BROKER_EPOCH, BrokerEpoch
@@ -77,6 +79,12 @@ def register_broker(
     _check_registration(state, request)
     known = state.image.brokers.get(request.broker_id)
     same_incarnation = known is not None and known.incarnation_id == request.incarnation_id
+    replaces = request.replaces_epoch
+    if known and not same_incarnation and replaces is not None and replaces < known.broker_epoch:
+        raise StaleBrokerEpochError(
+            f"broker {request.broker_id} has registered with epoch {known.broker_epoch}, and this "
+            f"request replaces epoch {replaces}; read the metadata log and register again"
+        )
     # The batch makes the next version, which no other batch ever makes: epochs never repeat.
     epoch = BrokerEpoch(state.version + 1)
     previous_epoch = NO_BROKER_EPOCH if known is None else known.broker_epoch

@@ -156,7 +156,7 @@ class RegisterBroker(TypedRequest[BrokerEpoch], frozen=True, kw_only=True):
 
     Refused: ``INCONSISTENT_CLUSTER_ID``, ``INCONSISTENT_VOTER_SET`` (a voter with another data
     directory than the one that is known), ``UNSUPPORTED_VERSION`` (it cannot read what the log may
-    hold), ``INVALID_REQUEST``.
+    hold), ``STALE_BROKER_EPOCH`` (see :attr:`replaces_epoch`), ``INVALID_REQUEST``.
     """
 
     cluster_id: str
@@ -189,6 +189,9 @@ class RegisterBroker(TypedRequest[BrokerEpoch], frozen=True, kw_only=True):
     """0: it has no certificate."""
     copied_from: bytes = b""
     """The directory that its own is a copy of: it has what that one had, but perhaps not all."""
+    replaces_epoch: BrokerEpoch | None = None
+    """The latest epoch of this broker id that the process knows of; a later registration is not
+    replaced. ``None``, from brokers before 0.3.0, replaces any."""
 
 
 class FenceBroker(TypedRequest[None], frozen=True, kw_only=True):

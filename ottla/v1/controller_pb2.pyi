@@ -139,7 +139,7 @@ class ControllerRequest(_message.Message):
         validate_only: bool
         def __init__(self, resources: _Optional[_Iterable[_Union[ControllerRequest.AlterConfigs.Resource, _Mapping]]] = ..., validate_only: _Optional[bool] = ...) -> None: ...
     class RegisterBroker(_message.Message):
-        __slots__ = ("cluster_id", "broker_id", "incarnation_id", "host", "grpc_port", "rack", "clean_shutdown", "directory_id", "voter", "listeners", "metadata_level", "version", "reports_logs", "grpc_listeners", "certificate_ends_at_ms", "copied_from")
+        __slots__ = ("cluster_id", "broker_id", "incarnation_id", "host", "grpc_port", "rack", "clean_shutdown", "directory_id", "voter", "listeners", "metadata_level", "version", "reports_logs", "grpc_listeners", "certificate_ends_at_ms", "copied_from", "replaces_epoch")
         class GrpcListener(_message.Message):
             __slots__ = ("name", "host", "port")
             NAME_FIELD_NUMBER: _ClassVar[int]
@@ -178,6 +178,7 @@ class ControllerRequest(_message.Message):
         GRPC_LISTENERS_FIELD_NUMBER: _ClassVar[int]
         CERTIFICATE_ENDS_AT_MS_FIELD_NUMBER: _ClassVar[int]
         COPIED_FROM_FIELD_NUMBER: _ClassVar[int]
+        REPLACES_EPOCH_FIELD_NUMBER: _ClassVar[int]
         cluster_id: str
         broker_id: int
         incarnation_id: bytes
@@ -194,7 +195,8 @@ class ControllerRequest(_message.Message):
         grpc_listeners: _containers.RepeatedCompositeFieldContainer[ControllerRequest.RegisterBroker.GrpcListener]
         certificate_ends_at_ms: int
         copied_from: bytes
-        def __init__(self, cluster_id: _Optional[str] = ..., broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., host: _Optional[str] = ..., grpc_port: _Optional[int] = ..., rack: _Optional[str] = ..., clean_shutdown: _Optional[bool] = ..., directory_id: _Optional[bytes] = ..., voter: _Optional[bool] = ..., listeners: _Optional[_Iterable[_Union[ControllerRequest.RegisterBroker.Listener, _Mapping]]] = ..., metadata_level: _Optional[int] = ..., version: _Optional[str] = ..., reports_logs: _Optional[bool] = ..., grpc_listeners: _Optional[_Iterable[_Union[ControllerRequest.RegisterBroker.GrpcListener, _Mapping]]] = ..., certificate_ends_at_ms: _Optional[int] = ..., copied_from: _Optional[bytes] = ...) -> None: ...
+        replaces_epoch: int
+        def __init__(self, cluster_id: _Optional[str] = ..., broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., host: _Optional[str] = ..., grpc_port: _Optional[int] = ..., rack: _Optional[str] = ..., clean_shutdown: _Optional[bool] = ..., directory_id: _Optional[bytes] = ..., voter: _Optional[bool] = ..., listeners: _Optional[_Iterable[_Union[ControllerRequest.RegisterBroker.Listener, _Mapping]]] = ..., metadata_level: _Optional[int] = ..., version: _Optional[str] = ..., reports_logs: _Optional[bool] = ..., grpc_listeners: _Optional[_Iterable[_Union[ControllerRequest.RegisterBroker.GrpcListener, _Mapping]]] = ..., certificate_ends_at_ms: _Optional[int] = ..., copied_from: _Optional[bytes] = ..., replaces_epoch: _Optional[int] = ...) -> None: ...
     class BrokerLife(_message.Message):
         __slots__ = ("broker_id", "broker_epoch")
         BROKER_ID_FIELD_NUMBER: _ClassVar[int]

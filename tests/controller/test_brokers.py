@@ -12,7 +12,7 @@ from ottla.model.errors import (
     InvalidRequestError,
     StaleBrokerEpochError,
 )
-from ottla.model.ids import NO_BROKER, BrokerEpoch, BrokerId
+from ottla.model.ids import NO_BROKER, NO_BROKER_EPOCH, BrokerEpoch, BrokerId
 from ottla.model.image import BrokerListener
 from ottla.model.limits import (
     BROKER_HOST_CHARACTERS_MAX,
@@ -49,6 +49,26 @@ def test_each_registration_has_a_higher_epoch() -> None:
 
     assert epochs == sorted(set(epochs))
     assert metadata.epoch_of(1) == epochs[2]
+
+
+@pytest.mark.parametrize("was_registered", [True, False])
+def test_delayed_registration_of_a_dead_process_does_not_displace_its_successor(was_registered):
+    metadata = Metadata()
+    delayed = replace(registration(1, incarnation=1), replaces_epoch=NO_BROKER_EPOCH)
+    replaced = metadata.submit(delayed) if was_registered else NO_BROKER_EPOCH
+    epoch = metadata.submit(replace(registration(1, incarnation=2), replaces_epoch=replaced))
+
+    with pytest.raises(StaleBrokerEpochError, match="register again"):
+        metadata.submit(delayed)
+
+    assert metadata.epoch_of(1) == epoch
+
+
+def test_repeated_registration_is_not_taken_for_a_delayed_one():
+    metadata = Metadata()
+    request = replace(registration(1, incarnation=1), replaces_epoch=NO_BROKER_EPOCH)
+
+    assert metadata.submit(request) == metadata.submit(request)
 
 
 def test_process_that_registers_again_keeps_its_epoch_and_its_place() -> None:

@@ -48,7 +48,9 @@ class LeadingByRoom:
     async def run(self) -> None:
         """Leave and come back, until cancelled."""
         while True:
-            await self._until(in_trouble=True)
+            while not await self._until(in_trouble=True, timeout_ms=DISK_ROOM_STEADY_MS):
+                if self._has_left:  # by a request that arrived after the broker had come back
+                    await self._come_back()
             while not await self._has_steady_room():
                 if self._is_unwritable and not self._has_left:
                     await self._membership.leave(timeout_ms=LEAVE_TIMEOUT_MS, stops=False)
@@ -82,10 +84,10 @@ class LeadingByRoom:
         except RetriableError:
             await asyncio.sleep(DISK_ROOM_STEADY_MS / 1000)  # there is no controller
 
-    async def _until(self, *, in_trouble: bool, timeout_ms: int | None = None) -> bool:
+    async def _until(self, *, in_trouble: bool, timeout_ms: int) -> bool:
         """Wait until the directory is in trouble, or out of it; return whether it was in time."""
         try:
-            async with asyncio.timeout(None if timeout_ms is None else timeout_ms / 1000):
+            async with asyncio.timeout(timeout_ms / 1000):
                 while self._is_unwritable is not in_trouble:
                     self._changed.clear()
                     await self._changed.wait()

@@ -18,6 +18,7 @@ from ottla.model.ids import (
 )
 from ottla.model.image import BrokerImage, ClusterImage
 from ottla.model.metadata_levels import LATEST_LEVEL
+from ottla.model.replacing import replace
 from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
 from tests.cluster.controller.controllers import (
     LONG_MS,
@@ -131,7 +132,7 @@ def test_broker_says_its_level_to_every_new_controller_until_the_upgrade_is_fini
         metadata.publish(image_of(controller_epoch=3, offset=4, level=LATEST_LEVEL))
         await staying
 
-        assert controllers.requested == 3 * [registration(1)]
+        assert controllers.requested == 3 * [replace(registration(1), replaces_epoch=7)]
 
     run_in_virtual_time(scenario())
 

@@ -166,6 +166,7 @@ REQUESTS: dict[type, st.SearchStrategy[object]] = {
         clean_shutdown=FLAG,
         directory_id=st.binary(max_size=20),
         voter=FLAG,
+        replaces_epoch=st.none() | INT64,
         reports_logs=FLAG,
         listeners=several(
             st.builds(
