@@ -70,8 +70,9 @@ def _generated() -> Iterator[str]:
     yield "### Without effect"
     yield ""
     yield (
-        "Tools for Kafka expect these settings of topics. They are listed, with the values that "
-        "are as good as true here; any other is refused."
+        "Tools for Kafka expect these settings of topics. Their values are stored and shown, and "
+        "change nothing. So are `message.format.version`, `message.downconversion.enable`, "
+        "`remote.copy.lag.*`, `confluent.*` and `redpanda.*`, which are listed only if set."
     )
     yield ""
     yield from table(

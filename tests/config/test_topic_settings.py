@@ -117,7 +117,8 @@ def test_refusal_names_the_key_the_value_and_the_values_it_takes() -> None:
         canonical_value("segment.bytes", "10")
 
     assert str(refused.value) == (
-        "segment.bytes cannot be '10': it takes a whole number from 1048576 to 2147483647, in bytes"
+        "segment.bytes cannot be '10': it takes a whole number from 14 to 2147483647, in bytes "
+        "(raised to at least 1048576)"
     )
 
 
@@ -166,9 +167,9 @@ def test_key_like_no_other_is_answered_with_the_list() -> None:
         topic_setting("zzz")
 
 
-def test_kafka_setting_that_we_do_not_have_is_said_to_be_kafkas() -> None:
-    with pytest.raises(InvalidConfigError, match=r"Kafka.s topic setting message\.format\.version"):
-        topic_setting("message.format.version")
+def test_obsolete_setting_that_would_reject_records_names_its_successors() -> None:
+    with pytest.raises(InvalidConfigError, match=r"set message\.timestamp\.before\.max\.ms"):
+        topic_setting("message.timestamp.difference.max.ms")
 
 
 @pytest.mark.parametrize("setting", INERT_SETTINGS.values(), ids=lambda row: row.key)
@@ -184,11 +185,28 @@ def test_setting_without_effect_takes_its_default(setting: TopicSetting) -> None
         ("preallocate", "true"),
         ("remote.storage.enable", "true"),
         ("segment.jitter.ms", "1"),
+        ("message.format.version", "3.0-IV1"),
+        ("confluent.tier.enable", "true"),
+        ("redpanda.remote.read", "false"),
     ],
 )
-def test_value_that_would_have_to_change_something_is_refused(key: str, text: str) -> None:
-    with pytest.raises(InvalidConfigError, match=f"{key} cannot be '{text}': it takes .* only: "):
-        canonical_value(key, text)
+def test_setting_that_only_tunes_kafka_is_kept_and_changes_nothing(key: str, text: str) -> None:
+    assert canonical_value(key, text) == text
+    assert resolve_topic_settings({key: text}, {}) == resolve_topic_settings({}, {})
+
+
+def test_segments_smaller_than_older_brokers_accept_are_stored_as_the_minimum() -> None:
+    assert canonical_value("segment.bytes", "1024") == "1048576"
+
+
+@pytest.mark.parametrize(
+    "configs",
+    [{"confluent.a": "x" * 2001}, {f"confluent.a{number}": "x" for number in range(129)}],
+    ids=["length", "count"],
+)
+def test_settings_of_other_vendors_are_bounded(configs: dict[str, str]) -> None:
+    with pytest.raises(InvalidConfigError):
+        canonical_values(configs)
 
 
 @pytest.mark.parametrize(

@@ -413,7 +413,7 @@ def test_topic_is_created_altered_and_deleted(shell: Shell) -> None:
     [
         (["create", "a/b"], "has a character that is none of"),
         (["create", "x", "--config", "retention.msec=1"], "did you mean retention.ms?"),
-        (["create", "x", "--config", "segment.bytes=1"], "it takes a whole number from 1048576"),
+        (["create", "x", "--config", "segment.bytes=1"], "it takes a whole number from 14"),
         (["create", "x", "--replication-factor", "3"], "3"),
         (["describe", "absent"], "absent"),
         (["delete", "absent"], "absent"),

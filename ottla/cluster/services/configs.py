@@ -28,7 +28,12 @@ from ottla.config.broker_config import BrokerConfig
 from ottla.config.group_settings import OF_ONE_GROUP
 from ottla.config.listeners import write_listeners
 from ottla.config.settings import SETTINGS, BrokerSetting
-from ottla.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS, TopicSetting
+from ottla.config.topic_settings import (
+    INERT_SETTINGS,
+    TOPIC_SETTINGS,
+    TopicSetting,
+    foreign_setting,
+)
 from ottla.controller.requests import (
     AlterBrokerConfigs,
     AlterGroupConfigs,
@@ -145,7 +150,8 @@ class BrokerConfigsService:
         return topic
 
     def _of_topic(self, configs: Mapping[str, str]) -> Iterator[DescribedConfig]:
-        for setting in _TOPIC_SETTINGS:
+        foreign = filter(None, map(foreign_setting, sorted(configs)))
+        for setting in (*_TOPIC_SETTINGS, *foreign):
             key = setting.key
             synonyms = list(self._synonyms(setting.synonym))
             if key in configs:
