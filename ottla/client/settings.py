@@ -100,7 +100,7 @@ class ProducerOptions(ConnectionOptions, total=False):
     batch_size: int
     buffer_memory: int
     max_block_ms: int
-    max_request_size: int
+    max_request_size: int | None
     delivery_timeout_ms: int
     enable_idempotence: bool | None
     transactional_id: str | None
@@ -250,10 +250,10 @@ class ProducerSettings(ConnectionSettings):
     max_block_ms: int = 60_000
     """How long ``send`` waits for memory, or for the partitions of a topic, before it raises."""
 
-    max_request_size: int = MIB
-    """Records in one request, hence in one batch and in one record. Topics refuse batches above
-    their own ``max.message.bytes``, which is about 1 MiB by default; one of several records is then
-    sent in halves, and a record that is too large by itself fails."""
+    max_request_size: int | None = None
+    """Records in one request, hence in one batch and in one record. If it is not set, requests are
+    filled to 1 MiB, a larger record is sent alone, and only the topic's ``max.message.bytes`` and
+    ``buffer_memory`` limit it. A batch that a topic rejects for its size is sent in halves."""
 
     delivery_timeout_ms: int = 120_000
     """From ``send`` to the acknowledgement, retries included; after that the record failed with
@@ -292,6 +292,16 @@ class ProducerSettings(ConnectionSettings):
         return REQUIRED_ACKS[self.acks]
 
     @property
+    def record_bytes_max(self) -> int:
+        """The largest record that is sent."""
+        return REQUEST_RECORDS_BYTES_MAX if self.max_request_size is None else self.max_request_size
+
+    @property
+    def request_fill_bytes(self) -> int:
+        """Batches are added to a request until it is this large."""
+        return self.max_request_size or MIB
+
+    @property
     def codec(self) -> Codec:
         """``compression_type`` as batches name it."""
         return COMPRESSION_CODECS[self.compression_type]
@@ -312,12 +322,12 @@ class ProducerSettings(ConnectionSettings):
         _check_range("batch_size", self.batch_size, 1, REQUEST_RECORDS_BYTES_MAX)
         _check_range("buffer_memory", self.buffer_memory, self.batch_size, 1024 * GIB)
         _check_range("max_block_ms", self.max_block_ms, 0, DAY_MS)
-        _check_range("max_request_size", self.max_request_size, 1, REQUEST_RECORDS_BYTES_MAX)
+        _check_range("max_request_size", self.record_bytes_max, 1, REQUEST_RECORDS_BYTES_MAX)
         _check_range("delivery_timeout_ms", self.delivery_timeout_ms, 1, DAY_MS)
         _check_range("transaction_timeout_ms", self.transaction_timeout_ms, 1, DAY_MS)
         if self.transactional_id is not None:
             self._validate_transactional_id(self.transactional_id)
-        if self.batch_size > self.max_request_size:
+        if self.batch_size > self.record_bytes_max:
             raise InvalidConfigError(
                 f"batch_size is {self.batch_size}, more than max_request_size "
                 f"({self.max_request_size}): a batch must fit a request; lower one or raise the "

@@ -14,6 +14,7 @@ from ottla.console.log_reader import LogReader
 from ottla.console.rates import Rates
 from ottla.console.topic_list import TopicList
 from ottla.model.errors import OttlaError
+from ottla.model.limits import REQUEST_BYTES_MAX
 
 IDLE_S: Final = 60.0
 """A page that is looked at asks every few seconds."""
@@ -103,8 +104,8 @@ class Clients:
         return LagTrends() if found is None else found.trends
 
     def producer(self, user: Credentials) -> Producer:
-        """Return one to be started."""
-        return Producer(self._bootstrap(), **self._options(user))
+        """Return one to be started; it takes any record that a topic can hold."""
+        return Producer(self._bootstrap(), buffer_memory=REQUEST_BYTES_MAX, **self._options(user))
 
     async def _connect(self, user: Credentials) -> _Connected:
         if len(self._connected) + len(self._connecting) > USERS_MAX:

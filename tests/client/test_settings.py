@@ -84,7 +84,7 @@ def test_group_without_a_name_is_refused() -> None:
         ({"linger_ms": -1}, "linger_ms"),
         ({"linger_ms": "5"}, "linger_ms"),
         ({"batch_size": 0}, "batch_size"),
-        ({"batch_size": 2 << 20}, "max_request_size"),
+        ({"batch_size": 2 << 20, "max_request_size": 1 << 20}, "max_request_size"),
         ({"buffer_memory": 10}, "buffer_memory"),
         ({"max_request_size": 101 << 20}, "max_request_size"),
         ({"delivery_timeout_ms": 100}, "delivery_timeout_ms"),

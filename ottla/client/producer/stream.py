@@ -230,7 +230,7 @@ class ProduceStream:
     def _collect(self) -> list[tuple[PartitionQueue, ProducerBatch]]:
         """Take one batch from each queue, in turn, until the request is full."""
         batches: list[tuple[PartitionQueue, ProducerBatch]] = []
-        room_bytes = self._settings.max_request_size
+        room_bytes = self._settings.request_fill_bytes
         batches_max = 1 if self.cautious_requests else PARTITIONS_PER_REQUEST_MAX
         while self.offered and len(batches) < batches_max:
             if batches and room_bytes < self._settings.batch_size:

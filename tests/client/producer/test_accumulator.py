@@ -211,6 +211,15 @@ def test_record_above_max_request_size_is_refused() -> None:
         desk.add(bytes(2_000))
 
 
+def test_record_above_one_mebibyte_is_left_to_the_topic_by_default() -> None:
+    desk = Desk()
+    free_bytes = desk.accumulator.available_bytes
+
+    desk.add(bytes(2 << 20))
+
+    assert desk.accumulator.available_bytes < free_bytes - (2 << 20)
+
+
 def test_record_that_could_never_fit_the_memory_is_refused_at_once() -> None:
     desk = Desk(buffer_memory=2_000, max_request_size=9_000)
 
