@@ -931,6 +931,9 @@ SINK_RETRY_DELAY_MIN_MS: Final = 1_000
 SINK_RETRY_DELAY_MAX_MS: Final = 60_000
 """After many: a request a minute costs neither side anything."""
 
+SINK_RETRY_AFTER_MAX_MS: Final = 3_600_000
+"""The longest pause that a destination can ask for: rate limits are per hour at most."""
+
 SINK_AWAY_TIMEOUT_MS: Final = 24 * 3_600_000
 """Longer than a receiver that breaks at night waits for its repair. Then the application ends; the
 records are still in their topic."""

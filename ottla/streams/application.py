@@ -18,7 +18,8 @@ from quixstreams.kafka import ConnectionConfig
 from quixstreams.models import TopicManager
 
 from ottla.config.sources import default_data_directory
-from ottla.streams.connection import connection
+from ottla.model.limits import BATCH_BYTES_MAX
+from ottla.streams.connection import RESPONSE_LIMIT, connection
 from ottla.streams.instance import take_instance
 from ottla.streams.progress import Progress
 from ottla.streams.topics import ClusterTopics
@@ -38,11 +39,14 @@ CONSUMER_DEFAULTS: Final = {
     # The partitions of an instance that was killed go to others after this, not after 45 s.
     "session.timeout.ms": 10_000,
     "heartbeat.interval.ms": 1_000,
+    **RESPONSE_LIMIT,
 }
 
 PRODUCER_DEFAULTS: Final = {
     # What an instance leaves open that never comes back holds readers up for so long.
     "transaction.timeout.ms": 20_000,
+    # The topic decides how large a record may be; librdkafka would stop at 1 MB.
+    "message.max.bytes": BATCH_BYTES_MAX,
 }
 
 

@@ -7,9 +7,13 @@ from typing import Final
 from quixstreams.kafka import ConnectionConfig
 
 from ottla.client.profile import Profile, load_profile
+from ottla.model.limits import BATCH_BYTES_MAX
 
 KAFKA_DEFAULT: Final = "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"
 """The ports of the brokers that ``ottla up`` starts: one that runs is enough."""
+
+RESPONSE_LIMIT: Final = {"receive.message.max.bytes": 2 * BATCH_BYTES_MAX}
+"""For consumers: librdkafka's default is below the largest batch that a topic can hold."""
 
 
 def connection(address: str | None, profile: str | None) -> ConnectionConfig:

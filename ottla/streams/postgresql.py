@@ -13,52 +13,59 @@ PostgreSQL itself turns JSON into its types. ``pip install ottla[postgresql]``.
 
 from __future__ import annotations
 
-import json
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from ottla.model.limits import SINK_REQUEST_TIMEOUT_MS
-from ottla.streams.patient_sink import AwayError, OnRefused, PatientSink, Record
+from ottla.streams.patient_sink import AwayError, OnRefused, PatientSink, Record, fields_of_key
+from ottla.streams.postgresql_table import (
+    NoPrimaryKeyError,
+    NoTableError,
+    Row,
+    Table,
+    as_json,
+    read_table,
+)
 
 if TYPE_CHECKING:
     from psycopg import Connection
-    from psycopg.sql import Composable
 
-_PRIMARY_KEY = """
-SELECT attname::text FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY(indkey)
-WHERE indrelid = %s::regclass AND indisprimary"""
+__all__ = ["NoPrimaryKeyError", "NoTableError", "PostgreSQLSink"]
 
-Row = dict[str, Any]
+_CAUSED_BY_A_ROW: Final = ("21", "22", "23", "27", "44", "54", "P0", "42601")
+"""SQLSTATE prefixes: invalid data, a constraint, a limit such as an index's, a trigger's exception,
+and the syntax of a value, as in ``tsvector``."""
 
-
-class NoPrimaryKeyError(Exception):
-    """Nothing says which row of the table a record is about."""
+_TRANSIENT: Final = ("25006", "42703")
+"""The server is a standby after a failover; a column was dropped since the table was read."""
 
 
 @dataclass(slots=True)
 class Changes:
     """What some records do to a table, taken together; deletions come first."""
 
-    primary_key: Sequence[str]
-    deleted: dict[tuple[Any, ...], Row] = field(default_factory=dict)
-    written: dict[tuple[Any, ...], Row] = field(default_factory=dict)
+    table: Table
+    deleted: dict[str, Row] = field(default_factory=dict)
+    written: dict[str, Row] = field(default_factory=dict)
 
     def add(self, key: object, value: object) -> None:
-        """Add a record. :exc:`ValueError` if it does not say which row it is about."""
-        source = key if value is None else value
-        if not isinstance(source, Mapping) or not source.keys() >= set(self.primary_key):
+        """Add a record. :exc:`ValueError` if it is not a row of the table."""
+        source = fields_of_key(key) if value is None else value
+        primary_key = self.table.primary_key
+        if not isinstance(source, Mapping) or not source.keys() >= set(primary_key):
             part = "key" if value is None else "value"
-            columns = ", ".join(self.primary_key)
-            raise ValueError(f"its {part} is no JSON object with the primary key ({columns})")
-        row_id = tuple(source[column] for column in self.primary_key)
+            columns = ", ".join(primary_key)
+            raise ValueError(f"its {part} is not a JSON object with the primary key ({columns})")
+        row_key = self.table.row_of({column: source[column] for column in primary_key})
+        row_id = as_json(row_key.values())
         if value is None:
-            self.deleted[row_id] = {column: source[column] for column in self.primary_key}
+            self.deleted[row_id] = row_key
             self.written.pop(row_id, None)
         else:
             # What a record leaves out stays as it is.
-            self.written[row_id] = {**self.written.get(row_id, {}), **source}
+            self.written[row_id] = {**self.written.get(row_id, {}), **self.table.row_of(source)}
 
     def rows_by_columns(self) -> Iterable[tuple[tuple[str, ...], list[Row]]]:
         """Return the rows to write, those with the same fields together."""
@@ -88,7 +95,6 @@ class PostgreSQLSink(PatientSink):
         self._table = table
         self._options = {"connect_timeout": SINK_REQUEST_TIMEOUT_MS // 1000, **options}
         self._connection: Connection | None = None
-        self._primary_key: Sequence[str] = ()
 
     def close(self) -> None:
         """Disconnect; another flush connects again."""
@@ -101,76 +107,50 @@ class PostgreSQLSink(PatientSink):
 
         try:
             connection = self._connected()
-            try:
-                self._write(connection, records)
-            except (psycopg.DataError, psycopg.IntegrityError, ValueError):
-                for record in records:
-                    try:
-                        self._write(connection, [record])
-                    except (psycopg.DataError, psycopg.IntegrityError, ValueError) as error:
-                        self.refused(record, str(error))
-                    yield record
-            else:
+            table = read_table(connection, self._table)  # each time: it may have been altered
+            if _write(connection, table, records) is None:
                 yield from records
-        except (psycopg.OperationalError, psycopg.InterfaceError) as error:
-            self._connection = None
+                return
+            for record in records:
+                if (reason := _write(connection, table, [record])) is not None:
+                    self.refused(record, reason)
+                yield record
+        except psycopg.Error as error:
+            is_away = isinstance(error, psycopg.OperationalError | psycopg.InterfaceError)
+            if not is_away and error.sqlstate not in _TRANSIENT:
+                raise
+            self.close()
             raise AwayError(str(error)) from error
 
     def _connected(self) -> Connection:
         import psycopg  # noqa: PLC0415 -- an extra
 
         if self._connection is None or self._connection.closed:
-            connection = psycopg.connect(self._address, autocommit=True, **self._options)
-            rows = connection.execute(_PRIMARY_KEY, [self._table]).fetchall()
-            if not rows:
-                connection.close()
-                raise NoPrimaryKeyError(
-                    f"table {self._table} has no primary key, so a record that is read twice would "
-                    "be two rows; add one: ALTER TABLE ... ADD PRIMARY KEY (...)"
-                )
-            self._primary_key = [name for (name,) in rows]
-            self._connection = connection
+            # This cursor's placeholders are PostgreSQL's own, so a name may contain '%'.
+            options = {**self._options, "cursor_factory": psycopg.RawCursor}
+            self._connection = psycopg.connect(self._address, autocommit=True, **options)
         return self._connection
 
-    def _write(self, connection: Connection, records: Sequence[Record]) -> None:
-        changes = Changes(self._primary_key)
+
+def _write(connection: Connection, table: Table, records: Sequence[Record]) -> str | None:
+    """Write records in one transaction; return the reason if one of them is rejected."""
+    import psycopg  # noqa: PLC0415 -- an extra
+
+    try:
+        changes = Changes(table)
         for record in records:
             changes.add(record.key, record.value)
         with connection.transaction():
             if changes.deleted:
-                connection.execute(self._deletion(), [_json(changes.deleted.values())])
+                connection.execute(table.deletion(), [as_json(changes.deleted.values())])
             for columns, rows in changes.rows_by_columns():
-                connection.execute(self._insertion(columns), [_json(rows)])
-
-    def _deletion(self) -> Composable:
-        from psycopg.sql import SQL, Identifier  # noqa: PLC0415 -- an extra
-
-        return SQL(
-            "DELETE FROM {table} AS old "
-            "USING jsonb_populate_recordset(NULL::{table}, %s::jsonb) AS gone "
-            "WHERE ({old}) = ({gone})"
-        ).format(
-            table=Identifier(*self._table.split(".")),
-            old=SQL(", ").join(Identifier("old", name) for name in self._primary_key),
-            gone=SQL(", ").join(Identifier("gone", name) for name in self._primary_key),
-        )
-
-    def _insertion(self, columns: Sequence[str]) -> Composable:
-        from psycopg.sql import SQL, Identifier  # noqa: PLC0415 -- an extra
-
-        others = [name for name in columns if name not in self._primary_key]
-        changes = [SQL("{0} = EXCLUDED.{0}").format(Identifier(name)) for name in others]
-        return SQL(
-            "INSERT INTO {table} ({columns}) OVERRIDING SYSTEM VALUE "
-            "SELECT {columns} FROM jsonb_populate_recordset(NULL::{table}, %s::jsonb) "
-            "ON CONFLICT ({key}) DO {update}"
-        ).format(
-            table=Identifier(*self._table.split(".")),
-            columns=SQL(", ").join(map(Identifier, columns)),
-            key=SQL(", ").join(map(Identifier, self._primary_key)),
-            update=SQL("UPDATE SET ") + SQL(", ").join(changes) if changes else SQL("NOTHING"),
-        )
-
-
-def _json(rows: Iterable[Row]) -> str:
-    return json.dumps(list(rows), default=str)
+                document = as_json(rows)
+                for statement in table.writes(columns):
+                    connection.execute(statement, [document])
+    except (ValueError, TypeError, RecursionError) as error:
+        return str(error)
+    except psycopg.Error as error:
+        if not (error.sqlstate or "").startswith(_CAUSED_BY_A_ROW):
+            raise
+        return str(error)
+    return None

@@ -29,6 +29,8 @@ from confluent_kafka import (
 )
 from confluent_kafka.admin import AdminClient, OffsetSpec
 
+from ottla.streams.connection import RESPONSE_LIMIT
+
 _log = logging.getLogger(__name__)
 
 LOOK_EVERY_S: Final = 1.0
@@ -66,6 +68,7 @@ class Progress:
         consumer = Consumer(
             {
                 **self._connection,
+                **RESPONSE_LIMIT,
                 "group.id": self._group,  # whose offsets are asked for; it does not join
                 "enable.auto.commit": False,
                 "auto.offset.reset": "earliest",  # where records were deleted before they were read

@@ -1,21 +1,40 @@
 """Puts each record into an index of OpenSearch or Elasticsearch, where people find it.
 
 A document's id is the place of its record in the log, so that a record that is read twice is one
-document. The official clients do the talking: ``pip install ottla[opensearch]`` or
+document. With ``document_id`` or ``by_key``, later records replace a document and a record without
+a value deletes it. A bulk request is a protocol of lines, so only mappings are sent, each written
+here as one line. It uses the official clients: ``pip install ottla[opensearch]`` or
 ``ottla[elasticsearch]``.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+import json
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from http import HTTPStatus
-from typing import Any
+from typing import Any, Final
 
 from ottla.model.limits import SINK_REQUEST_BYTES_MAX, SINK_REQUEST_TIMEOUT_MS
-from ottla.streams.patient_sink import AwayError, OnRefused, PatientSink, Record
+from ottla.streams.patient_sink import AwayError, OnRefused, PatientSink, Record, fields_of_key
 
 DocumentId = Callable[[Any], str]
-"""Returns the id of the document for a value."""
+"""Returns the id of the document for a value; for a deletion, it is given the record's key."""
+
+_ID_BYTES_MAX: Final = 512
+"""A longer id, or an empty one, makes the server reject the whole request."""
+
+_BAD_VALUES: Final = (
+    ArithmeticError,
+    AttributeError,
+    LookupError,
+    RecursionError,
+    TypeError,
+    ValueError,
+)
+"""What ``document_id`` and a serializer raise for a value of another shape than they expect."""
+
+_CAUSED_BY_A_DOCUMENT: Final = {HTTPStatus.BAD_REQUEST, HTTPStatus.REQUEST_ENTITY_TOO_LARGE}
+"""Responses to a whole request that one of its documents can cause."""
 
 
 class _SearchSink(PatientSink):
@@ -28,10 +47,17 @@ class _SearchSink(PatientSink):
         *,
         bulk: Callable[..., Iterator[tuple[bool, dict[str, dict[str, Any]]]]],
         errors: tuple[type[Exception], ...],
+        dumps: Callable[[Any], str | bytes],
         document_id: DocumentId | None,
+        by_key: bool,
         on_refused: OnRefused | None,
     ) -> None:
+        if by_key and document_id is not None:
+            raise ValueError("by_key and document_id both set a document's id; specify only one")
         super().__init__(name, on_refused=on_refused)
+        self._dumps = dumps
+        self._bad_values = (*_BAD_VALUES, *errors)
+        self._by_key = by_key
         self._index = index
         self._bulk = bulk
         self._errors = errors
@@ -39,28 +65,81 @@ class _SearchSink(PatientSink):
 
     def send(self, records: Sequence[Record]) -> Iterator[Record]:
         """Send many documents in one request."""
-        answers = self._bulk(
-            actions=map(self._action, records),
+        waiting: list[tuple[Record, dict[str, Any]]] = []
+        for record in records:
+            try:
+                waiting.append((record, self._action(record)))
+            except self._bad_values as error:
+                self.refused(record, f"{type(error).__name__}: {error}")
+                yield record
+        yield from self._send(waiting)
+
+    def _send(self, waiting: Sequence[tuple[Record, dict[str, Any]]]) -> Iterator[Record]:
+        done = 0
+        responses = self._bulk(
+            actions=(action for _, action in waiting),
             max_chunk_bytes=SINK_REQUEST_BYTES_MAX,
             raise_on_error=False,
         )
         try:
-            for record, (is_there, answer) in zip(records, answers, strict=True):
-                if not is_there:
-                    (told,) = answer.values()
+            for (record, _), (is_there, response) in zip(waiting, responses, strict=True):
+                (told,) = response.values()
+                was_absent = record.value is None and told.get("status") == HTTPStatus.NOT_FOUND
+                if not is_there and not was_absent:
                     if _comes_back(told["status"]):
                         raise AwayError(f"it answers {told['status']}: {told.get('error')}")
                     self.refused(record, str(told.get("error")))
+                done += 1
                 yield record
         except self._errors as error:
             status = getattr(error, "status_code", None)
-            if isinstance(status, int) and not _comes_back(status):
+            if not isinstance(status, int) or _comes_back(status):
+                raise AwayError(str(error)) from error
+            if status not in _CAUSED_BY_A_DOCUMENT:
                 raise
-            raise AwayError(str(error)) from error
+            rest = waiting[done:]
+            if len(rest) == 1:
+                self.refused(rest[0][0], str(error))
+                yield rest[0][0]
+            else:
+                yield from self._send(rest[: len(rest) // 2])
+                yield from self._send(rest[len(rest) // 2 :])
 
     def _action(self, record: Record) -> dict[str, Any]:
-        name = self._document_id(record.value) if self._document_id else record.id
-        return {"_index": self._index, "_id": name, "_source": record.value}
+        """Return the bulk action for a record; raises if there is none."""
+        if record.value is not None and not isinstance(record.value, Mapping):
+            raise TypeError(f"a document must be a JSON object, not {type(record.value).__name__}")
+        name = self._id_of(record)
+        if not 0 < len(name.encode()) <= _ID_BYTES_MAX:
+            raise ValueError(f"a document's id must have 1 to {_ID_BYTES_MAX} bytes")
+        if record.value is None:
+            return {"_op_type": "delete", "_index": self._index, "_id": name}
+        line = self._dumps(dict(record.value))
+        source = (line.encode() if isinstance(line, str) else line).decode()  # must be UTF-8
+        return {"_index": self._index, "_id": name, "_source": source}
+
+    def _id_of(self, record: Record) -> str:
+        if self._document_id is not None:
+            is_deletion = record.value is None
+            name = self._document_id(fields_of_key(record.key) if is_deletion else record.value)
+        elif self._by_key:
+            name = record.key
+        elif record.value is None:
+            raise ValueError(
+                "a record without a value can delete a document only if the sink has "
+                "by_key=True or a document_id"
+            )
+        else:
+            return record.id
+        return _as_id(name)
+
+
+def _as_id(name: object) -> str:
+    if name is None:
+        raise ValueError("the record has no id for its document")
+    if isinstance(name, Mapping | list):
+        return json.dumps(name, separators=(",", ":"), sort_keys=True)
+    return name.decode() if isinstance(name, bytes) else str(name)
 
 
 class OpenSearchSink(_SearchSink):
@@ -72,15 +151,21 @@ class OpenSearchSink(_SearchSink):
         index: str,
         *,
         document_id: DocumentId | None = None,
+        by_key: bool = False,
         on_refused: OnRefused | None = None,
         **options: Any,  # noqa: ANN401 -- the client's
     ) -> None:
         """Take an address, an index, and what ``opensearchpy.OpenSearch`` takes.
 
         ``document_id`` returns the id for a value that has one of its own: then a record that was
-        written twice to its topic is one document, too.
+        written twice to its topic is one document, too. ``by_key`` makes the record's key the id.
         """
-        from opensearchpy import OpenSearch, TransportError, helpers  # noqa: PLC0415 -- an extra
+        from opensearchpy import (  # noqa: PLC0415 -- an extra
+            OpenSearch,
+            SerializationError,
+            TransportError,
+            helpers,
+        )
 
         client = OpenSearch(
             url, **{"timeout": SINK_REQUEST_TIMEOUT_MS / 1000, "max_retries": 0, **options}
@@ -89,8 +174,10 @@ class OpenSearchSink(_SearchSink):
             "OpenSearch",
             index,
             bulk=lambda **bulk: helpers.streaming_bulk(client, **bulk),
-            errors=(TransportError,),
+            errors=(TransportError, SerializationError),
+            dumps=client.transport.serializer.dumps,
             document_id=document_id,
+            by_key=by_key,
             on_refused=on_refused,
         )
 
@@ -104,6 +191,7 @@ class ElasticsearchSink(_SearchSink):
         index: str,
         *,
         document_id: DocumentId | None = None,
+        by_key: bool = False,
         on_refused: OnRefused | None = None,
         **options: Any,  # noqa: ANN401 -- the client's
     ) -> None:
@@ -123,7 +211,9 @@ class ElasticsearchSink(_SearchSink):
             index,
             bulk=lambda **bulk: helpers.streaming_bulk(client, **bulk),
             errors=(ApiError, TransportError),
+            dumps=client.transport.serializers.get_serializer("application/json").dumps,
             document_id=document_id,
+            by_key=by_key,
             on_refused=on_refused,
         )
 

@@ -9,6 +9,8 @@ from typing import Any, Final
 from quixstreams.models import Topic, TopicConfig, TopicManager
 from quixstreams.models.topics.exceptions import TopicNotFoundError
 
+from ottla.model.limits import BATCH_BYTES_MAX
+
 _AS_THE_CLUSTER_DOES: Final = -1
 """The number of partitions or copies that a broker's settings say."""
 
@@ -42,4 +44,6 @@ class ClusterTopics(TopicManager):
 
 
 def _copied(config: TopicConfig) -> TopicConfig:
-    return replace(config, replication_factor=_AS_THE_CLUSTER_DOES)
+    """Return the settings of an internal topic, which must take whatever passes through it."""
+    settings = {"max.message.bytes": str(BATCH_BYTES_MAX), **config.extra_config}
+    return replace(config, replication_factor=_AS_THE_CLUSTER_DOES, extra_config=settings)

@@ -7,7 +7,10 @@ end the windows that are due, in the transaction that is open, and passes them o
 
 from __future__ import annotations
 
+import hashlib
+import json
 from collections.abc import Callable
+from contextvars import ContextVar
 from typing import Any, Final
 
 from quixstreams.context import copy_context, set_message_context
@@ -22,6 +25,9 @@ from quixstreams.models.serializers import BytesDeserializer
 UNDER_WAY_MS: Final = 5_000
 """So long after its timestamp may a record arrive: its producer gathers a batch, or tries again
 because a broker has died. What comes later needs the window's ``grace_ms``."""
+
+closing_window: Final[ContextVar[str]] = ContextVar("closing_window", default="")
+"""While a result is passed on: a name for its window and key, the same whatever closed it."""
 
 
 def times_of(window: FixedTimeWindow | SessionWindow) -> tuple[int, int]:
@@ -54,14 +60,28 @@ class Closer(TransformFunction):
         self._frame = frame
         self._until_ms = until_ms
         self._looked_until_ms = 0
-        self._closed: dict[Any, int] = {}
-        """Of each partition's state, the last turn in which it was looked through."""
+        self._closed: dict[Any, int | None] = {}
+        """Of each partition's state, the last turn in which it had no window left to close."""
+        self._unconfirmed: dict[Any, object] = {}
+        """Of each partition's state, the checkpoint in which windows were last closed. If a sink
+        is unavailable, that checkpoint is dropped and the windows are open again."""
         self._length_ms, self._turn_ms = times_of(window)
 
     def get_executor(self, *child_executors: VoidExecutor) -> VoidExecutor:
         """Remember what comes after the window."""
-        self._pass_on = self._resolve_branching(*child_executors)
-        return super().get_executor(*child_executors)
+        self._next = self._resolve_branching(*child_executors)
+        return super().get_executor(self._pass_on)
+
+    def _pass_on(
+        self, result: dict[str, Any], key: object, timestamp_ms: int, headers: object
+    ) -> None:
+        owner = [self._frame.stream_id, self._window.name, key]
+        digest = hashlib.sha256(json.dumps(owner, sort_keys=True, default=repr).encode())
+        token = closing_window.set(f"{result['start']}-{result['end']}-{digest.hexdigest()[:32]}")
+        try:
+            self._next(result, key, timestamp_ms, headers)
+        finally:
+            closing_window.reset(token)
 
     def close_what_is_due(self) -> None:
         """Close windows; called again and again between two records."""
@@ -75,12 +95,22 @@ class Closer(TransformFunction):
         store = context.state_manager.get_store(self._frame.stream_id, self._window.name)
         turn = (until_ms - self._length_ms) // self._turn_ms
         closed = {state: self._closed.get(state) for state in store.partitions.values()}
+        unconfirmed = {}
         for partition, state in store.partitions.items():
-            if closed[state] != turn:
-                copy_context().run(self._close, partition, until_ms)
-        self._closed = dict.fromkeys(closed, turn)
+            if closed[state] == turn:
+                continue
+            checkpoint = context.checkpoint
+            if self._unconfirmed.get(state) is checkpoint or copy_context().run(
+                self._close, partition, until_ms
+            ):
+                unconfirmed[state] = checkpoint
+            else:
+                closed[state] = turn
+        self._closed, self._unconfirmed = closed, unconfirmed
 
-    def _close(self, partition: int, until_ms: int) -> None:
+    def _close(self, partition: int, until_ms: int) -> bool:
+        """Close the windows of a partition that are due; return whether there were any."""
+        has_closed = False
         frame, window = self._frame, self._window
         set_message_context(MessageContext(frame.topics[0].name, partition, offset=0, size=0))
         transaction = frame.processing_context.checkpoint.get_store_transaction(
@@ -91,11 +121,13 @@ class Closer(TransformFunction):
             key = transaction.key_from_prefix(prefix, self._some_key())
             due = list(window.expire_by_key(key, state, until_ms - self._length_ms, window.collect))
             if due:
+                has_closed = True
                 # The key's time goes on, so that a record that comes later is seen to be late.
                 state.update_window(until_ms, until_ms + 1, None, timestamp_ms=until_ms)
                 state.delete_window(until_ms, until_ms + 1)
             for _, result in due:
                 self._pass_on(result, key, result["start"], None)
+        return has_closed
 
     def _some_key(self) -> bytes | str:
         """Return a key of the type that this stream has: bytes, or anything else."""

@@ -36,6 +36,24 @@ def calling(app):
     app.dataframe(app.topic("calls")).sink(WebhookSink(sys.argv[4]))
 
 
+def windows_calling(app):
+    """Calls a webhook with the result of each window."""
+    windows = app.dataframe(app.topic("calls")).tumbling_window(1000).count()
+    app.final(windows).sink(WebhookSink(sys.argv[4]))
+
+
+def large(app):
+    """Passes records through a repartition topic and a state."""
+
+    def keep(value, state):
+        state.set("last", value)
+        return len(value)
+
+    records = app.dataframe(app.topic("large", value_deserializer="str"))
+    records = records.group_by(lambda _: "all", name="all")
+    records.apply(keep, stateful=True).to_topic(app.topic("sizes", key_serializer="str"))
+
+
 if __name__ == "__main__":
     application = Application(
         sys.argv[2],
@@ -46,5 +64,5 @@ if __name__ == "__main__":
         consumer_extra_config={"session.timeout.ms": 6_000},
         producer_extra_config={"transaction.timeout.ms": 5_000},
     )
-    {"silent": silent, "numbered": numbered, "calling": calling}[sys.argv[1]](application)
+    globals()[sys.argv[1]](application)
     application.run()

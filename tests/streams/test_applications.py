@@ -10,6 +10,9 @@ from pathlib import Path
 
 import pytest
 
+from ottla.client import NewTopic
+from ottla.client.blocking import Admin
+
 pytestmark = [
     pytest.mark.streams,
     pytest.mark.timeout(120),
@@ -32,7 +35,9 @@ def running(name, broker, state):
 
 
 def send(broker, topic, records):
-    producer = confluent_kafka.Producer({"bootstrap.servers": broker.kafka})
+    producer = confluent_kafka.Producer(
+        {"bootstrap.servers": broker.kafka, "message.max.bytes": 5_000_000}
+    )
     for key, value in records:
         producer.produce(topic, key=key, value=value)
     assert producer.flush(PATIENCE_S) == 0
@@ -72,6 +77,14 @@ def test_windows_close_when_nothing_more_comes(ottla_broker, tmp_path):
             ((key, window),) = read(1)
             counted[key] += window["value"]
         assert counted == {b"tick": 50, b"tock": 50}
+
+
+def test_a_record_that_its_topic_allows_passes_through_internal_topics(ottla_broker, tmp_path):
+    with Admin(ottla_broker.grpc) as admin:
+        admin.create_topics([NewTopic("large", configs={"max.message.bytes": "5000000"})])
+    send(ottla_broker, "large", [(b"key", "x" * 3_000_000)])
+    with running("large", ottla_broker, tmp_path), reading(ottla_broker, "sizes") as read:
+        assert read(1) == [(b"all", 3_000_000)]
 
 
 def test_state_outlives_its_instance_and_each_record_counts_once(ottla_broker, tmp_path):

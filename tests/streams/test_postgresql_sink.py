@@ -1,5 +1,6 @@
 """A table is as its topic says, however often records are delivered."""
 
+import random
 import sys
 from contextlib import closing
 from pathlib import Path
@@ -11,7 +12,7 @@ pytest.importorskip("quixstreams")
 pytest.importorskip("psycopg")
 
 from ottla.streams.patient_sink import RefusedError  # noqa: E402
-from ottla.streams.postgresql import NoPrimaryKeyError, PostgreSQLSink  # noqa: E402
+from ottla.streams.postgresql import NoPrimaryKeyError, NoTableError, PostgreSQLSink  # noqa: E402
 
 sys.path.append(str(Path(__file__).parents[2] / "examples" / "cdc"))
 from database import NotAvailableError, postgres  # noqa: E402
@@ -66,13 +67,96 @@ def test_a_record_without_a_value_deletes_the_row_of_its_key(table):
     assert rows(table) == ["2|new||[]"]
 
 
-@pytest.mark.parametrize("value", [{"id": "one"}, {"id": None}, {"name": "nobody"}, [1], "text"])
+@pytest.mark.parametrize(
+    "value",
+    [
+        {"id": "one"},
+        {"id": None},
+        {"id": [1]},
+        {"name": "nobody"},
+        [1],
+        "text",
+        {"id": 2, "unknown": 1},
+        {"id": 2, "name": "\x00"},
+        {"id": 2, "tags": [float("nan")]},
+        (b"\xff", None),
+    ],
+)
 def test_a_record_that_is_no_row_is_refused_alone(table, value):
     refused = []
     put_aside = lambda record, _: refused.append(record.offset)  # noqa: E731
     deliver(table, {"id": 1}, value, {"id": 3}, on_refused=put_aside)
     assert [row[0] for row in rows(table)] == ["1", "3"]
     assert refused == [1]
+
+
+def test_a_change_may_leave_out_a_column_that_is_not_null(table):
+    table.run("ALTER TABLE people ALTER name SET NOT NULL")
+    deliver(table, ANN)
+    deliver(table, {"id": 1, "born": None})
+    assert rows(table) == ['1|ann||["a"]']
+
+
+def test_a_key_that_was_not_deserialized_deletes_too(table):
+    deliver(table, ANN)
+    deliver(table, (b'{"id":1}', None))
+    assert rows(table) == []
+
+
+@pytest.mark.parametrize(
+    ("column", "value", "text"),
+    [
+        ("jsonb", '{"a": 1.10}', '{"a": 1.10}'),
+        ("jsonb", "null", "null"),
+        ("jsonb", "plain", '"plain"'),
+        ("json[]", ['{"a":1}', None], '{"{\\"a\\":1}",NULL}'),
+        ("bytea", "AAE=", "\\x0001"),
+        ("bytea", "\\x0001", "\\x0001"),
+        ("bytea", b"\x00\x01", "\\x0001"),
+        ("int[]", [[1], [2]], "{{1},{2}}"),
+        ("float8", float("-inf"), "-Infinity"),
+        ("int GENERATED ALWAYS AS (id * 2) STORED", 9, "2"),
+        ("int GENERATED ALWAYS AS IDENTITY", 9, "9"),
+    ],
+)
+def test_a_value_arrives_in_a_table_with_odd_names(server, column, value, text):
+    server.run(f"""DROP TABLE IF EXISTS "Odd %s";
+        CREATE TABLE "Odd %s" (id int PRIMARY KEY, "cpu % ""$1" {column})""")
+    for _ in range(2):
+        deliver(server, {"id": 1, 'cpu % "$1': value}, table="Odd %s")
+    assert server.run('TABLE "Odd %s"') == f"1|{text}"
+
+
+@pytest.mark.parametrize(
+    "guard",
+    [
+        "ALTER TABLE people ALTER name TYPE varchar(5)",
+        "CREATE INDEX ON people (name)",
+        """CREATE OR REPLACE FUNCTION no() RETURNS trigger LANGUAGE plpgsql
+        AS 'BEGIN RAISE ''no''; END';
+        CREATE TRIGGER no BEFORE INSERT ON people FOR EACH ROW EXECUTE FUNCTION no()""",
+    ],
+    ids=["length", "index", "trigger"],
+)
+def test_a_row_that_the_table_rejects_is_refused(table, guard):
+    table.run(guard)
+    with pytest.raises(RefusedError):
+        deliver(table, {"id": 1, "name": random.Random(1).randbytes(9000).hex()})
+
+
+def test_a_column_that_is_added_while_the_sink_runs_is_written(table):
+    with closing(PostgreSQLSink(table.address, "people")) as sink:
+        sink.add({"id": 1}, None, 1, [], "t", 0, 0)
+        sink.flush()
+        table.run("ALTER TABLE people ADD age int")
+        sink.add({"id": 1, "age": 7}, None, 1, [], "t", 0, 1)
+        sink.flush()
+    assert table.run("SELECT age FROM people") == "7"
+
+
+def test_a_missing_table_is_named(server):
+    with pytest.raises(NoTableError, match="no such table: nobody"):
+        deliver(server, ANN, table="nobody")
 
 
 def test_without_somewhere_to_put_it_a_refused_record_ends_the_program(table):

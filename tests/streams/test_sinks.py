@@ -4,8 +4,10 @@ import json
 import subprocess
 import sys
 import threading
+import time
+from email.utils import formatdate
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from itertools import count
+from itertools import count, repeat
 from pathlib import Path
 
 import pytest
@@ -20,6 +22,7 @@ from ottla.model.limits import SINK_FLUSH_TIMEOUT_MS  # noqa: E402
 from ottla.streams.patient_sink import AwayError, PatientSink, RefusedError  # noqa: E402
 from ottla.streams.search import ElasticsearchSink, OpenSearchSink  # noqa: E402
 from ottla.streams.webhook import WebhookSink  # noqa: E402
+from ottla.streams.windows import closing_window  # noqa: E402
 
 
 def add(sink, *offsets, partition=0, timestamp=1, value=None):
@@ -135,7 +138,7 @@ def test_a_flush_that_takes_long_goes_on_after_the_next_poll():
 class Service:
     """An HTTP server; ``answer(path, body)`` returns a status and a JSON value."""
 
-    def __init__(self, answer):
+    def __init__(self, answer, headers=()):
         self.requests = requests = []
 
         class Handler(BaseHTTPRequestHandler):
@@ -148,6 +151,8 @@ class Service:
                 self.send_header("Content-Type", "application/json")
                 self.send_header("X-Elastic-Product", "Elasticsearch")
                 self.send_header("Content-Length", str(len(text)))
+                for header in headers:
+                    self.send_header(*header)
                 self.end_headers()
                 self.wfile.write(text)
 
@@ -223,8 +228,15 @@ def index(documents, statuses):
     def answer(path, body):
         if (whole := next(statuses)) != 200:
             return whole, {"error": "busy"}
-        lines, items = [json.loads(line) for line in body.splitlines()], []
-        for action, source in zip(lines[::2], lines[1::2], strict=True):
+        if b"huge" in body:
+            return 413, {}
+        lines, items = map(json.loads, body.splitlines()), []
+        for action in lines:
+            if about := action.get("delete"):
+                was = documents.pop((about["_index"], about["_id"]), None)
+                items.append({"delete": {**about, "status": 404 if was is None else 200}})
+                continue
+            source = next(lines)
             told = {"_id": action["index"]["_id"], "status": source.get("status", 201)}
             if told["status"] == 201:
                 documents[action["index"]["_index"], told["_id"]] = source
@@ -298,6 +310,106 @@ def test_only_the_document_that_is_refused_stops_the_sink_or_goes_elsewhere(kind
             strict.flush()
 
 
+def deliver(sink, *records):
+    for offset, (key, value) in enumerate(records):
+        sink.add(value, key, 1, [], "t", 0, offset)
+    sink.flush()
+
+
+@sinks
+@pytest.mark.parametrize(
+    "value",
+    [
+        '{}\n{"delete": {"_index": "logs", "_id": "t-0-0"}}',
+        7,
+        [{}],
+        None,
+        {"a": object()},
+        {"huge": 1},
+    ],
+    ids=["text", "number", "list", "deletion", "object", "too large"],
+)
+def test_a_value_that_is_not_a_document_is_refused_alone(kind, value):
+    documents, refused = {}, []
+    with Service(index(documents, repeat(200))) as service:
+        sink = kind(service.url, "logs", on_refused=lambda record, _: refused.append(record.offset))
+        deliver(sink, (None, {"n": 0}), (None, value), (None, {"n": 2}))
+    assert (sorted(documents), refused) == ([("logs", "t-0-0"), ("logs", "t-0-2")], [1])
+
+
+@sinks
+def test_the_fields_of_a_value_cannot_choose_action_or_index(kind):
+    documents, value = {}, {"_op_type": "delete", "_index": "other", "_id": "7", "a": "b\nc"}
+    with Service(index(documents, repeat(200))) as service:
+        deliver(kind(service.url, "logs"), (None, value))
+    assert documents == {("logs", "t-0-0"): value}
+
+
+@sinks
+@pytest.mark.parametrize("naming", [{"by_key": True}, {"document_id": lambda row: row["id"]}])
+def test_a_record_without_a_value_deletes_its_document_also_twice(kind, naming):
+    documents, one, two = {}, b'{"id":1}', b'{"id":2}'
+    with Service(index(documents, repeat(200))) as service:
+        sink = kind(service.url, "logs", **naming)
+        deliver(sink, (one, {"id": 1}), (two, {"id": 2}), (one, None), (one, None))
+    assert list(documents.values()) == [{"id": 2}]
+
+
+@sinks
+@pytest.mark.parametrize("value", [{}, {"id": ""}, {"id": None}, {"id": "x" * 513}])
+def test_a_value_without_a_usable_id_is_refused(kind, value):
+    with Service(index({}, repeat(200))) as service, pytest.raises(RefusedError):
+        deliver(kind(service.url, "logs", document_id=lambda row: row["id"]), (None, value))
+
+
+@pytest.mark.parametrize(
+    ("header", "pause_s"),
+    [
+        (lambda: "120", 120),
+        (lambda: formatdate(time.time() + 300, usegmt=True), 300),
+        (lambda: "9" * 400, 3600),
+        (lambda: "soon", 1),
+    ],
+)
+def test_a_webhook_gets_the_pause_that_it_asks_for_up_to_an_hour(header, pause_s):
+    with Service(lambda path, body: (429, {}), [("Retry-After", header())]) as service:
+        sink = WebhookSink(service.url)
+        add(sink, 1)
+        assert pause_of(sink) == pytest.approx(pause_s, rel=0.1)
+
+
+@pytest.mark.parametrize("value", [b"bytes", float("nan"), "\ud800"], ids=ascii)
+def test_a_value_that_is_not_json_is_refused_by_the_webhook_sink(value):
+    with Service(lambda path, body: (200, {})) as service, pytest.raises(RefusedError):
+        deliver(WebhookSink(service.url), (None, value))
+
+
+def test_the_path_of_a_webhook_is_not_in_the_log_of_its_client(caplog):
+    caplog.set_level("INFO")
+    with Service(lambda path, body: (200, {})) as service:
+        deliver(WebhookSink(f"{service.url}/secret"), (None, {}))
+    assert "secret" not in caplog.text
+
+
+def test_results_of_windows_are_told_apart_by_window_also_after_a_failure():
+    sink = Sink(room=1)
+
+    def close(*windows):
+        for window in windows:
+            token = closing_window.set(window)
+            add(sink, 0)
+            closing_window.reset(token)
+
+    close("a", "b")
+    pause_of(sink)
+    sink.room = 10
+    close("a", "b")
+    sink.flush()
+    close("c", "c")
+    sink.flush()
+    assert sink.got == ["t-0-a", "t-0-b", "t-0-c", "t-0-c-1"]
+
+
 @pytest.mark.timeout(120)
 def test_an_application_goes_on_once_its_webhook_is_there_again(ottla_broker, tmp_path):
     producer = confluent_kafka.Producer({"bootstrap.servers": ottla_broker.kafka})
@@ -321,3 +433,30 @@ def test_an_application_goes_on_once_its_webhook_is_there_again(ottla_broker, tm
             done.wait(60)
             application.terminate()
     assert came == list(range(50))
+
+
+@pytest.mark.timeout(120)
+def test_each_window_reaches_a_webhook_that_was_away_under_one_id_of_its_own(
+    ottla_broker, tmp_path
+):
+    producer = confluent_kafka.Producer({"bootstrap.servers": ottla_broker.kafka})
+    start_ms = (int(time.time()) - 60) * 1000
+    # The first window of ann is closed by her second record, all others by the clock.
+    for key, second in (("ann", 0), ("bea", 0), ("cid", 0), ("ann", 5)):
+        producer.produce("calls", b"{}", key, partition=0, timestamp=start_ms + second * 1000)
+    assert producer.flush(30) == 0
+    statuses, done = [200, 200, 503, 200, 200], threading.Event()
+
+    def answer(path, body):
+        if len(statuses) == 1:
+            done.set()
+        return statuses.pop(0), {}
+
+    program = Path(__file__).with_name("programs.py")
+    with Service(answer) as service:
+        arguments = ["windows_calling", ottla_broker.kafka, tmp_path, service.url]
+        with subprocess.Popen([sys.executable, program, *arguments]) as application:
+            done.wait(60)
+            application.terminate()
+    ids = [headers["Idempotency-Key"] for _, headers, _ in service.requests]
+    assert (len(ids), len(set(ids)), ids[2]) == (5, 4, ids[3])
