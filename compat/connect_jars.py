@@ -5,10 +5,11 @@ from __future__ import annotations
 import shutil
 from collections.abc import Callable, Mapping
 
-from compat.verdict import NotAvailableError, download_error
+from compat.verdict import NotAvailableError, SetupFailedError, download_error
 from ottla.connect.errors import ConnectError
 from ottla.connect.jars import cache_directory, install_jars
 from ottla.connect.java import find_java
+from ottla.connect.plugin import build_plugin
 
 
 def ensure_connect(environment: Mapping[str, str], say: Callable[[str], None]) -> str:
@@ -18,9 +19,13 @@ def ensure_connect(environment: Mapping[str, str], say: Callable[[str], None]) -
     except ConnectError as error:
         raise NotAvailableError(str(error)) from error
     try:
-        install_jars(cache_directory(environment), environment, say=say)
+        jars = install_jars(cache_directory(environment), environment, say=say)
     except ConnectError as error:
         if shutil.which("mvn", path=environment.get("PATH")) is None:
             raise NotAvailableError(str(error)) from error
         raise download_error("installing Kafka Connect", str(error)) from error
+    try:
+        build_plugin(java, jars, environment, say=say)
+    except ConnectError as error:
+        raise SetupFailedError(str(error)) from error
     return java

@@ -94,7 +94,12 @@ def cache_directory(environment: Mapping[str, str]) -> Path:
 
 
 def install_jars(
-    cache: Path, environment: Mapping[str, str], *, say: Callable[[str], None], lock: Path = LOCK
+    cache: Path,
+    environment: Mapping[str, str],
+    *,
+    say: Callable[[str], None],
+    lock: Path = LOCK,
+    title: str = "Kafka Connect and Debezium",
 ) -> InstalledJars:
     """Return the jars, fetching them where the cache has none of this version.
 
@@ -108,17 +113,17 @@ def install_jars(
     maven = shutil.which("mvn", path=environment.get("PATH"))
     if maven is None:
         raise ConnectError(
-            "Apache Maven fetches Kafka Connect, and there is no mvn here; install it (Debian: apt "
+            f"Apache Maven fetches {title}, and there is no mvn here; install it (Debian: apt "
             f"install maven), or copy {directory} from a machine that has it"
         )
-    say(f"fetching Kafka Connect and Debezium, {len(jars)} jars, once; they stay in {cache}")
+    say(f"fetching {title}, {len(jars)} jars, once; they stay in {cache}")
     try:
         cache.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(prefix="fetching-", dir=cache) as temporary:
             fetched = Path(temporary, "jars")
             _fetch(maven, jars, fetched, environment)
             check_jars(jars, fetched)
-            _put_in_place(fetched, directory)
+            put_in_place(fetched, directory)
     except OSError as error:
         raise ConnectError(f"cannot keep the jars of Kafka Connect in {cache}: {error}") from error
     return InstalledJars(directory)
@@ -189,7 +194,8 @@ def _complaint(output: str) -> str:
     return said[0].strip() or "it does not say why"
 
 
-def _put_in_place(fetched: Path, directory: Path) -> None:
+def put_in_place(fetched: Path, directory: Path) -> None:
+    """Give a complete directory its final name, unless another process has done so."""
     try:
         os.rename(fetched, directory)  # noqa: PTH104 -- an error means that another start was first
     except OSError:

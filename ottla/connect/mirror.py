@@ -10,12 +10,27 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from ottla.connect.errors import ConnectError
+from ottla.connect.plugin import PACKAGE
+from ottla.connect.secrets import redact
 from ottla.connect.worker import KAFKA_VARIABLE
 
 SCHEME: Final = "kafka://"
 
 _PACKAGE: Final = "org.apache.kafka.connect.mirror"
 _BYTES: Final = "org.apache.kafka.connect.converters.ByteArrayConverter"
+
+CLASS: Final = f"{PACKAGE}.MirrorSource"
+"""MirrorMaker's connector for records, which writes to a copy only once that has its settings."""
+
+_NOT_COPIED: Final = (
+    # MirrorMaker's own list: these are about a cluster's brokers, or would change timestamps.
+    r"(leader|follower)\.replication\.throttled\.replicas",
+    r"message\.timestamp\.(type|difference\.max\.ms)",
+    r"unclean\.leader\.election\.enable",
+    r"min\.insync\.replicas",
+    # These have no effect here, and some of them promise one: they are reported as differences.
+    r"(confluent|redpanda)\..*",
+)
 
 _DEFAULTS: Final[Mapping[str, str]] = {
     "target.cluster.alias": "ottla",
@@ -29,7 +44,8 @@ _DEFAULTS: Final[Mapping[str, str]] = {
     "header.converter": _BYTES,
 }
 _RECORDS: Final[Mapping[str, str]] = {
-    "connector.class": f"{_PACKAGE}.MirrorSourceConnector",
+    "connector.class": CLASS,
+    "config.properties.exclude": ",".join(_NOT_COPIED),
     "tasks.max": "4",
     "replication.factor": "-1",
     "exactly.once.support": "required",
@@ -54,6 +70,11 @@ def is_kafka(address: str) -> bool:
     return address.startswith(SCHEME)
 
 
+def copies_records(config: Mapping[str, str]) -> bool:
+    """Whether these are the settings of a connector that copies another cluster's topics."""
+    return config.get("connector.class") in {CLASS, f"{_PACKAGE}.MirrorSourceConnector"}
+
+
 def connector_config(
     address: str, *, topics: Sequence[str] = (), groups: Sequence[str] = ()
 ) -> dict[str, str]:
@@ -64,8 +85,9 @@ def connector_config(
     servers = address.removeprefix(SCHEME).strip("/")
     if not servers or "@" in servers or "/" in servers:
         raise ConnectError(
-            f"{address!r} is no address of a cluster: kafka://HOST:PORT, or several with commas; "
-            "a user and a password are settings, such as --set source.cluster.sasl.jaas.config=..."
+            f"{redact(address)!r} is not the address of a cluster: kafka://HOST:PORT, or several "
+            "with commas; a user and a password are settings, such as "
+            "--set source.cluster.sasl.jaas.config=..."
         )
     if bool(topics) == bool(groups):
         raise ConnectError(

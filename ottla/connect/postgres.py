@@ -2,18 +2,23 @@
 
 The tables become topics ``NAME.SCHEMA.TABLE``: a record for each row and each change, the primary
 key as key, the row as JSON, nothing for a deleted row. So a compacted topic is a copy of the table.
+Ottla's plugin (:mod:`ottla.connect.plugin`) selects, publishes and watches the tables.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 from urllib.parse import SplitResult, parse_qsl, unquote, urlsplit
 
 from ottla.connect.errors import ConnectError
+from ottla.connect.plugin import PACKAGE
+from ottla.model.limits import BATCH_BYTES_MAX, MIB
 
-CLASS: Final = "io.debezium.connector.postgresql.PostgresConnector"
+CLASS: Final = f"{PACKAGE}.PostgresSource"
+DEBEZIUM_CLASS: Final = "io.debezium.connector.postgresql.PostgresConnector"
+_JSON: Final = "org.apache.kafka.connect.json.JsonConverter"
 SCHEMES: Final = ("postgres", "postgresql")
 PORT_DEFAULT: Final = 5432
 SLOT_CHARACTERS_MAX: Final = 63
@@ -40,7 +45,8 @@ DEFAULTS: Final = (
     Default(
         "publication.autocreate.mode",
         "filtered",
-        "publishes the chosen tables alone; all tables would need a superuser",
+        "publishes only the selected tables that have a key; `disabled` uses a publication "
+        "that you have created",
     ),
     Default(
         "heartbeat.interval.ms",
@@ -68,26 +74,27 @@ DEFAULTS: Final = (
     ),
     Default("topic.creation.default.replication.factor", "-1", "as the cluster does it"),
     Default("topic.creation.default.partitions", "-1", "as the cluster does it"),
+    Default(
+        "topic.creation.default.max.message.bytes",
+        str(BATCH_BYTES_MAX),
+        "a large row must not stop the connector",
+    ),
+    Default("max.queue.size.in.bytes", str(64 * MIB), "large rows must not fill the worker's heap"),
+    Default("snapshot.fetch.size", "256", "the same during the first copy"),
     Default("transforms", "row", "records hold the row, not an envelope around it"),
     Default(
         "transforms.row.type",
         "io.debezium.transforms.ExtractNewRecordState",
         "belongs to `transforms`",
     ),
+    Default("transforms.row.replace.null.with.default", "false", "NULL stays `null`"),
+    Default("value.converter.replace.null.with.default", "false", "the same"),
+    Default("value.converter", _JSON, "a converter's settings count only together with its name"),
+    Default("value.converter.schemas.enable", "false", "a schema is many times as large as a row"),
     Default(
-        "post.processors",
-        "large",
-        "PostgreSQL does not log large values (TOAST) that an update leaves as they are. They are "
-        "read from the table; without this the copy would have "
-        "`__debezium_unavailable_value` there",
-    ),
-    Default(
-        "post.processors.large.type",
-        "io.debezium.processors.reselect.ReselectColumnsPostProcessor",
-        "belongs to `post.processors`",
-    ),
-    Default(
-        "post.processors.large.reselect.null.values", "false", "a null is a value like any other"
+        "event.converting.failure.handling.mode",
+        "fail",
+        "a value that cannot be converted stops the connector instead of becoming `null`",
     ),
     Default(
         "decimal.handling.mode",
@@ -104,6 +111,30 @@ DEFAULTS: Final = (
 def is_postgres(address: str) -> bool:
     """Whether an address is one of PostgreSQL."""
     return urlsplit(address).scheme in SCHEMES
+
+
+def reads_postgres(config: Mapping[str, str]) -> bool:
+    """Whether these are the settings of Debezium for PostgreSQL, with Ottla's plugin or without."""
+    return config.get("connector.class") in {CLASS, DEBEZIUM_CLASS, "PostgresConnector", "Postgres"}
+
+
+def is_from_earlier_version(config: Mapping[str, str]) -> bool:
+    """Whether Ottla 0.2.0 made these settings."""
+    return (
+        config.get("connector.class") == DEBEZIUM_CLASS
+        and config.get("message.prefix.exclude.list") == "ottla"
+    )
+
+
+def warnings_in(offsets: Sequence[Mapping[str, Any]]) -> list[str]:
+    """Return the warnings that the plugin's task has stored among a connector's offsets."""
+    return [
+        text
+        for entry in offsets
+        if entry["partition"] == {"ottla": "tables"}
+        for key, text in sorted(entry["offset"].items())
+        if key.startswith("warning")
+    ]
 
 
 def connector_config(
@@ -160,8 +191,10 @@ def _port(parts: SplitResult, environment: Mapping[str, str]) -> int:
     try:
         return parts.port or int(environment.get("PGPORT") or PORT_DEFAULT)
     except ValueError as error:
+        # The value is not shown: it is the password if that contains a '/' or a '#'.
         raise ConnectError(
-            f"the port of the database is no number from 1 to 65535: {error}"
+            "the port of the database is not a number from 1 to 65535; a password with special "
+            "characters belongs in PGPASSWORD"
         ) from error
 
 

@@ -9,16 +9,21 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
-from collections.abc import Mapping, Sequence
+import sys
+import threading
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Final
+from typing import IO, Final
 
 from ottla.connect.jars import InstalledJars
-from ottla.model.limits import CONNECT_STOP_TIMEOUT_MS
+from ottla.connect.plugin import PACKAGE, plugin_directory
+from ottla.connect.secrets import redact
+from ottla.model.limits import BATCH_BYTES_MAX, CONNECT_STOP_TIMEOUT_MS, REQUEST_BYTES_MAX
 
-HEAP_DEFAULT: Final = "512m"
+HEAP_DEFAULT: Final = "1g"
+"""A record of the largest size is in memory several times."""
 
 KAFKA_VARIABLE: Final = "OTTLA_KAFKA_BOOTSTRAP"
 """In the worker's environment: the addresses of its brokers, for settings of connectors."""
@@ -45,6 +50,9 @@ DEFAULTS: Final[Mapping[str, str]] = {
     "value.converter.schemas.enable": "false",
     # With 16 KiB and one request at a time, large rows wait for a round trip each.
     "producer.batch.size": "1048576",
+    # The topic decides how large a record may be; Java's producer would stop at 1 MiB.
+    "producer.max.request.size": str(BATCH_BYTES_MAX),
+    "producer.buffer.memory": str(REQUEST_BYTES_MAX),
     "producer.linger.ms": "5",
     "producer.max.in.flight.requests.per.connection": "5",
     "producer.compression.type": "zstd",
@@ -101,17 +109,26 @@ class WorkerPlan:
         return f"{self.host}:{self.port}"
 
     def properties(self, jars: InstalledJars) -> dict[str, str]:
-        """Return all settings."""
+        """Return all settings. The user's plugins and REST extensions come beside Ottla's."""
+        lists = {
+            "plugin.path": str(plugin_directory(jars)),
+            "rest.extension.classes": f"{PACKAGE}.Routes",
+        }
+        for key, ours in lists.items():
+            theirs = [each.strip() for each in self.settings.get(key, "").split(",")]
+            # Ottla's plugin includes Debezium.
+            kept = [each for each in theirs if each and Path(each) != jars.plugin_path]
+            lists[key] = ",".join([*kept, ours])
         return {
             **DEFAULTS,
             "bootstrap.servers": self.kafka,
             "listeners": f"http://{self.name}",
             "rest.advertised.host.name": self.host,
             "rest.advertised.port": str(self.port),
-            "plugin.path": str(jars.plugin_path),
             "config.providers.directory.param.allowed.paths": str(self.secrets),
             **_tls(self.certificates),
             **self.settings,
+            **lists,
         }
 
 
@@ -144,13 +161,21 @@ def command(
 class WorkerProcess:
     """The process; it ends when this program does."""
 
-    def __init__(self, command: Sequence[str], *, kafka: str) -> None:
+    def __init__(
+        self, command: Sequence[str], *, kafka: str, secrets: Callable[[], Iterable[str]] = tuple
+    ) -> None:
+        """Start it. Its log goes to standard error, without what ``secrets`` returns."""
         self._process = subprocess.Popen(  # noqa: S603 -- Java, with our own arguments
             ["/bin/sh", "-c", _UNTIL_THE_PIPE_ENDS, "sh", *command],
             stdin=subprocess.PIPE,
+            stderr=subprocess.PIPE,
             env={**os.environ, KAFKA_VARIABLE: kafka},
             process_group=0,  # Ctrl-C is for this program, which then stops the worker
         )
+        self._log = threading.Thread(
+            target=_pass_on, args=(self._process.stderr, secrets), name="worker-log", daemon=True
+        )
+        self._log.start()
 
     def __repr__(self) -> str:
         return f"<WorkerProcess {self.pid}, status {self._process.returncode}>"
@@ -189,6 +214,15 @@ class WorkerProcess:
             with suppress(ProcessLookupError):
                 os.killpg(self.pid, signal.SIGKILL)
             self._process.stdin.close()
+            self._log.join(CONNECT_STOP_TIMEOUT_MS / 1000)
+
+
+def _pass_on(log: IO[bytes], secrets: Callable[[], Iterable[str]]) -> None:
+    with log:
+        for line in log:
+            with suppress(OSError):  # the worker must not block if nobody reads its log
+                sys.stderr.write(redact(line.decode(errors="replace"), secrets()))
+                sys.stderr.flush()
 
 
 def _tls(certificates: Path | None) -> dict[str, str]:

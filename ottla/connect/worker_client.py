@@ -11,6 +11,7 @@ from typing import Any, Final
 from urllib.parse import quote, urlsplit
 
 from ottla.connect.errors import ConnectError, UnknownConnectorError, WorkerAwayError
+from ottla.connect.secrets import redact
 from ottla.connect.tasks import ConnectorStatus, TaskId, read_status
 from ottla.model.limits import (
     CONNECT_ANSWER_BYTES_MAX,
@@ -59,6 +60,39 @@ class WorkerClient:
         """Return the settings of a connector."""
         config: dict[str, str] = self._ask("GET", f"{_path(name)}/config")
         return config
+
+    def password_keys(self, connector_class: str) -> set[str]:
+        """Return the settings that a kind of connector declares to be passwords."""
+        path = f"/connector-plugins/{quote(connector_class, safe='')}/config"
+        _, answer = self._send("GET", path, None)
+        definitions = answer if isinstance(answer, list) else []
+        return {each["name"] for each in definitions if each["type"] == "PASSWORD"}
+
+    def offsets(self, name: str) -> list[dict[str, Any]]:
+        """Return what a connector has stored: each entry has a ``partition`` and an ``offset``."""
+        return list(self._ask("GET", f"{_path(name)}/offsets").get("offsets", []))
+
+    def check_database(self, name: str, config: Mapping[str, str]) -> list[str] | None:
+        """Return why a connector for PostgreSQL must not be started; see :meth:`_findings`."""
+        return self._findings("PUT", f"{_path(name)}/check", dict(config))
+
+    def drop_publication(self, name: str) -> list[str] | None:
+        """Drop a stopped connector's slot and publication; return what is left to do."""
+        return self._findings("DELETE", f"{_path(name)}/publication")
+
+    def differences(self, name: str) -> list[str] | None:
+        """Return how the copies of another cluster's topics differ from them."""
+        return self._findings("GET", f"{_path(name)}/differences")
+
+    def _findings(self, method: str, path: str, document: object = None) -> list[str] | None:
+        """Ask Ottla's plugin; ``None`` if the worker does not have it."""
+        status, answer = self._send(method, f"/ottla{path}", document)
+        if status == http.client.NOT_FOUND:
+            return None
+        if status >= http.client.BAD_REQUEST:
+            message = _in_one_line(str(answer.get("message", "")))
+            raise ConnectError(message or f"Kafka Connect answers {status}")
+        return list(answer.get("findings", []))
 
     def create(self, name: str, config: Mapping[str, str]) -> None:
         """Make a connector; the worker checks its settings first."""
@@ -121,7 +155,9 @@ class WorkerClient:
     def _send(self, method: str, path: str, document: object) -> tuple[int, Any]:
         parts = urlsplit(self.url)
         if parts.scheme not in {"http", "https"} or not parts.hostname:
-            raise ConnectError(f"{self.url!r} is no address of a worker, such as {URL_DEFAULT}")
+            raise ConnectError(
+                f"{redact(self.url)!r} is not the address of a worker, such as {URL_DEFAULT}"
+            )
         kind = (
             http.client.HTTPSConnection if parts.scheme == "https" else http.client.HTTPConnection
         )
@@ -135,8 +171,8 @@ class WorkerClient:
         except (OSError, http.client.HTTPException) as error:
             why = getattr(error, "strerror", None) or error
             raise WorkerAwayError(
-                f"no worker of Kafka Connect answers at {self.url} ({why}); 'ottla connect up' "
-                "starts one, --worker names another"
+                f"no worker of Kafka Connect answers at {redact(self.url)} ({why}); "
+                "'ottla connect up' starts one, --worker names another"
             ) from error
         finally:
             connection.close()
@@ -156,4 +192,4 @@ def _in_one_line(message: str) -> str:
     kept = [line for line in lines if not line.startswith("You can also find the above list")]
     if len(kept) > 1 and kept[0].startswith("Connector configuration is invalid"):
         kept = kept[1:]
-    return "; ".join(kept)
+    return redact("; ".join(kept))

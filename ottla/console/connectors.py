@@ -7,6 +7,7 @@ changes them for those that may alter it.
 from __future__ import annotations
 
 import asyncio
+import os
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Final, TypeVar
@@ -14,8 +15,9 @@ from typing import Final, TypeVar
 from starlette.responses import Response
 
 from ottla.client.admin.admin import Admin
-from ottla.connect import secrets
 from ottla.connect.errors import ConnectError, WorkerAwayError
+from ottla.connect.reports import all_reports, report
+from ottla.connect.secrets import redact, secrets_directory
 from ottla.connect.worker_client import WorkerClient
 from ottla.console.page import Page
 from ottla.model.errors import InvalidRequestError, SecurityDisabledError
@@ -42,13 +44,15 @@ async def connectors_page(page: Page) -> Response:
     """List connectors."""
     await (await page.admin()).describe_quorum()  # needs the same right
     try:
-        statuses = await _asked(page, WorkerClient.statuses)
+        reports = await _asked(
+            page, lambda worker: all_reports(worker, secrets_directory(os.environ))
+        )
     except NoWorkerError:
-        statuses = None
+        reports = None
     return page.render(
         "connectors.html",
-        statuses=statuses,
-        worker=page.clients.connect_worker,
+        reports=reports,
+        worker=redact(page.clients.connect_worker),
         done=page.asked("done"),
     )
 
@@ -57,10 +61,14 @@ async def connector_page(page: Page) -> Response:
     """Show one with its tasks and its settings, without what is secret in them."""
     name = page.path("connector")
     await (await page.admin()).describe_quorum()
-    status = await _asked(page, lambda worker: worker.status(name))
-    config = secrets.hide(await _asked(page, lambda worker: worker.config(name)))
+    folder = secrets_directory(os.environ)
+    found = await _asked(page, lambda worker: report(worker, worker.status(name), folder))
     return page.render(
-        "connector.html", connector=status, config=sorted(config.items()), done=page.asked("done")
+        "connector.html",
+        connector=found.status,
+        warnings=found.warnings,
+        config=sorted(found.config.items()),
+        done=page.asked("done"),
     )
 
 

@@ -41,7 +41,7 @@ def test_removed_connector_leaves_neither_slot_nor_offsets_nor_password(worker, 
     assert connect("remove", "shop") == 0
 
     assert worker.configs == {}
-    assert worker.offsets_forgotten == ["shop"]
+    assert worker.offsets_forgotten == worker.publications_dropped == ["shop"]
     assert list((tmp_path / "ottla/connect/secrets").iterdir()) == []
 
 
@@ -52,6 +52,78 @@ def test_existing_connector_is_changed_only_with_replace(worker, capsys):
     assert "--replace" in capsys.readouterr().err
     assert connect("add", "shop", "--from", ADDRESS, "--table", "users", "--replace") == 0
     assert worker.configs["shop"]["table.include.list"] == "public.users"
+
+
+def secrets_in(folder):
+    return [file.read_text() for file in folder.glob("ottla/connect/secrets/*/*")]
+
+
+def test_database_that_fails_the_check_gets_no_connector(worker, tmp_path, capsys):
+    worker.findings["check"] = ["wal_level is replica", "table public.a has no primary key"]
+
+    assert connect("add", "shop", "--from", "postgres://ann:geheim@127.0.0.1/store") == 1
+    assert "replica; table public.a has no primary key; nothing" in capsys.readouterr().err
+    assert (worker.configs, secrets_in(tmp_path)) == ({}, [])
+
+
+@pytest.mark.parametrize(("invalid", "kept"), [("", "second"), ("no such user", "first")])
+def test_replace_keeps_only_the_password_in_use(worker, tmp_path, invalid, kept):
+    connect("add", "shop", "--from", "postgres://ann:first@127.0.0.1/store")
+    worker.invalid = invalid
+
+    connect("add", "shop", "--from", "postgres://ann:second@127.0.0.1/store", "--replace")
+
+    assert (secrets_in(tmp_path), worker.states["shop"]) == ([kept], "RUNNING")
+
+
+def test_replace_does_not_report_the_old_failure(worker):
+    connect("add", "shop", "--from", ADDRESS)
+    worker.fail("shop", "a.B: record too large")
+
+    assert connect("add", "shop", "--from", ADDRESS, "--replace") == 0
+
+
+def test_replace_leaves_a_paused_connector_paused(worker):
+    connect("add", "shop", "--from", ADDRESS)
+    connect("pause", "shop")
+
+    assert connect("add", "shop", "--from", ADDRESS, "--replace") == 0
+    assert worker.states["shop"] == "PAUSED"
+
+
+def test_worker_without_the_plugin_leaves_the_publication_to_the_user(worker, capsys):
+    connect("add", "shop", "--from", ADDRESS)
+    worker.has_plugin = False
+
+    assert connect("remove", "shop") == 0
+    assert "DROP PUBLICATION IF EXISTS ottla_shop;" in capsys.readouterr().err
+
+
+def test_list_shows_how_copies_differ(worker, capsys):
+    connect("add", "shop", "--from", ADDRESS)
+    connect("add", "copy", "--from", "kafka://127.0.0.1:1", "--topic", "a")
+    worker.findings["differences"] = ["topic a differs"]
+    worker.offsets = [
+        {"partition": {"ottla": "tables"}, "offset": {"warning a": "truncated", "shape a": "1"}}
+    ]
+    capsys.readouterr()
+
+    connect("list")
+
+    why = [line.rpartition("\t")[2] for line in capsys.readouterr().out.splitlines()]
+    assert why == ["warning: topic a differs", "warning: truncated"]
+
+
+@pytest.mark.parametrize("command", [["list"], ["list", "--json"], ["describe", "shop"]])
+def test_failure_does_not_show_a_secret_that_its_trace_has(worker, capsys, command):
+    connect("add", "shop", "--from", ADDRESS, "--set", "pin=geheim")
+    worker.fail("shop", "a.B: geheim is wrong for amqp://ann:other@mq")
+
+    connect(*command)
+
+    shown = capsys.readouterr().out
+    assert "[hidden] is wrong for amqp://ann:[hidden]@mq" in shown
+    assert "geheim" not in shown + str(worker.configs)
 
 
 def test_invalid_setting_is_told_in_one_line(worker, capsys):

@@ -17,6 +17,11 @@ class FakeWorker:
         self.traces = {}
         self.offsets_forgotten = []
         self.invalid = ""
+        self.has_plugin = True
+        self.findings = {}
+        """What Ottla's plugin responds, by the last part of the path."""
+        self.publications_dropped = []
+        self.offsets = []
         self.busy = 0
         """So many requests are refused, because workers divide their tasks."""
         self._lock = threading.Lock()
@@ -47,13 +52,21 @@ class FakeWorker:
                 return 409, {"message": "Cannot complete request momentarily due to rebalance"}
             return self._answer(method, path, document)
 
-    def _answer(self, method, path, document):  # noqa: C901, PLR0911 -- a table
+    def _answer(self, method, path, document):  # noqa: C901, PLR0911, PLR0912 -- a table
         if path == "/health":
             return 200, {"status": "healthy"}
         if path == "/connectors?expand=status":
             return 200, {name: {"status": self._status(name)} for name in self.configs}
         if (method, path) == ("POST", "/connectors"):
             return self._put(document["name"], document["config"], 201)
+        if path.startswith("/connector-plugins/"):
+            return 200, [{"name": "pin", "type": "PASSWORD"}, {"name": "user", "type": "STRING"}]
+        if path.startswith("/ottla/") and self.has_plugin:
+            *_, name, route = path.split("/")
+            if method == "DELETE":
+                assert self.states[name] == "STOPPED"
+                self.publications_dropped.append(name)
+            return 200, {"findings": self.findings.get(route, [])}
         name, _, rest = path.removeprefix("/connectors/").partition("/")
         if (method, rest) == ("PUT", "config"):
             return self._put(name, document, 200)
@@ -67,10 +80,14 @@ class FakeWorker:
             case "PUT", "pause" | "resume" | "stop":
                 state = {"pause": "PAUSED", "resume": "RUNNING", "stop": "STOPPED"}[rest]
                 self.states[name] = state
+                if rest == "stop":
+                    self.traces.pop(name, None)
                 return 202, None
             case "POST", _ if re.fullmatch(r"(tasks/0/)?restart(\?includeTasks=true)?", rest):
                 self.traces.pop(name, None)
                 return 204, None
+            case "GET", "offsets":
+                return 200, {"offsets": self.offsets}
             case "DELETE", "offsets":
                 self.offsets_forgotten.append(name)
                 return 200, {"message": "reset"}

@@ -17,7 +17,7 @@ def test_records_and_offsets_are_copied_by_connectors_that_share_what_they_remem
 
 @pytest.mark.parametrize("address", ["kafka://", "kafka://ann:secret@a:9092", "kafka://a:9092/b"])
 def test_what_cannot_be_an_address_is_refused(address):
-    with pytest.raises(ConnectError, match="no address of a cluster"):
+    with pytest.raises(ConnectError, match="not the address of a cluster"):
         connector_config(address, topics=["orders"])
 
 

@@ -18,7 +18,8 @@ from pathlib import Path
 
 import pytest
 
-from ottla.connect.jars import LOCK
+from ottla.connect.jars import LOCK, InstalledJars
+from ottla.connect.plugin import plugin_directory
 from ottla.testing.broker_process import free_port
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
@@ -37,7 +38,9 @@ def up(tmp_path: Path) -> Iterator[subprocess.Popen[str]]:
     java.write_text(JAVA)
     java.chmod(0o755)
     jars = hashlib.sha256(LOCK.read_bytes()).hexdigest()[:16]
-    (tmp_path / "cache" / "ottla" / "connect" / jars).mkdir(parents=True)
+    installed = InstalledJars(tmp_path / "cache" / "ottla" / "connect" / jars)
+    installed.directory.mkdir(parents=True)
+    plugin_directory(installed).mkdir()
     directories = {
         "JAVA_HOME": str(tmp_path / "java"),
         "XDG_CACHE_HOME": str(tmp_path / "cache"),

@@ -199,7 +199,7 @@ def add(
 @_json_option
 @_worker_option
 def list_(*, as_json: bool, worker: str) -> None:
-    """List connectors: state, tasks, and why one failed."""
+    """List connectors: state, tasks, why one failed, how a copy differs from its source."""
     from ottla.cli.connect import run as work  # noqa: PLC0415 -- only what the command needs
 
     work.list_(worker, as_json=as_json)
@@ -251,11 +251,11 @@ def restart(name: str, *, worker: str) -> None:
 @click.option(
     "--keep-slot",
     is_flag=True,
-    help="Leave the replication slot, and with it PostgreSQL's log, as they are.",
+    help="Keep the replication slot and the publication; PostgreSQL then keeps its log.",
 )
 @_worker_option
 def remove(name: str, *, keep_slot: bool, worker: str) -> None:
-    """Remove a connector, and its replication slot from the database. Topics stay."""
+    """Remove a connector, with its replication slot, publication and secrets. Topics stay."""
     from ottla.cli.connect import run as work  # noqa: PLC0415 -- only what the command needs
 
     work.remove(worker, name, keep_slot=keep_slot)

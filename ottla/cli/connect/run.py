@@ -7,14 +7,16 @@ import os
 import re
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Final
 
-from ottla.cli.connect.up import secrets_directory
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_facts, print_json, print_table, say
 from ottla.connect import mirror, postgres, secrets
-from ottla.connect.errors import ConnectError, UnknownConnectorError
+from ottla.connect.errors import ConnectError, UnknownConnectorError, WorkerAwayError
+from ottla.connect.plugin import PACKAGE
+from ottla.connect.reports import Report, all_reports, report
+from ottla.connect.secrets import secrets_directory
 from ottla.connect.tasks import FAILED, RUNNING, ConnectorStatus, Task
 from ottla.connect.worker_client import WorkerClient
 
@@ -28,11 +30,13 @@ _IS_RESTARTED: Final = "it is restarted by itself, after some seconds at first, 
 
 
 @contextmanager
-def _explained() -> Iterator[None]:
+def _explained(known: Sequence[str] = ()) -> Iterator[None]:
+    """Turn a :exc:`ConnectError` into a message without secrets, of which ``known`` has more."""
     try:
         yield
     except ConnectError as error:
-        raise CommandError(str(error)) from error
+        stored = secrets.stored_values(secrets_directory(os.environ))
+        raise CommandError(secrets.redact(str(error), [*known, *stored])) from error
 
 
 def config_of(
@@ -67,7 +71,7 @@ def read_config(text: str) -> dict[str, str]:
         try:
             document = json.loads(text)
         except ValueError as error:
-            raise CommandError(f"the file of --config is no JSON: {error}") from error
+            raise CommandError(f"the --config file is not valid JSON: {error}") from error
         document = document.get("config", document)
         if not isinstance(document, dict):
             raise CommandError("the file of --config has no settings in 'config'")
@@ -77,10 +81,10 @@ def read_config(text: str) -> dict[str, str]:
             if key != "name"
         }
     lines = [line.strip() for line in text.splitlines()]
+    for number, line in enumerate(lines, 1):
+        if line and line[0] not in "#!" and "=" not in line:  # not shown: it may be a secret
+            raise CommandError(f"line {number} of the --config file has no '='; use KEY=VALUE")
     pairs = [line.partition("=") for line in lines if line and line[0] not in "#!"]
-    for key, equals, _ in pairs:
-        if not equals:
-            raise CommandError(f"the file of --config has a line without '=': {key!r}")
     return {key.strip(): value.strip() for key, _, value in pairs if key.strip() != "name"}
 
 
@@ -92,59 +96,122 @@ def add(url: str, name: str, config: Mapping[str, str], *, replace: bool) -> Non
         )
     client = WorkerClient(url)
     folder = secrets_directory(os.environ)
-    if not client.is_here and any(secrets.is_secret(*pair) for pair in config.items()):
-        raise CommandError(
-            f"a password would be readable for all who reach {url}, which is another machine; run "
-            "this command there"
-        )
     with _explained():
-        if not replace:
-            _refuse_existing(client, name)
-        put_away = secrets.put_away(name, config, folder)
+        _refuse_remote_secrets(client, secrets.values_in(config))
+        declared = client.password_keys(config.get("connector.class", ""))
+    known = secrets.values_in(config, declared)
+    with _explained(known):
+        _refuse_remote_secrets(client, known)
+        before = _status_if_any(client, name)
+        if before is not None and not replace:
+            raise ConnectError(
+                f"there is a connector {name} already; --replace changes it, 'ottla connect remove "
+                f"{name}' removes it"
+            )
+        running_with = {} if before is None else client.config(name)
+        put_away = secrets.put_away(name, config, folder, declared)
         try:
-            (client.configure if replace else client.create)(name, put_away)
+            _check_database(client, name, put_away)
+            _submit(client, name, put_away, before)
+        except WorkerAwayError:
+            raise  # the worker may have taken the new settings, so both sets of secrets stay
         except ConnectError:
-            if not replace:
-                secrets.remove(name, folder)
+            secrets.keep_only(name, running_with, folder)
             raise
-        status = _wait_started(client, name)
+        status = _wait(client, name, lambda now: now.state in {RUNNING, FAILED, _resting(before)})
+        secrets.keep_only(name, put_away, folder)
+        added = report(client, status, folder)
     if status.state == FAILED:
-        raise CommandError(f"{name} was added, and failed: {status.reason}; {_IS_RESTARTED}")
+        raise CommandError(f"{name} was added, and failed: {added.status.reason}; {_IS_RESTARTED}")
     prefix = config.get("topic.prefix")
     topics = f"; its topics begin with '{prefix}.'" if prefix else ""
     print(f"{name} is {status.state.lower()}{topics}")
+    for warning in added.warnings:
+        say(f"warning: {warning}")
+
+
+def _refuse_remote_secrets(client: WorkerClient, values: Sequence[str]) -> None:
+    if values and not client.is_here:
+        raise ConnectError(
+            f"a password would be readable for all who reach {client.url}, which is another "
+            "machine; run this command there"
+        )
+
+
+def _check_database(client: WorkerClient, name: str, config: Mapping[str, str]) -> None:
+    if postgres.reads_postgres(config) and (problems := client.check_database(name, config)):
+        raise ConnectError(f"{'; '.join(problems)}; nothing was changed")
+
+
+def _submit(
+    client: WorkerClient, name: str, config: Mapping[str, str], before: ConnectorStatus | None
+) -> None:
+    """Create or change a connector; afterwards its status is that of the new settings."""
+    try:
+        if before is None:
+            client.create(name, config)
+            return
+        # A task keeps its status until its successor reports, and does not get one at all if
+        # the settings are the same.
+        _stop(client, name)
+        try:
+            client.configure(name, config)
+            time.sleep(_LOOK_EVERY_S)  # or the worker logs that the next request overtook this one
+        finally:
+            if _resting(before) == "PAUSED":
+                client.pause_connector(name)
+            elif _resting(before) is None:
+                client.resume(name)
+    except ConnectError as error:
+        if f"name matches {PACKAGE}." not in str(error):
+            raise
+        raise ConnectError(
+            f"the worker at {client.url} lacks Ottla's plugin, which checks the source; start the "
+            "worker with this version's 'ottla connect up'"
+        ) from error
+
+
+def _resting(status: ConnectorStatus | None) -> str | None:
+    """Return the state of a connector that the user has paused or stopped."""
+    state = None if status is None else status.connector.state
+    return state if state in {"PAUSED", "STOPPED"} else None
 
 
 def list_(url: str, *, as_json: bool) -> None:
     """List connectors."""
     with _explained():
-        statuses = WorkerClient(url).statuses()
+        reports = all_reports(WorkerClient(url), secrets_directory(os.environ))
     if as_json:
-        print_json([_as_document(each) for each in statuses])
+        print_json([_as_document(each) for each in reports])
         return
-    print_table(
-        ("connector", "kind", "state", "tasks", "why"),
-        [
-            (each.name, each.kind, each.state.lower(), len(each.tasks), each.reason)
-            for each in statuses
-        ],
-    )
+    rows = []
+    for each in reports:
+        status = each.status
+        why = [status.reason, *(f"warning: {warning}" for warning in each.warnings)]
+        state = status.state.lower()
+        rows.append(
+            (status.name, status.kind, state, len(status.tasks), "; ".join(filter(None, why)))
+        )
+    print_table(("connector", "kind", "state", "tasks", "why"), rows)
 
 
 def describe(url: str, name: str, *, as_json: bool) -> None:
     """Describe a connector."""
     with _explained():
         client = WorkerClient(url)
-        status, config = client.status(name), secrets.hide(client.config(name))
+        found = report(client, client.status(name), secrets_directory(os.environ))
     if as_json:
-        print_json({**_as_document(status), "config": config})
+        print_json({**_as_document(found), "config": found.config})
         return
+    status = found.status
     facts: dict[str, object] = {"connector": name, "state": status.state.lower()}
     if status.state == FAILED:
         facts["why"] = f"{status.reason}; {_IS_RESTARTED}"
+    for number, warning in enumerate(found.warnings, 1):
+        facts[f"warning {number}"] = warning
     for task in status.tasks:
         facts[f"task {task.id.number}"] = f"{task.state.lower()} at {task.worker}"
-    settings = {key: value for key, value in sorted(config.items()) if key != "name"}
+    settings = {key: value for key, value in sorted(found.config.items()) if key != "name"}
     print_facts({**facts, **settings})
 
 
@@ -178,56 +245,55 @@ def remove(url: str, name: str, *, keep_slot: bool) -> None:
     client = WorkerClient(url)
     with _explained():
         config = client.config(name)
-        slot = config.get("slot.name", "debezium") if _is_postgres(config) else None
-        dropped = slot is not None and not keep_slot and _drops_slot(client, name, config)
         _stop(client, name)
+        left: list[str] = []
         if not keep_slot:
+            if postgres.reads_postgres(config):
+                left = _clean_database(client, name, config)
             client.forget_offsets(name)
         client.delete(name)
+    folder = secrets_directory(os.environ)
+    known = [*secrets.values_in(config), *secrets.stored_values(folder)]
     if client.is_here:
-        secrets.remove(name, secrets_directory(os.environ))
+        secrets.remove(name, folder)
     print(f"{name} is removed; its topics stay")
-    if slot is not None and not dropped and not keep_slot:
-        say(
-            f"its replication slot may still be there, and PostgreSQL keeps its log for it; in the "
-            f"database: select pg_drop_replication_slot('{slot}');"
-        )
+    for sentence in left:
+        say(secrets.redact(sentence, known))
 
 
-def _is_postgres(config: Mapping[str, str]) -> bool:
-    return config.get("connector.class") in {postgres.CLASS, "PostgresConnector", "Postgres"}
-
-
-def _drops_slot(client: WorkerClient, name: str, config: Mapping[str, str]) -> bool:
-    """Have the task drop its replication slot when it ends; return whether it will.
-
-    Only the task knows how to reach the database, and only if it runs.
-    """
-    _stop(client, name)  # so that the task which runs afterwards is one that knows
-    client.configure(name, {**config, "slot.drop.on.stop": "true"})
-    client.resume(name)
-    return _wait_started(client, name).state == RUNNING
-
-
-def _refuse_existing(client: WorkerClient, name: str) -> None:
+def _clean_database(client: WorkerClient, name: str, config: Mapping[str, str]) -> list[str]:
+    """Drop the slot and the publication of a stopped connector; return what is left to do."""
+    failure = ""
     try:
-        client.status(name)
-    except UnknownConnectorError:
-        return
-    raise ConnectError(
-        f"there is a connector {name} already; --replace changes it, 'ottla connect remove {name}' "
-        "removes it"
+        if (left := client.drop_publication(name)) is not None:
+            return left
+        # A worker without Ottla's plugin: Debezium's task can drop the slot, but only if it runs.
+        client.configure(name, {**config, "slot.drop.on.stop": "true"})
+        client.resume(name)
+        _wait(client, name, lambda status: status.state in {RUNNING, FAILED})
+        _stop(client, name)
+    except WorkerAwayError:
+        raise
+    except ConnectError as error:
+        failure = f"cannot clean up the database ({error}); "
+    slot = config.get("slot.name", "debezium")
+    publication = config.get("publication.name", "dbz_publication")
+    statements = (
+        "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots "  # noqa: S608 -- only shown
+        f"WHERE slot_name = '{slot}'; DROP PUBLICATION IF EXISTS {publication};"
     )
+    return [f"{failure}its publication and replication slot may still exist; run: {statements}"]
+
+
+def _status_if_any(client: WorkerClient, name: str) -> ConnectorStatus | None:
+    with suppress(UnknownConnectorError):
+        return client.status(name)
+    return None
 
 
 def _stop(client: WorkerClient, name: str) -> None:
     client.stop(name)
     _wait(client, name, lambda status: not status.tasks and status.state == "STOPPED")
-
-
-def _wait_started(client: WorkerClient, name: str) -> ConnectorStatus:
-    """Return how a connector is as soon as its tasks run or one has failed."""
-    return _wait(client, name, lambda status: status.state in {RUNNING, FAILED})
 
 
 def _wait(
@@ -248,12 +314,14 @@ def _wait(
         time.sleep(_LOOK_EVERY_S)
 
 
-def _as_document(status: ConnectorStatus) -> dict[str, object]:
+def _as_document(found: Report) -> dict[str, object]:
+    status = found.status
     return {
         "name": status.name,
         "kind": status.kind,
         "state": status.state,
         "reason": status.reason,
+        "warnings": list(found.warnings),
         "tasks": [_task_document(task) for task in status.tasks],
     }
 

@@ -16,12 +16,12 @@ from typing import Final
 
 from ottla.cli.failure import INTERRUPTED, CommandError
 from ottla.cli.output import print_json, say
-from ottla.config.sources import default_data_directory
 from ottla.connect.errors import ConnectError
 from ottla.connect.jars import cache_directory, install_jars
 from ottla.connect.java import find_java
+from ottla.connect.plugin import build_plugin
 from ottla.connect.restarts import Failure, Restarts
-from ottla.connect.secrets import make_folder
+from ottla.connect.secrets import make_folder, redact, secrets_directory, stored_values, values_in
 from ottla.connect.worker import WorkerPlan, WorkerProcess, command, write_properties
 from ottla.connect.worker_client import WorkerClient
 from ottla.model.limits import CONNECT_START_TIMEOUT_MS
@@ -46,11 +46,6 @@ class Wanted:
     log_level: str
 
 
-def secrets_directory(environment: Mapping[str, str]) -> Path:
-    """Return where passwords of connectors are."""
-    return default_data_directory(environment).absolute() / "connect" / "secrets"
-
-
 def run(wanted: Wanted, *, as_json: bool) -> int:
     """Run a worker until stopped; return the exit status.
 
@@ -62,6 +57,7 @@ def run(wanted: Wanted, *, as_json: bool) -> int:
         _check_port(wanted.host, wanted.port)
         make_folder(secrets_directory(os.environ))  # a worker does not start without
         jars = install_jars(cache_directory(os.environ), os.environ, say=say)
+        build_plugin(java, jars, os.environ, say=say)
     except ConnectError as error:
         raise CommandError(str(error)) from error
     plan = WorkerPlan(
@@ -108,9 +104,12 @@ class _Keeper:
                     self._worker.stop()
         return INTERRUPTED if self._stop_signals > 1 else 0
 
+    def _secrets(self) -> list[str]:
+        return [*stored_values(self._plan.secrets), *values_in(self._plan.settings)]
+
     def _start(self) -> None:
         """Start the worker and wait until it answers, or until stopped."""
-        self._worker = WorkerProcess(self._command, kafka=self._plan.kafka)
+        self._worker = WorkerProcess(self._command, kafka=self._plan.kafka, secrets=self._secrets)
         deadline_s = time.monotonic() + CONNECT_START_TIMEOUT_MS / 1000
         while not self._stopping.wait(_LOOK_EVERY_S / 4):
             if (status := self._worker.poll()) is not None:
@@ -156,8 +155,9 @@ class _Keeper:
             for effect in self._restarts.step(tasks, time.monotonic_ns() // 1_000_000):
                 match effect:
                     case Failure(task, restart_in_ms):
+                        reason = redact(task.reason, self._secrets())
                         say(
-                            f"{task.id.connector} failed: {task.reason}; it is restarted in "
+                            f"{task.id.connector} failed: {reason}; it is restarted in "
                             f"{restart_in_ms / 1000:g} s"
                         )
                     case restart:

@@ -1,0 +1,177 @@
+package ottla.connect;
+
+import io.debezium.connector.postgresql.PostgresConnectorTask;
+import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.stream.Collectors;
+import org.apache.kafka.clients.producer.RecordMetadata;
+import org.apache.kafka.connect.data.Schema;
+import org.apache.kafka.connect.data.Struct;
+import org.apache.kafka.connect.errors.ConnectException;
+import org.apache.kafka.connect.source.SourceRecord;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/** Publishes the tables that can be copied, runs Debezium on them, and watches them. */
+public final class PostgresTask extends WrappingTask {
+    private static final Logger LOG = LoggerFactory.getLogger(PostgresTask.class);
+    /** Writes to a table that has lost its primary key fail for up to this long. */
+    private static final long LOOK_EVERY_NS = 2_000_000_000L;
+    /** On a large catalog, the pause is at least this multiple of the time that a look took. */
+    private static final int PAUSE_FACTOR = 50;
+
+    private final Rows rows = new Rows(this::database);
+    private Map<String, String> config;
+    private Database database;
+    private TableWatch watch;
+    private Set<String> copied;
+    private boolean reportsTruncate;
+    private long nextLookNs = System.nanoTime();
+
+    public PostgresTask() {
+        super(new PostgresConnectorTask());
+    }
+
+    @Override
+    public void start(Map<String, String> config) {
+        this.config = config;
+        reportsTruncate = !config.containsKey("skipped.operations");
+        watch = new TableWatch(config, context.offsetStorageReader().offset(TableWatch.PARTITION));
+        List<Table> tables;
+        try {
+            tables = Selection.of(Table.readAll(database(), config), config).tables();
+            if (tables.isEmpty()) {
+                throw new ConnectException(String.join("; ", Publication.problems(config, false)));
+            }
+            if (Publication.isManaged(config)) {
+                publish(tables);
+            }
+        } catch (SQLException error) {
+            throw new ConnectException("cannot prepare the database: " + error.getMessage());
+        }
+        copied = tables.stream().map(Table::fullName).collect(Collectors.toSet());
+        super.start(forDebezium(tables));
+    }
+
+    private void publish(List<Table> tables) throws SQLException {
+        Map<String, Object> offset =
+            context.offsetStorageReader().offset(Map.of("server", config.get("topic.prefix")));
+        if (offset != null && config.getOrDefault("snapshot.mode", "initial").equals("initial")) {
+            watch.joining(database(), tables.stream().filter(table -> !table.isPublished()).toList());
+        }
+        Publication.publish(database(), config, tables);
+    }
+
+    private Map<String, String> forDebezium(List<Table> tables) {
+        Map<String, String> settings = new HashMap<>(config);
+        settings.keySet().removeAll(Selection.SETTINGS);
+        settings.put("table.include.list", Selection.includeList(tables));
+        if (Publication.isManaged(config)) {
+            settings.put(Publication.MODE, "disabled");
+        }
+        settings.putIfAbsent("skipped.operations", "none");
+        settings.put("include.unknown.datatypes", "true");
+        settings.put("unavailable.value.placeholder", ExactTypes.UNAVAILABLE);
+        settings.put("driver.binaryTransfer", "false");
+        settings.merge("converters", "ottla", (own, ours) -> own + "," + ours);
+        settings.put("ottla.type", ExactTypes.class.getName());
+        ExactTypes.MODES.keySet().forEach(key -> settings.put("ottla." + key, config.getOrDefault(key, "")));
+        if (!"base64".equals(config.get("binary.handling.mode")) && !config.containsKey("post.processors")) {
+            // Rows reads large values only in the forms of ExactTypes.
+            settings.put("post.processors", "large");
+            settings.put("post.processors.large.type", "io.debezium.processors.reselect.ReselectColumnsPostProcessor");
+            settings.put("post.processors.large.reselect.null.values", "false");
+        }
+        return settings;
+    }
+
+    @Override
+    public List<SourceRecord> poll() throws InterruptedException {
+        List<SourceRecord> polled = super.poll();
+        List<SourceRecord> records = new ArrayList<>();
+        for (SourceRecord record : polled == null ? List.<SourceRecord>of() : polled) {
+            SourceRecord completed = completed(record);
+            if (completed != null) {
+                records.add(completed);
+            }
+        }
+        if (System.nanoTime() - nextLookNs >= 0) {
+            look();
+        }
+        Map<String, String> state = watch.takeChanged();
+        if (state != null) {
+            // Offsets are stored only with a record; nobody reads the heartbeats.
+            String topic = config.getOrDefault("topic.heartbeat.prefix", "__debezium-heartbeat")
+                + "." + config.get("topic.prefix");
+            records.add(new SourceRecord(TableWatch.PARTITION, state, topic,
+                Schema.STRING_SCHEMA, "tables", Schema.STRING_SCHEMA, "changed"));
+        }
+        return records;
+    }
+
+    private SourceRecord completed(SourceRecord record) {
+        if (!(record.value() instanceof Struct event) || event.schema().field("after") == null) {
+            return record;
+        }
+        if ("t".equals(event.get("op"))) {
+            Struct source = event.getStruct("source");
+            watch.truncated(source.getString("schema") + "." + source.getString("table"));
+            return reportsTruncate ? null : record;
+        }
+        try {
+            try {
+                return rows.completed(record, event);
+            } catch (SQLException onOldConnection) {
+                disconnect();
+                return rows.completed(record, event);
+            }
+        } catch (SQLException error) {
+            throw new ConnectException("cannot read a large value for " + record.topic() + ": " + error.getMessage());
+        }
+    }
+
+    private void look() {
+        long beganNs = System.nanoTime();
+        long pauseNs = LOOK_EVERY_NS;
+        try {
+            watch.look(database(), copied);
+            pauseNs = Math.max(pauseNs, Math.min(PAUSE_FACTOR * (System.nanoTime() - beganNs), 30 * pauseNs));
+        } catch (SQLException error) {
+            LOG.warn("cannot check the tables of {}: {}", config.get("name"), error.getMessage());
+            watch.failed(error.getMessage());
+            disconnect();
+        }
+        nextLookNs = System.nanoTime() + pauseNs;
+    }
+
+    @Override
+    public void commitRecord(SourceRecord record, RecordMetadata metadata) throws InterruptedException {
+        if (!TableWatch.PARTITION.equals(record.sourcePartition())) {
+            super.commitRecord(record, metadata);
+        }
+    }
+
+    @Override
+    public void stop() {
+        disconnect();
+        super.stop();
+    }
+
+    private synchronized Database database() throws SQLException {
+        if (database == null) {
+            database = new Database(config);
+        }
+        return database;
+    }
+
+    private synchronized void disconnect() {
+        if (database != null) {
+            database.close();
+            database = null;
+        }
+    }
+}

@@ -1,0 +1,118 @@
+package ottla.connect;
+
+import jakarta.inject.Singleton;
+import jakarta.ws.rs.Consumes;
+import jakarta.ws.rs.DELETE;
+import jakarta.ws.rs.GET;
+import jakarta.ws.rs.PUT;
+import jakarta.ws.rs.Path;
+import jakarta.ws.rs.PathParam;
+import jakarta.ws.rs.Produces;
+import jakarta.ws.rs.container.ContainerRequestContext;
+import jakarta.ws.rs.container.ContainerRequestFilter;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import org.apache.kafka.common.KafkaException;
+import org.apache.kafka.common.config.AbstractConfig;
+import org.apache.kafka.common.config.ConfigDef;
+import org.apache.kafka.connect.health.ConnectClusterState;
+import org.apache.kafka.connect.rest.ConnectRestExtension;
+import org.apache.kafka.connect.rest.ConnectRestExtensionContext;
+
+/**
+ * Adds Ottla's routes to the worker's REST interface.
+ *
+ * <p>The worker does this work because it has the connector's drivers, secrets and network. Each
+ * response is {@code {"findings": [SENTENCE, ...]}}.
+ */
+public final class Routes implements ConnectRestExtension {
+    private final Map<String, Object> providers = new HashMap<>();
+
+    @Override
+    public void configure(Map<String, ?> worker) {
+        worker.forEach((key, value) -> {
+            if (key.startsWith("config.providers.")) {
+                providers.put(key, value);
+            }
+            // The worker passes on the settings of its providers, but not their list.
+            if (key.matches("config\\.providers\\.[^.]+\\.class")) {
+                providers.merge("config.providers", key.split("\\.")[2], (one, other) -> one + "," + other);
+            }
+        });
+    }
+
+    @Override
+    public void register(ConnectRestExtensionContext context) {
+        context.configurable().register(new Resource(context.clusterState(), providers));
+    }
+
+    @Override
+    public String version() {
+        return "1";
+    }
+
+    @Override
+    public void close() {}
+
+    @Singleton
+    @Path("/ottla/connectors/{name}")
+    @Produces("application/json")
+    @Consumes("application/json")
+    public static final class Resource implements ContainerRequestFilter {
+        private final ConnectClusterState cluster;
+        private final Map<String, Object> providers;
+
+        Resource(ConnectClusterState cluster, Map<String, Object> providers) {
+            this.cluster = cluster;
+            this.providers = providers;
+        }
+
+        /** Jersey warns at each start about a registered object that is only a resource. */
+        @Override
+        public void filter(ContainerRequestContext request) {}
+
+        /** Returns why a connector for PostgreSQL with these settings must not be started. */
+        @PUT
+        @Path("check")
+        public Map<String, List<String>> check(@PathParam("name") String name, Map<String, String> config) {
+            return findings(Publication.problems(resolved(name, config), !cluster.connectors().contains(name)));
+        }
+
+        /** Drops the slot and the publication of a stopped connector; returns what is left to do. */
+        @DELETE
+        @Path("publication")
+        public Map<String, List<String>> drop(@PathParam("name") String name) {
+            return findings(Publication.drop(resolved(name, cluster.connectorConfig(name))));
+        }
+
+        /** Returns how the copies of a connector for MirrorMaker differ from their sources. */
+        @GET
+        @Path("differences")
+        public Map<String, List<String>> differences(@PathParam("name") String name) {
+            Map<String, String> config = resolved(name, cluster.connectorConfig(name));
+            try (Copies copies = new Copies(config, Copies.COMPARE_TIMEOUT_MS)) {
+                return findings(copies.differences());
+            } catch (KafkaException error) {
+                Throwable cause = error.getCause() == null ? error : error.getCause();
+                return findings(List.of("cannot compare it with its source: " + cause.getMessage()));
+            }
+        }
+
+        private static Map<String, List<String>> findings(List<String> sentences) {
+            return Map.of("findings", sentences.stream().map(text -> text.replaceAll("\\s*\n\\s*", " ")).toList());
+        }
+
+        /** Replaces references to secrets by their values, with the worker's providers only. */
+        private Map<String, String> resolved(String name, Map<String, String> config) {
+            Map<String, Object> all = new HashMap<>(config);
+            all.keySet().removeIf(key -> key.startsWith("config.providers"));
+            all.putAll(providers);
+            all.put("name", name);
+            Map<String, String> values = new AbstractConfig(new ConfigDef(), all, false).originalsStrings();
+            Map<String, String> result = new HashMap<>(values);
+            result.keySet().removeAll(providers.keySet());
+            return result;
+        }
+    }
+}

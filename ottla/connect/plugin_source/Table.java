@@ -1,0 +1,149 @@
+package ottla.connect;
+
+import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+
+/**
+ * A table as PostgreSQL's catalog describes it.
+ *
+ * @param root the partitioned table that this is a partition of; null if it is not a partition
+ * @param breaksWrites whether PostgreSQL rejects UPDATE and DELETE once the table is published
+ * @param problem why the table cannot be copied, with the remedy; null if it can
+ * @param shape what the records in its topic depend on
+ */
+record Table(String schema, String name, boolean isTable, String root, boolean isPublished,
+             boolean breaksWrites, String problem, String generatedColumns, Shape shape) {
+
+    /**
+     * @param columns number, name and type of each column
+     * @param filled the columns that have a value in existing rows when they are added
+     * @param partitions id and file of each partition; TRUNCATE gives a partition a new file
+     * @param attached the partitions that were tables of their own and hold data
+     */
+    record Shape(String id, String key, String columns, String filled, String partitions,
+                 String attached) {}
+
+    private static final String CATALOG = """
+        WITH RECURSIVE tree(root, member) AS (
+          SELECT oid, oid FROM pg_class WHERE relkind IN ('r', 'p') AND relpersistence <> 't'
+          UNION ALL
+          SELECT root, inhrelid FROM tree JOIN pg_inherits ON inhparent = member
+          JOIN pg_class ON pg_class.oid = inhrelid AND relispartition
+        ), members AS (
+          SELECT root,
+            bool_or(m.relkind = 'r' AND NOT (m.relreplident = 'f' OR EXISTS (
+              SELECT FROM pg_index WHERE indrelid = m.oid AND indimmediate AND indisvalid AND
+                (m.relreplident = 'd' AND indisprimary OR m.relreplident = 'i' AND indisreplident)
+            ))) AS no_identity,
+            bool_or(m.relreplident = 'i' AND EXISTS (
+              SELECT FROM pg_index WHERE indrelid = m.oid AND indisunique AND NOT indisreplident
+            ) AND NOT EXISTS (
+              SELECT FROM pg_index WHERE indrelid = m.oid AND indisprimary AND indisreplident
+            )) AS other_identity,
+            bool_or(m.relpersistence = 'u' OR m.relkind = 'f') AS unlogged,
+            string_agg(m.oid || ':' || m.relfilenode, ' ') FILTER (WHERE m.oid <> root) AS files,
+            string_agg(m.oid || ':' || m.relfilenode, ' ') FILTER (WHERE m.oid <> root AND EXISTS (
+              SELECT FROM pg_inherits i, pg_type t
+              WHERE i.inhrelid = m.oid AND t.oid = m.reltype AND i.xmin::text <> t.xmin::text
+            )) AS attached
+          FROM tree JOIN pg_class m ON m.oid = member GROUP BY root
+        ), roots AS (
+          SELECT member, min(nspname || '.' || relname) AS name FROM tree
+          JOIN pg_class r ON r.oid = root AND NOT r.relispartition AND root <> member
+          JOIN pg_namespace n ON n.oid = r.relnamespace GROUP BY member
+        )
+        SELECT n.nspname, c.relname, c.relkind, roots.name,
+          EXISTS (SELECT FROM pg_publication p WHERE pubname = ? AND (puballtables OR EXISTS (
+            SELECT FROM pg_publication_rel WHERE prpubid = p.oid AND prrelid = c.oid))),
+          no_identity, other_identity, unlogged,
+          (SELECT indkey::text FROM pg_index WHERE indrelid = c.oid
+            AND (indisprimary OR indisreplident) ORDER BY indisprimary DESC LIMIT 1),
+          EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisprimary AND NOT indimmediate),
+          c.relkind = 'r' AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = c.oid),
+          pg_has_role(c.relowner, 'USAGE'),
+          has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT'),
+          row_security_active(c.oid),
+          a.twins, a.generated, c.oid, a.columns, a.filled, files, attached
+        FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+        LEFT JOIN members ON members.root = c.oid LEFT JOIN roots ON roots.member = c.oid,
+        LATERAL (
+          SELECT count(*) > count(DISTINCT lower(attname)) AS twins,
+            string_agg(attname, ', ') FILTER (WHERE generated) AS generated,
+            string_agg(entry, ' ') AS columns,
+            string_agg(entry, ' ') FILTER (WHERE is_filled) AS filled
+          FROM (
+            SELECT attname, %s AS generated, atthasdef OR attnotnull OR %s AS is_filled,
+              attnum || ':' || left(md5(attname || ' ' || atttypid || ' ' ||
+                CASE WHEN atttypid = 'varchar'::regtype THEN 0 ELSE atttypmod END), 6) AS entry
+            FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped
+            ORDER BY attnum
+          ) each_column
+        ) a
+        WHERE c.relkind IN ('r', 'p', 'v', 'm', 'f') AND c.relname <> 'spatial_ref_sys'
+          AND n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'
+        ORDER BY 1, 2""";
+
+    static List<Table> readAll(Database database, Map<String, String> config) throws SQLException {
+        int version = database.version();
+        String sql = CATALOG.formatted(
+            version >= 12 ? "attgenerated <> ''" : "false", version >= 11 ? "atthasmissing" : "false");
+        List<Table> tables = new ArrayList<>();
+        for (String[] row : database.rows(sql, Publication.name(config))) {
+            tables.add(new Table(
+                row[0], row[1], "rp".contains(row[2]), row[3], isSet(row[4]), isSet(row[5]),
+                problem(row, config, version), row[15],
+                new Shape(row[16], text(row[8]), text(row[17]), text(row[18]), text(row[19]),
+                    text(row[20]))));
+        }
+        return tables;
+    }
+
+    private static String problem(String[] row, Map<String, String> config, int version) {
+        boolean needsKey = !config.containsKey("message.key.columns")
+            && config.getOrDefault("topic.creation.default.cleanup.policy", "").contains("compact");
+        boolean setsIdentity = config.containsKey("replica.identity.autoset.values");
+        if (!"rp".contains(row[2])) {
+            return "is a view or a foreign table, whose changes PostgreSQL does not log";
+        } else if (isSet(row[7])) {
+            return "is unlogged, or has an unlogged or foreign partition (ALTER TABLE ... SET LOGGED)";
+        } else if (row[8] == null && (needsKey || isSet(row[5]) && !setsIdentity)) {
+            return "has no primary key (ALTER TABLE ... ADD PRIMARY KEY)";
+        } else if (isSet(row[9]) && (needsKey || isSet(row[5]))) {
+            return "has a deferrable primary key, which does not identify rows in PostgreSQL's log";
+        } else if (isSet(row[5]) && !setsIdentity || isSet(row[6]) && needsKey) {
+            return "has a replica identity that lacks its primary key, or a partition has "
+                + "(ALTER TABLE ... REPLICA IDENTITY DEFAULT)";
+        } else if (isSet(row[10])) {
+            return "has tables that inherit from it, whose changes are not logged as its own";
+        } else if (row[2].equals("p") && version < 13) {
+            return "is partitioned, which needs PostgreSQL 13 (or name its partitions with --table)";
+        } else if (!isSet(row[11]) && !isSet(row[4]) && Publication.isCreatedByConnector(config)) {
+            return "belongs to another user, and only its owner can publish it (GRANT owner TO user)";
+        } else if (!isSet(row[12])) {
+            return "cannot be read by this user (GRANT USAGE ON SCHEMA, GRANT SELECT)";
+        } else if (isSet(row[13])) {
+            return "hides rows from this user by row-level security (ALTER ROLE ... BYPASSRLS)";
+        } else if (isSet(row[14])) {
+            return "has columns whose names differ only in case (ALTER TABLE ... RENAME COLUMN)";
+        }
+        return null;
+    }
+
+    private static boolean isSet(String flag) {
+        return "t".equals(flag);
+    }
+
+    private static String text(String value) {
+        return value == null ? "" : value;
+    }
+
+    String fullName() {
+        return schema + "." + name;
+    }
+
+    String quoted() {
+        return Database.identifier(schema) + "." + Database.identifier(name);
+    }
+}
