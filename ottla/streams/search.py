@@ -56,7 +56,7 @@ class _SearchSink(PatientSink):
             raise ValueError("by_key and document_id both set a document's id; specify only one")
         super().__init__(name, on_refused=on_refused)
         self._dumps = dumps
-        self._bad_values = (*_BAD_VALUES, *errors)
+        self._bad_values: tuple[type[Exception], ...] = (*_BAD_VALUES, *errors)
         self._by_key = by_key
         self._index = index
         self._bulk = bulk

@@ -84,7 +84,7 @@ async def test_number_that_is_not_given_is_the_brokers_default(
     [
         (topic("bad", retention_ms="soon"), INVALID_CONFIG),
         (topic("bad", cleanup_policy="compress"), INVALID_CONFIG),
-        (topic("bad", remote_storage_enable="true"), INVALID_CONFIG),
+        (topic("bad", remote_storage_enable="maybe"), INVALID_CONFIG),
         (topic("bad", no_such="1"), INVALID_CONFIG),
         (topic("bad", retention_ms=None), INVALID_CONFIG),
         (topic("bad", partitions=0), INVALID_PARTITIONS),
