@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import re
 import shutil
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
@@ -133,12 +133,22 @@ def put_away(
     return put
 
 
+def take_back(name: str, config: Mapping[str, str], put: Mapping[str, str], folder: Path) -> None:
+    """Remove the files that :func:`put_away` wrote when it turned ``config`` into ``put``."""
+    written = set(put.values()) - set(config.values())
+    _remove_files(_place(name, folder), lambda reference: reference in written)
+
+
 def keep_only(name: str, config: Mapping[str, str], folder: Path) -> None:
     """Remove the files of a connector that these settings do not refer to."""
-    place = _place(name, folder)
+    text = "\n".join(config.values())
+    _remove_files(_place(name, folder), lambda reference: reference not in text)
+
+
+def _remove_files(place: Path, is_unused: Callable[[str], bool]) -> None:
     with suppress(OSError):
         for file in list(place.iterdir()):
-            if not any(_reference(file) in value for value in config.values()):
+            if is_unused(_reference(file)):
                 file.unlink()
         place.rmdir()  # only if it is empty
 

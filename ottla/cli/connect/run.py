@@ -108,7 +108,6 @@ def add(url: str, name: str, config: Mapping[str, str], *, replace: bool) -> Non
                 f"there is a connector {name} already; --replace changes it, 'ottla connect remove "
                 f"{name}' removes it"
             )
-        running_with = {} if before is None else client.config(name)
         put_away = secrets.put_away(name, config, folder, declared)
         try:
             _check_database(client, name, put_away)
@@ -116,7 +115,7 @@ def add(url: str, name: str, config: Mapping[str, str], *, replace: bool) -> Non
         except WorkerAwayError:
             raise  # the worker may have taken the new settings, so both sets of secrets stay
         except ConnectError:
-            secrets.keep_only(name, running_with, folder)
+            secrets.take_back(name, config, put_away, folder)
             raise
         status = _wait(client, name, lambda now: now.state in {RUNNING, FAILED, _resting(before)})
         secrets.keep_only(name, put_away, folder)

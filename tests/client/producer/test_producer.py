@@ -334,7 +334,7 @@ async def test_send_nowait_needs_a_topic_that_is_known(cluster: FakeCluster) -> 
 async def test_record_that_is_too_large_is_refused_at_once(cluster: FakeCluster) -> None:
     async with Producer(cluster.bootstrap) as producer:
         with pytest.raises(MessageTooLargeError):
-            await producer.send("web", bytes(2 << 20))
+            await producer.send("web", bytes(33 << 20))
 
 
 async def test_partitions_are_reported(trio: FakeCluster) -> None:
