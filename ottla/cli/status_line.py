@@ -9,6 +9,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Self
 
 from ottla.cli.output import as_size
+from ottla.model.wording import counted
 
 if TYPE_CHECKING:
     from rich.status import Status
@@ -87,7 +88,7 @@ class Progress(StatusLine):
     def summary(self) -> str:
         """Return the figures: ``1,000,000 records (95.4 MB) in 3.2 s, 312,500 records/s``."""
         return (
-            f"{self.records:,} record{'' if self.records == 1 else 's'} "
+            f"{counted(self.records, 'record')} "
             f"({as_size(self.size_bytes)}) in {self.seconds:.1f} s, "
             f"{self.records / self.seconds:,.0f} records/s"
         )

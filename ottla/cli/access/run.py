@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from ottla.cli.admin_call import with_admin
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
-from ottla.cli.group.run import with_admin
 from ottla.cli.output import print_json, print_table, say
 from ottla.client.admin import checked_access
 from ottla.client.admin.admin import Admin

@@ -7,9 +7,9 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from ottla.cli.admin_call import with_admin
 from ottla.cli.cluster.reassignment import PartitionsSnapshot, snapshot_of
 from ottla.cli.cluster.reassignment_run import confirm
-from ottla.cli.cluster.rebalance import with_admin
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, print_table, say
@@ -27,6 +27,7 @@ from ottla.model.administration import (
 )
 from ottla.model.errors import OttlaError
 from ottla.model.ids import NO_BROKER, TopicPartition
+from ottla.model.wording import counted
 
 LINKED_WITHIN_S: Final = 10.0
 """A voter asks again every second or so whether it is let in."""
@@ -70,7 +71,7 @@ def elect_any_leaders(
     leaderless, logs = with_admin(connection, find)
     if leaderless:
         say(
-            f"{len(leaderless):,} partition{'' if len(leaderless) == 1 else 's'} without a leader: "
+            f"{counted(len(leaderless), 'partition')} without a leader: "
             "no replica that has everything is alive. Electing another one LOSES every record that "
             "it does not have, also acknowledged ones. Wait instead if the others may come back."
         )
@@ -163,7 +164,7 @@ def _report(
             }
         )
     elif elected:
-        print(f"elected {len(elected):,} leader{'' if len(elected) == 1 else 's'}")
+        print(f"elected {counted(len(elected), 'leader')}")
     elif not errors:
         print("nothing to elect: every partition has the leader that it should have")
     if errors:

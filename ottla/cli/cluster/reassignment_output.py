@@ -18,6 +18,7 @@ from ottla.cli.cluster.reassignment import BrokerLoad, brings, takes
 from ottla.cli.output import ByteCount, as_size, print_json, print_table
 from ottla.model.administration import PlannedMove
 from ottla.model.ids import TopicPartition
+from ottla.model.wording import counted
 
 LISTED_MAX: Final = 20
 
@@ -67,13 +68,15 @@ def summary(plan: Plan) -> str:
     unknown = "" if len(known) == len(copying) else ", those of unknown size not counted"
     parts = []
     if copying:
-        parts.append(f"{_partitions(len(copying))} to copy, {as_size(sum(known))}{unknown}")
+        parts.append(
+            f"{counted(len(copying), 'partition')} to copy, {as_size(sum(known))}{unknown}"
+        )
     if others:
-        parts.append(f"{_partitions(others)} to have fewer replicas")
+        parts.append(f"{counted(others, 'partition')} to have fewer replicas")
     if reordered:
-        parts.append(f"{_partitions(len(reordered))} to be led by another broker")
+        parts.append(f"{counted(len(reordered), 'partition')} to be led by another broker")
     if plan.under_way:
-        parts.append(f"{_partitions(len(plan.under_way))} on the move already")
+        parts.append(f"{counted(len(plan.under_way), 'partition')} on the move already")
     return "; ".join(parts) or "nothing to move"
 
 
@@ -139,7 +142,3 @@ def _as_document(plan: Plan) -> dict[str, object]:
 
 def _name(move: PlannedMove) -> str:
     return str(move.topic_partition)
-
-
-def _partitions(count: int) -> str:
-    return f"{count:,} partition{'' if count == 1 else 's'}"

@@ -11,8 +11,9 @@ import time
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from ottla.cli.admin_call import with_admin
 from ottla.cli.connection import Connection
-from ottla.cli.group.run import existing, with_admin
+from ottla.cli.group.run import existing
 from ottla.cli.output import print_json, print_table
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.groups import GroupDescription

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from ottla.cli.admin_call import with_admin
 from ottla.cli.arguments import AtTime, Beginning, End
 from ottla.cli.cluster.reassignment_run import confirm
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
-from ottla.cli.group.run import existing, with_admin
+from ottla.cli.group.run import existing
 from ottla.cli.output import print_json, print_table
 from ottla.client.admin.admin import Admin
 from ottla.client.group_offsets import OffsetAndMetadata

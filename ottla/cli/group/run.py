@@ -3,19 +3,16 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import asdict
-from typing import TypeVar
 
-from ottla.cli.client_loop import run_client
+from ottla.cli.admin_call import with_admin
 from ottla.cli.connection import Connection
 from ottla.cli.output import print_facts, print_json, print_table, say
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
 from ottla.model.errors import GroupIdNotFoundError
 from ottla.model.ids import TopicPartition
-
-T = TypeVar("T")
 
 
 def list_(
@@ -70,16 +67,6 @@ def delete(connection: Connection, names: Sequence[str], *, if_exists: bool) -> 
                 print(f"deleted group {name}")
 
     with_admin(connection, call)
-
-
-def with_admin(connection: Connection, call: Callable[[Admin], Awaitable[T]]) -> T:
-    """Run what asks brokers."""
-
-    async def run() -> T:
-        async with Admin(connection.servers, **connection.options()) as admin:
-            return await call(admin)
-
-    return run_client(run())
 
 
 async def existing(admin: Admin, partitions: Sequence[TopicPartition]) -> list[TopicPartition]:

@@ -17,6 +17,7 @@ from ottla.cli.failure import CommandError
 from ottla.cli.output import say
 from ottla.config.sources import environment_variable
 from ottla.model.errors import InvalidConfigError
+from ottla.model.wording import counted
 from ottla.security.certificates import Authority, Credential
 from ottla.security.chains import hosts_in, missing_hosts
 from ottla.security.expiry import validities
@@ -289,7 +290,7 @@ def _advice(out: Path, brokers: int, client: str) -> str:
         )
     )
     return (
-        f"Certificates of {brokers} broker{'s' * (brokers > 1)} and of {client} are in {out}.\n\n"
+        f"Certificates of {counted(brokers, 'broker')} and of {client} are in {out}.\n\n"
         f"On this machine     ottla up --brokers {brokers} --certs {out}\n"
         f"As a client         ottla {known} topic list\n\n"
         "On several machines give each broker ca.pem and its own two files, and set, e.g. for "

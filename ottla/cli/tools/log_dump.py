@@ -17,6 +17,7 @@ from ottla.cli.failure import CommandError
 from ottla.cli.output import write_output
 from ottla.cli.records.record_json import encode_fields
 from ottla.model.errors import UnsupportedCompressionError
+from ottla.model.wording import counted
 from ottla.record.batch import BatchHeader
 from ottla.record.records import Record
 from ottla.runtime.read_only import ReadOnlyFileSystem
@@ -79,11 +80,11 @@ def note_journal(path: Path) -> None:
 
 def _verdict(summary: Mapping[str, int]) -> str:
     findings = summary["findings"]
-    verdict = f"NOT SOUND, {_count(findings, 'finding')}" if findings else "sound"
+    verdict = f"NOT SOUND, {counted(findings, 'finding')}" if findings else "sound"
     return (
-        f"{verdict}: {_count(summary['files'], 'file')}, "
-        f"{_count(summary['batches'], 'batch', 'batches')}, "
-        f"{_count(summary['records'], 'record')}\n"
+        f"{verdict}: {counted(summary['files'], 'file')}, "
+        f"{counted(summary['batches'], 'batch', 'batches')}, "
+        f"{counted(summary['records'], 'record')}\n"
     )
 
 
@@ -114,7 +115,7 @@ def _write(texts: Sequence[str]) -> None:
 def _as_text(item: Item) -> str:
     match item:
         case FileItem():
-            text = f"{item.path}  {_count(item.size_bytes, 'byte')}"
+            text = f"{item.path}  {counted(item.size_bytes, 'byte')}"
         case BatchItem():
             records = [f"    {_record_text(record)}" for record in item.records or ()]
             text = "\n".join([f"  {_batch_text(item.position, item.header)}", *records])
@@ -139,7 +140,7 @@ def _batch_text(position: int, header: BatchHeader) -> str:
         f"offsets {header.base_offset}..{header.last_offset}",
         f"position {position}",
         f"{header.size_bytes} bytes",
-        _count(header.record_count, "record"),
+        counted(header.record_count, "record"),
         f"codec {_codec(header)}",
         f"leader epoch {header.partition_leader_epoch}",
         f"largest timestamp {header.max_timestamp}",
@@ -172,10 +173,6 @@ def _shown(content: bytes | None) -> str:
 def _printable(text: str) -> str:
     """Leave no character that moves a terminal's cursor or changes its colours."""
     return "".join(each if each.isprintable() else json.dumps(each)[1:-1] for each in text)
-
-
-def _count(number: int, noun: str, plural: str = "") -> str:
-    return f"{number:,} {noun if number == 1 else plural or f'{noun}s'}"
 
 
 # --- JSON -------------------------------------------------------------------------------

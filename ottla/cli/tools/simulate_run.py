@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 
 from ottla.cli.failure import CommandError
 from ottla.cli.output import say
+from ottla.model.wording import counted
 from ottla.simulation.planted_faults import PLANTED_FAULTS
 from ottla.simulation.scenario import PROFILES, Outcome, Profile, run_seed
 from ottla.simulation.world import Noted
@@ -107,7 +108,7 @@ def summary(outcomes: Sequence[Outcome]) -> str:
     hours = sum(outcome.virtual_ms for outcome in outcomes) / _HOUR_MS
     acknowledged = sum(outcome.acknowledged for outcome in outcomes)
     return (
-        f"{len(outcomes)} seed{'s' * (len(outcomes) != 1)}, {failed} failed: "
+        f"{counted(len(outcomes), 'seed')}, {failed} failed: "
         f"{events:,} events in {hours:.2f} virtual hours, "
         f"{counts['kills']:,} kills, {counts['partitions']:,} partitions, "
         f"{acknowledged:,} records acknowledged by all"

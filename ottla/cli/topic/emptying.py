@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from ottla.cli.admin_call import with_admin
 from ottla.cli.arguments import AtTime
 from ottla.cli.cluster.reassignment_run import confirm
 from ottla.cli.connection import Connection
-from ottla.cli.group.run import with_admin
 from ottla.client.admin.admin import Admin
 from ottla.client.offset_lookup import EARLIEST, LATEST
 from ottla.model.ids import TopicPartition
+from ottla.model.wording import counted
 
 
 def empty_topics(
@@ -28,7 +29,7 @@ def empty_topics(
         ends = {partition: end for partition, (start, end) in found.items() if start < end}
         with_admin(connection, lambda admin: admin.delete_records(ends))
     for name, count in counts.items():
-        print(f"deleted {count:,} {'record' if count == 1 else 'records'} of topic {name}")
+        print(f"deleted {counted(count, 'record')} of topic {name}")
 
 
 async def plan(

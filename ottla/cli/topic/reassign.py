@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
+from ottla.cli.admin_call import with_admin
 from ottla.cli.cluster.reassignment import snapshot_of, under_way
 from ottla.cli.cluster.reassignment_run import cancel_all, carry_out
 from ottla.cli.cluster.reassignment_run import reassign as begin_moves
-from ottla.cli.cluster.rebalance import report, report_cancelled, with_admin
+from ottla.cli.cluster.rebalance import report, report_cancelled
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
-from typing import Final, TypeAlias, TypeVar
+from typing import Final, TypeAlias
 
-from ottla.cli.client_loop import run_client
+from ottla.cli.admin_call import with_admin
 from ottla.cli.connection import Connection
 from ottla.cli.output import ByteCount, print_facts, print_json, print_table, say
 from ottla.client.admin.admin import Admin
@@ -22,8 +22,7 @@ from ottla.model.administration import (
 )
 from ottla.model.errors import TopicAlreadyExistsError, UnknownTopicOrPartitionError
 from ottla.model.ids import TopicPartition
-
-T = TypeVar("T")
+from ottla.model.wording import counted
 
 Described: TypeAlias = tuple[TopicDescription, list[ConfigEntry]]
 Progress: TypeAlias = Mapping[TopicPartition, CompactionProgress]
@@ -57,7 +56,7 @@ def create(
                 say(f"topic {name} is there already")
 
     try:
-        _with_admin(connection, call)
+        with_admin(connection, call)
     finally:
         # Also those before the one that could not be created.
         _print_created(created, as_json=as_json)
@@ -79,7 +78,7 @@ def _print_created(created: Sequence[CreatedTopic], *, as_json: bool) -> None:
         return
     for topic in created:
         print(
-            f"created topic {topic.name} with {_count(topic.partitions, 'partition')} and "
+            f"created topic {topic.name} with {counted(topic.partitions, 'partition')} and "
             f"replication factor {topic.replication_factor}"
         )
 
@@ -90,7 +89,7 @@ def list_(connection: Connection, *, internal: bool, as_json: bool) -> None:
     async def call(admin: Admin) -> list[TopicDescription]:
         return await with_sizes(admin, await admin.describe_topics(include_internal=internal))
 
-    topics = _with_admin(connection, call)
+    topics = with_admin(connection, call)
     rows = [
         (t.name, len(t.partitions), _replicas(t), _records(t), _size_bytes(t))
         for t in sorted(topics, key=lambda topic: topic.name)
@@ -115,7 +114,7 @@ def describe(connection: Connection, names: Sequence[str], *, as_json: bool) -> 
         compacted = [topic for topic, configs in described if _is_compacted(configs)]
         return described, await compaction_of(admin, compacted)
 
-    described, progress = _with_admin(connection, call)
+    described, progress = with_admin(connection, call)
     if as_json:
         print_json([_as_document(topic, configs, progress) for topic, configs in described])
         return
@@ -155,7 +154,7 @@ def alter(
                     {ConfigResource.topic(name): changes}, validate_only=validate_only
                 )
 
-    _with_admin(connection, call)
+    with_admin(connection, call)
     print(f"altered topic {name}")
 
 
@@ -173,15 +172,7 @@ def delete(connection: Connection, names: Sequence[str], *, if_exists: bool) -> 
             else:
                 print(f"deleted topic {name}")
 
-    _with_admin(connection, call)
-
-
-def _with_admin(connection: Connection, call: Callable[[Admin], Awaitable[T]]) -> T:
-    async def run() -> T:
-        async with Admin(connection.servers, **connection.options()) as admin:
-            return await call(admin)
-
-    return run_client(run())
+    with_admin(connection, call)
 
 
 def _replicas(topic: TopicDescription) -> int:
@@ -293,7 +284,3 @@ def _compaction_document(progress: CompactionProgress | None) -> dict[str, objec
         "cleanable_bytes": progress.cleanable_bytes,
         "finished_at_ms": progress.finished_at_ms,
     }
-
-
-def _count(number: int, noun: str) -> str:
-    return f"{number:,} {noun}{'' if number == 1 else 's'}"

@@ -6,12 +6,14 @@ import time
 from collections.abc import Sequence
 from typing import Final
 
+from ottla.cli.admin_call import with_admin
 from ottla.cli.connection import Connection
-from ottla.cli.group.run import partitions_text, with_admin
+from ottla.cli.group.run import partitions_text
 from ottla.cli.output import print_facts, print_json, print_table
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.transactions import TransactionDescription, TransactionListing
 from ottla.model.errors import TransactionalIdNotFoundError
+from ottla.model.wording import duration
 
 OPEN_STATES: Final = ("Ongoing", "PrepareCommit", "PrepareAbort")
 
@@ -63,7 +65,7 @@ def describe(connection: Connection, names: Sequence[str], *, as_json: bool) -> 
                 "transactional id": each.transactional_id,
                 "state": each.state,
                 "producer": f"{each.producer_id}, epoch {each.producer_epoch}",
-                "time-out": _duration(each.timeout_ms),
+                "time-out": duration(each.timeout_ms),
                 "open for": _open_for(each, now_ms) or "no transaction is open",
                 "partitions": partitions_text(each.partitions) or "none",
             }
@@ -96,17 +98,8 @@ async def _opened(admin: Admin, listing: TransactionListing) -> TransactionDescr
 def _open_for(description: TransactionDescription | None, now_ms: int) -> str:
     if description is None or description.started_at_ms is None:
         return ""
-    duration = _duration(now_ms - description.started_at_ms)
-    return f"{duration}, HANGING" if description.is_hanging(now_ms) else duration
-
-
-def _duration(ms: int) -> str:
-    """Return a readable time: ``12 s``, ``5 min``, ``3 h``."""
-    seconds = max(0, ms) / 1000
-    for unit, size_s, limit_s in (("s", 1, 120), ("min", 60, 7_200)):
-        if seconds < limit_s:
-            return f"{seconds / size_s:.0f} {unit}"
-    return f"{seconds / 3_600:.0f} h"
+    open_for = duration(now_ms - description.started_at_ms)
+    return f"{open_for}, HANGING" if description.is_hanging(now_ms) else open_for
 
 
 def _listed(

@@ -1,0 +1,37 @@
+"""Counts and durations in messages, formatted the same way by brokers, commands and the console."""
+
+from __future__ import annotations
+
+from typing import Final
+
+_UNITS: Final = ((86_400, "d"), (3_600, "h"), (60, "min"), (1, "s"))
+_SECOND_MS: Final = 1_000
+
+
+def plural(count: int, one: str, other: str = "") -> str:
+    """Return the word that agrees with ``count``: ``plural(2, "has", "have")`` is ``have``.
+
+    ``other`` defaults to ``one`` with an ``s``.
+    """
+    return one if count == 1 else other or f"{one}s"
+
+
+def counted(count: int, one: str, other: str = "") -> str:
+    """Return a number with its noun: ``1 partition``, ``1,200 partitions``."""
+    return f"{count:,} {plural(count, one, other)}"
+
+
+def duration(duration_ms: float) -> str:
+    """Return a duration in its largest unit and the next: ``250 ms``, ``1 h 15 min``, ``7 d``.
+
+    The rest is truncated. A negative duration, which clocks that differ can produce, is ``0 s``.
+    """
+    if 1 <= duration_ms < _SECOND_MS:
+        return f"{int(duration_ms)} ms"
+    left = max(0, int(duration_ms) // _SECOND_MS)
+    parts = []
+    for seconds, unit in [each for each in _UNITS if each[0] <= left][:2]:
+        count, left = divmod(left, seconds)
+        if count:
+            parts.append(f"{count:,} {unit}")
+    return " ".join(parts) or "0 s"
