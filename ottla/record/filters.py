@@ -1,14 +1,14 @@
-"""Which records a reader looks for: by key, by text, by a header, by a field of a JSON value.
+"""Record filters: by key, text, header, field of a JSON value, and timestamp.
 
-A search over millions of records decodes few of them. What a record must contain is looked for in
-the bytes of a whole batch first, at the speed of memory; only a batch that has it is taken apart.
+A search over millions of records decodes few of them. The filter first looks for its text in the
+bytes of a whole batch, and only a batch that contains the text is decoded.
 """
 
 from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache
 from typing import Final, Protocol
 
@@ -33,10 +33,12 @@ class Content(Protocol):
     def value(self) -> bytes | None: ...
     @property
     def headers(self) -> tuple[tuple[str, bytes | None], ...]: ...
+    @property
+    def timestamp_ms(self) -> int: ...
 
 
 class RecordFilter(Struct, frozen=True):
-    """All that is given must be true of a record; empty: of any."""
+    """A record must meet every condition that is set. An empty filter matches all records."""
 
     key: str = ""
     """The whole key; of binary ones, ``0x`` and its bytes."""
@@ -48,30 +50,41 @@ class RecordFilter(Struct, frozen=True):
     """``path=value`` such as ``customer.id=17``, or a path that is there. A list on the way is
     searched, unless the path has a number there."""
 
+    ignore_case: bool = False
+    """Whether ``text`` matches in any letter case. The other conditions are always exact."""
+    until_ms: int | None = None
+    """The latest timestamp that matches."""
+
     def __bool__(self) -> bool:
-        return bool(self.key or self.text or self.header or self.field)
+        return bool(self.key or self.text or self.header or self.field or self.until_ms is not None)
 
     def may_be_in(self, payload: bytes) -> bool:
         """Return whether a batch with these bytes may have such a record."""
         pattern = _pattern(self.field)
-        return all(_has(payload, spellings) for spellings in self._needed()) and (
-            pattern is None or pattern.search(payload) is not None
+        return (
+            all(_has(payload, spellings) for spellings in self._needed())
+            and (not self.text or self._has_text(payload))
+            and (pattern is None or pattern.search(payload) is not None)
         )
 
     def matches(self, record: Content) -> bool:
-        """Return whether a record is one of those."""
+        """Return whether a record is selected."""
         return (
-            (not self.key or record.key in _keys(self.key))
-            and (not self.text or _mentions(record, _spellings(self.text)))
+            (self.until_ms is None or record.timestamp_ms <= self.until_ms)
+            and (not self.key or record.key in _keys(self.key))
+            and (not self.text or any(map(self._has_text, _parts(record))))
             and (not self.header or _has_header(record, self.header))
             and (not self.field or _has_field(record.value, self.field))
         )
 
+    def _has_text(self, data: bytes | None) -> bool:
+        if data is None or not self.ignore_case:
+            return _has(data, _spellings(self.text))
+        return _in_any_case(self.text).search(data.lower()) is not None
+
     def _needed(self) -> Iterable[Spellings]:
         if self.key:
             yield tuple(encode(len(key)) + key for key in _keys(self.key))
-        if self.text:
-            yield _spellings(self.text)
         if self.header:
             name, _, value = self.header.partition("=")
             yield (name.encode(),)
@@ -88,6 +101,7 @@ def _keys(text: str) -> Spellings:
     return (found,)
 
 
+@lru_cache(maxsize=64)
 def _spellings(text: str) -> Spellings:
     plain = text.encode()
     escaped = json.dumps(text)[1:-1]
@@ -97,6 +111,29 @@ def _spellings(text: str) -> Spellings:
     )
     quoted = json.dumps(text, ensure_ascii=False)[1:-1]
     return tuple({plain, quoted.encode(), escaped.encode(), upper.encode()})
+
+
+@lru_cache(maxsize=64)
+def _in_any_case(text: str) -> re.Pattern[bytes]:
+    """Return a pattern that finds every spelling of ``text`` in bytes that are lowercased.
+
+    ``bytes.lower`` changes only ASCII letters, so the pattern lists the cases of all others.
+    """
+
+    def pattern(spell: Callable[[str], str]) -> bytes:
+        parts = []
+        for letter in text:
+            cases = {each for each in (letter, letter.lower(), letter.upper()) if len(each) == 1}
+            spelled = sorted({re.escape(spell(each).encode().lower()) for each in cases})
+            parts.append(spelled[0] if len(spelled) == 1 else b"(?:%b)" % b"|".join(spelled))
+        return b"".join(parts)
+
+    patterns = {
+        pattern(str),
+        pattern(lambda letter: json.dumps(letter)[1:-1]),
+        pattern(lambda letter: json.dumps(letter, ensure_ascii=False)[1:-1]),
+    }
+    return re.compile(b"|".join(sorted(patterns)))
 
 
 @lru_cache(maxsize=64)
@@ -119,15 +156,12 @@ def _has(data: bytes | None, spellings: Spellings) -> bool:
     return data is not None and any(each in data for each in spellings)
 
 
-def _mentions(record: Content, spellings: Spellings) -> bool:
-    return (
-        _has(record.value, spellings)
-        or _has(record.key, spellings)
-        or any(
-            _has(value, spellings) or _has(name.encode(), spellings)
-            for name, value in record.headers
-        )
-    )
+def _parts(record: Content) -> Iterable[bytes | None]:
+    yield record.value
+    yield record.key
+    for name, value in record.headers:
+        yield name.encode()
+        yield value
 
 
 def _has_header(record: Content, wanted: str) -> bool:

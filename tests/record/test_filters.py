@@ -88,3 +88,18 @@ def payload_of(record: Record) -> bytes:
     builder = BatchBuilder()
     builder.append(key=record.key, value=record.value, headers=record.headers, timestamp_ms=0)
     return record_bytes(RecordBatch.at(builder.build()))
+
+
+@pytest.mark.parametrize("value", ["Ann.GRÖßE", "ann.größe", json.dumps("ANN.GrÖße")])
+def test_text_is_found_in_any_letter_case_on_request(value: str) -> None:
+    wanted = RecordFilter(text="aNN.Größe", ignore_case=True)
+
+    assert wanted.may_be_in(value.encode())
+    assert wanted.matches(BINARY._replace(value=value.encode()))
+    assert not wanted.matches(BINARY._replace(value=value.replace(".", "-").encode()))
+
+
+def test_end_time_is_inclusive() -> None:
+    wanted = RecordFilter(until_ms=5)
+
+    assert [wanted.matches(BINARY._replace(timestamp_ms=at)) for at in (5, 6)] == [True, False]
