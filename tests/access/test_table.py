@@ -38,7 +38,14 @@ async def test_every_console_route_has_a_row(broker):
     assert {row.request for row in CONSOLE_ROWS} == routes_of(broker.console)
 
 
-@pytest.mark.parametrize("held", HOLDINGS, ids=str)
+def case(held):
+    """Combinations of two or three rights are most of the table, so ``make slow`` runs them."""
+    return pytest.param(
+        held, id=str(held), marks=[pytest.mark.slow] * (len(held.allowed) in (2, 3))
+    )
+
+
+@pytest.mark.parametrize("held", [case(held) for held in HOLDINGS])
 async def test_user_is_served_exactly_what_its_rights_allow(broker, held):
     await broker.grant(held)
 

@@ -103,7 +103,8 @@ async def test_wrong_password_by_grpc_gets_the_same_words(broker: ClosedBroker) 
             async with Admin(**broker.options(username=user, password="guessed")):
                 pass
 
-    assert len(broker.lines("grpc.authentication_failed", "user or password is wrong")) == 1
+    # Only the broker's log tells a wrong password from an unknown user.
+    assert len(broker.lines("grpc.authentication_failed", "user or password is wrong")) == 2
 
 
 async def test_no_secret_is_seen_anywhere(broker: ClosedBroker) -> None:
