@@ -243,7 +243,8 @@ _OWN_ROWS: Final = (
         kind=ProtocolMap(),
         default="",
         documentation="What listeners of `grpc.listen` speak that are not to go by the TLS "
-        "settings: `OPEN:PLAINTEXT`, while a cluster is [on its way](closing-a-cluster.md) to TLS.",
+        "settings: `OPEN:PLAINTEXT`, while a cluster "
+        "[moves to TLS](access-control.md#securing-a-running-cluster).",
     ),
     BrokerSetting(
         key="grpc.inter.broker.listener",

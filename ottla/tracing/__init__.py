@@ -1,1 +1,1 @@
-"""OpenTelemetry, as an extra: what clients and brokers share of it. See docs/tracing.md."""
+"""Optional OpenTelemetry support for clients and brokers. See docs/monitoring.md#tracing."""

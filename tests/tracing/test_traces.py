@@ -19,7 +19,7 @@ from tests.tracing.receiver import receiving
 
 pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(120)]
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "tracing.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs" / "monitoring.md"
 TRACE, PARENT = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"
 SAMPLED = [("traceparent", f"00-{TRACE}-{PARENT}-01".encode())]
 

@@ -124,7 +124,7 @@ class Consumer(BlockingClient):
                 self._call(self._fetch, timeout_ms=_FOR_EVER_MS, max_records=None)
 
     def process_span(self, record: ConsumerRecord) -> AbstractContextManager[None]:
-        """Return a ``with`` block whose work belongs to the record's trace; see docs/tracing.md."""
+        """Return a ``with`` block whose work belongs to the record's trace."""
         return self._consumer.process_span(record)
 
     async def _fetch(self, *, timeout_ms: float, max_records: int | None) -> None:

@@ -289,7 +289,7 @@ class Consumer:
                 yield records
 
     def process_span(self, record: ConsumerRecord) -> AbstractContextManager[None]:
-        """Return a ``with`` block whose work belongs to the record's trace; see docs/tracing.md.
+        """Return a ``with`` block whose work belongs to the record's trace.
 
         Does nothing while tracing is off.
         """

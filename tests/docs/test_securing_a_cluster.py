@@ -28,7 +28,8 @@ from ottla.testing.cluster_processes import ClusterProcesses
 
 pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(300)]
 
-PAGE = (Path(__file__).resolve().parents[2] / "docs" / "closing-a-cluster.md").read_text()
+MANUAL = Path(__file__).resolve().parents[2] / "docs" / "access-control.md"
+PAGE = MANUAL.read_text().partition("\n## Securing a running cluster\n")[2]
 PASSWORD = "hunter2"
 
 
@@ -47,7 +48,7 @@ def settings_on_the_page() -> list[dict[str, str]]:
 
 
 def commands_under(title: str) -> list[str]:
-    section = PAGE.partition(f". {title}\n")[2].partition("\n## ")[0]
+    section = PAGE.partition(f". {title}\n")[2].partition("\n### ")[0]
     return re.findall(r"^ottla (.*?)$", section, re.MULTILINE)
 
 
