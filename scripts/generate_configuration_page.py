@@ -10,7 +10,8 @@ from collections.abc import Iterator
 
 from page_tables import DOCS, run, table
 
-from ottla.config.settings import SETTINGS, UNIT_ROWS, BrokerSetting, Section
+from ottla.config.broker_setting import BrokerSetting, Section
+from ottla.config.settings import SETTINGS, UNIT_ROWS
 from ottla.config.sources import environment_variable
 from ottla.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS, SettingType, TopicSetting
 

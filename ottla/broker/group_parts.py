@@ -19,9 +19,7 @@ from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.cluster.services.transaction_verification import TransactionVerifier
 from ottla.config.broker_config import BrokerConfig
-from ottla.config.group_settings import GroupsConfig
 from ottla.coordinator.new_partitions import TopicGrowth
-from ottla.coordinator.settings import GroupSettings
 from ottla.coordinator.shard import GroupShard
 from ottla.model.limits import GROUP_LOGS_READ_AT_ONCE_MAX
 
@@ -39,7 +37,7 @@ def wire_groups(
     machine: type[GroupShard] = GroupShard,
 ) -> GroupShards:
     """Make what coordinates groups while it runs."""
-    settings = group_settings(config.groups)
+    settings = config.groups.coordinator
     return GroupShards(
         broker_id=config.node.node_id,
         metadata=metadata,
@@ -85,23 +83,6 @@ def offsets_topic(
         voters=len(config.quorum.ids(config.node.node_id)),
     )
     return CoordinatorTopic(topics, metadata, topic)
-
-
-def group_settings(config: GroupsConfig) -> GroupSettings:
-    """Return the coordinator's part of the configuration."""
-    return GroupSettings(
-        session_timeout_min_ms=config.session_timeout_min_ms,
-        session_timeout_max_ms=config.session_timeout_max_ms,
-        initial_rebalance_delay_ms=config.initial_rebalance_delay_ms,
-        group_size_max=config.size_max,
-        offset_metadata_characters_max=config.offset_metadata_characters_max,
-        offsets_retention_ms=config.offsets_retention_ms,
-        offsets_retention_check_interval_ms=config.offsets_retention_check_interval_ms,
-        consumer_session_timeout_ms=config.consumer_session_timeout_ms,
-        consumer_heartbeat_interval_ms=config.consumer_heartbeat_interval_ms,
-        consumer_group_size_max=config.consumer_size_max,
-        consumer_assignment_interval_ms=config.consumer_assignment_interval_ms,
-    )
 
 
 def new_member_id(prefix: str) -> str:

@@ -41,8 +41,6 @@ from ottla.cluster.transactions.service import BrokerTransactionsService
 from ottla.cluster.transactions.shard import HostedTransactions
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
-from ottla.config.transaction_settings import TransactionsConfig
-from ottla.coordinator.transactions.settings import TransactionSettings
 from ottla.coordinator.transactions.shard import TransactionShard
 from ottla.model.errors import BrokerNotAvailableError
 from ottla.model.ids import BrokerId
@@ -111,7 +109,7 @@ def wire_transactions(
         return markers if leader == broker_id else remote.at(leader)
 
     writer = MarkerWriter(metadata, markers_at=markers_at, clock=clock)
-    new_machine = partial(machine, transaction_settings(config.transactions))
+    new_machine = partial(machine, config.transactions.coordinator)
     shards = _shards(config, control, replicas, log_context, writer, new_machine=new_machine)
     service = BrokerTransactionsService(
         shards,
@@ -177,10 +175,3 @@ def _topic(
         not_created=TRANSACTION_TOPIC_NOT_CREATED,
     )
     return CoordinatorTopic(topics, metadata, topic)
-
-
-def transaction_settings(config: TransactionsConfig) -> TransactionSettings:
-    """Return the part of the configuration that the coordinator needs."""
-    return TransactionSettings(
-        timeout_max_ms=config.timeout_max_ms, id_expiration_ms=config.id_expiration_ms
-    )

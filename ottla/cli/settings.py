@@ -14,7 +14,8 @@ import click
 
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, print_table, terminal_width
-from ottla.config.settings import SETTINGS, UNIT_ROWS, Section
+from ottla.config.broker_setting import Section
+from ottla.config.settings import SETTINGS, UNIT_ROWS
 from ottla.config.topic_settings import TOPIC_SETTINGS
 
 

@@ -7,100 +7,115 @@ from typing import Final
 
 from msgspec import Struct
 
-from ottla.config.group_settings import GroupRow
+from ottla.config.broker_setting import BrokerSetting, Section
 from ottla.config.values import Choices, Flag, Number, Principals, Text
 
 MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER")
 
 ACCESS_ROWS: Final = (
-    GroupRow(
-        "authorizer.enable",
-        Flag(),
-        "false",
-        "Whether clients may do only what [rules](access-control.md) allow. false: every client "
-        "that reaches a port may do everything.",
+    BrokerSetting(
+        key="authorizer.enable",
+        section=Section.ACCESS,
+        kind=Flag(),
+        default="false",
+        documentation="Whether clients may do only what [rules](access-control.md) allow. false: "
+        "every client that reaches a port may do everything.",
     ),
-    GroupRow(
-        "super.users",
-        Principals(),
-        "",
-        "Who may do everything, whatever the rules say: `User:admin;User:CN=ops`. Name one before "
-        "you turn rules on, or no one can add any.",
+    BrokerSetting(
+        key="super.users",
+        section=Section.ACCESS,
+        kind=Principals(),
+        default="",
+        documentation="Who may do everything, whatever the rules say: `User:admin;User:CN=ops`. "
+        "Name one before you turn rules on, or no one can add any.",
     ),
-    GroupRow(
-        "allow.everyone.if.no.acl.found",
-        Flag(),
-        "false",
-        "Whether everybody may use what no rule speaks of: on while a cluster is on its way to "
-        "rules, off afterwards.",
+    BrokerSetting(
+        key="allow.everyone.if.no.acl.found",
+        section=Section.ACCESS,
+        kind=Flag(),
+        default="false",
+        documentation="Whether everybody may use what no rule speaks of: on while a cluster is on "
+        "its way to rules, off afterwards.",
     ),
-    GroupRow(
-        "sasl.enabled.mechanisms",
-        Choices(MECHANISMS),
-        ",".join(MECHANISMS),
-        "How clients may prove a password, on listeners of the protocols SASL_PLAINTEXT and "
-        "SASL_SSL. PLAIN sends it as it is: use it over TLS only. OAUTHBEARER needs the settings "
-        "below.",
+    BrokerSetting(
+        key="sasl.enabled.mechanisms",
+        section=Section.ACCESS,
+        kind=Choices(MECHANISMS),
+        default=",".join(MECHANISMS),
+        documentation="How clients may prove a password, on listeners of the protocols "
+        "SASL_PLAINTEXT and SASL_SSL. PLAIN sends it as it is: use it over TLS only. OAUTHBEARER "
+        "needs the settings below.",
     ),
-    GroupRow(
-        "sasl.oauthbearer.jwks.endpoint.url",
-        Text(),
-        "",
-        "Where your OpenID Connect provider publishes its keys: its `jwks_uri`. Clients then log "
-        "in with its tokens, by OAUTHBEARER or, by gRPC, with `authorization: Bearer`.",
+    BrokerSetting(
+        key="sasl.oauthbearer.jwks.endpoint.url",
+        section=Section.ACCESS,
+        kind=Text(),
+        default="",
+        documentation="Where your OpenID Connect provider publishes its keys: its `jwks_uri`. "
+        "Clients then log in with its tokens, by OAUTHBEARER or, by gRPC, with `authorization: "
+        "Bearer`.",
     ),
-    GroupRow(
-        "sasl.oauthbearer.expected.issuer",
-        Text(),
-        "",
-        "The `iss` that a token must have. Not set: any.",
+    BrokerSetting(
+        key="sasl.oauthbearer.expected.issuer",
+        section=Section.ACCESS,
+        kind=Text(),
+        default="",
+        documentation="The `iss` that a token must have. Not set: any.",
     ),
-    GroupRow(
-        "sasl.oauthbearer.expected.audience",
-        Text(),
-        "",
-        "The `aud` that a token must have, or several with commas. Not set: any; then a token "
-        "that was made for another service is good here, too.",
+    BrokerSetting(
+        key="sasl.oauthbearer.expected.audience",
+        section=Section.ACCESS,
+        kind=Text(),
+        default="",
+        documentation="The `aud` that a token must have, or several with commas. Not set: any; "
+        "then a token that was made for another service is good here, too.",
     ),
-    GroupRow(
-        "sasl.oauthbearer.sub.claim.name",
-        Text(),
-        "sub",
-        "What in a token is the user's name.",
+    BrokerSetting(
+        key="sasl.oauthbearer.sub.claim.name",
+        section=Section.ACCESS,
+        kind=Text(),
+        default="sub",
+        documentation="What in a token is the user's name.",
     ),
-    GroupRow(
-        "sasl.oauthbearer.clock.skew.seconds",
-        Number(maximum=3_600, unit="s"),
-        "30",
-        "How far the clocks of the provider and the brokers may differ.",
+    BrokerSetting(
+        key="sasl.oauthbearer.clock.skew.seconds",
+        section=Section.ACCESS,
+        kind=Number(maximum=3_600, unit="s"),
+        default="30",
+        documentation="How far the clocks of the provider and the brokers may differ.",
     ),
-    GroupRow(
-        "connections.max.reauth.ms",
-        Number(maximum=2**63 - 1, unit="ms"),
-        "0",
-        "How long a proof by password or token counts: a client has to give it again within this "
-        "time, which clients do by themselves, on the same connection. 0: until the connection "
-        "ends, or the token does.",
+    BrokerSetting(
+        key="connections.max.reauth.ms",
+        section=Section.ACCESS,
+        kind=Number(maximum=2**63 - 1, unit="ms"),
+        default="0",
+        documentation="How long a proof by password or token counts: a client has to give it again "
+        "within this time, which clients do by themselves, on the same connection. 0: until the "
+        "connection ends, or the token does.",
     ),
-    GroupRow(
-        "grpc.authentication.required",
-        Flag(),
-        "false",
-        "Whether gRPC clients must show a user with its password, or a certificate. false: those "
-        "that show nothing are `User:ANONYMOUS`.",
+    BrokerSetting(
+        key="grpc.authentication.required",
+        section=Section.ACCESS,
+        kind=Flag(),
+        default="false",
+        documentation="Whether gRPC clients must show a user with its password, or a certificate. "
+        "false: those that show nothing are `User:ANONYMOUS`.",
     ),
-    GroupRow(
-        "http.metrics.authentication.required",
-        Flag(),
-        "false",
-        "Whether `/metrics` [needs a login](monitoring.md#access-control): a password, a token or "
-        "a certificate. With `authorizer.enable`, the user also needs describe on the cluster.",
+    BrokerSetting(
+        key="http.metrics.authentication.required",
+        section=Section.ACCESS,
+        kind=Flag(),
+        default="false",
+        documentation="Whether `/metrics` [needs a login](monitoring.md#access-control): a "
+        "password, a token or a certificate. With `authorizer.enable`, the user also needs "
+        "describe on the cluster.",
     ),
-    GroupRow(
-        "authorizer.metrics.names.enable",
-        Flag(),
-        "false",
-        "Whether `/metrics` names topics and groups although "
+    BrokerSetting(
+        key="authorizer.metrics.names.enable",
+        section=Section.ACCESS,
+        kind=Flag(),
+        default="false",
+        documentation="Whether `/metrics` names topics and groups although "
         "`authorizer.enable` is true. false: it has [totals](monitoring.md#access-control).",
     ),
 )

@@ -482,7 +482,7 @@ def _contradictions(config: BrokerConfig, reader: _Reader) -> Iterator[Problem]:
             "http.tls.required needs ssl.certificate.location and ssl.key.location",
         )
     yield from _listener_contradictions(config, reader)
-    for key, sentence in group_contradictions(config.groups):
+    for key, sentence in group_contradictions(config.groups.coordinator):
         yield Problem(key, sentence)
     yield from grpc_contradictions(listeners, reader.text)
     if config.inter_broker.secrets and config.inter_broker.secret_file is not None:

@@ -3,53 +3,48 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final, NamedTuple
+from typing import Final
 
 from msgspec import Struct
 
+from ottla.config.broker_setting import BrokerSetting, Section
 from ottla.config.topic_settings import INT32_MAX
-from ottla.config.values import Flag, Fraction, Kind, Number
-
-
-class CompactionRow(NamedTuple):
-    """One of them."""
-
-    key: str
-    kind: Kind
-    default: str
-    documentation: str
-    dynamic: bool = True
-    """Whether it counts at once when it is changed."""
-
+from ottla.config.values import Flag, Fraction, Number
 
 COMPACTION_ROWS: Final = (
-    CompactionRow(
-        "log.cleaner.enable",
-        Flag(),
-        "true",
-        "Whether this broker compacts what it has of compacted topics.",
-        dynamic=False,
+    BrokerSetting(
+        key="log.cleaner.enable",
+        section=Section.STORAGE,
+        kind=Flag(),
+        default="true",
+        documentation="Whether this broker compacts what it has of compacted topics.",
     ),
-    CompactionRow(
-        "log.cleaner.backoff.ms",
-        Number(minimum=1, maximum=INT32_MAX, unit="ms"),
-        "15000",
-        "How often logs are checked for something to compact; more often where a topic's "
-        "max.compaction.lag.ms requires it.",
+    BrokerSetting(
+        key="log.cleaner.backoff.ms",
+        section=Section.STORAGE,
+        kind=Number(minimum=1, maximum=INT32_MAX, unit="ms"),
+        default="15000",
+        documentation="How often logs are checked for something to compact; more often where a "
+        "topic's max.compaction.lag.ms requires it.",
+        dynamic=True,
     ),
-    CompactionRow(
-        "log.cleaner.dedupe.buffer.size",
-        Number(minimum=1, unit="bytes"),
-        "134217728",
-        "Memory for the keys of new records while a log is compacted, some 220 bytes each. A log "
-        "with more of them is compacted in several passes. At most an eighth of the broker's "
-        "memory limit is used.",
+    BrokerSetting(
+        key="log.cleaner.dedupe.buffer.size",
+        section=Section.STORAGE,
+        kind=Number(minimum=1, unit="bytes"),
+        default="134217728",
+        documentation="Memory for the keys of new records while a log is compacted, some 220 bytes "
+        "each. A log with more of them is compacted in several passes. At most an eighth of the "
+        "broker's memory limit is used.",
+        dynamic=True,
     ),
-    CompactionRow(
-        "log.cleaner.io.max.bytes.per.second",
-        Fraction(),
-        "1.7976931348623157E308",
-        "How many bytes a second compaction reads at most. The default is no limit.",
+    BrokerSetting(
+        key="log.cleaner.io.max.bytes.per.second",
+        section=Section.STORAGE,
+        kind=Fraction(),
+        default="1.7976931348623157E308",
+        documentation="How many bytes a second compaction reads at most. The default is no limit.",
+        dynamic=True,
     ),
 )
 

@@ -7,22 +7,23 @@ something takes the value that is true here, and no other.
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from typing import Final
 
+from ottla.config.broker_setting import BrokerSetting, Section
 from ottla.config.topic_settings import INT32_MAX
 from ottla.config.values import Choice, Fraction, Kind, Number, Text
 
 
-class InertRow(NamedTuple):
-    """One of them."""
-
-    key: str
-    kind: Kind
-    default: str
-    documentation: str
-    """Why it changes nothing."""
-    dynamic: bool = False
-    """Whether Kafka's tools may change it while a broker runs."""
+def _inert(key: str, kind: Kind, default: str, why: str, *, dynamic: bool = False) -> BrokerSetting:
+    """``why`` says why it has no effect; ``dynamic`` is as in Kafka."""
+    return BrokerSetting(
+        key=key,
+        section=Section.INERT,
+        kind=kind,
+        default=default,
+        documentation=why,
+        dynamic=dynamic,
+    )
 
 
 _THREADS: Final = "All requests are served on one event loop."
@@ -39,64 +40,64 @@ _BYTES: Final = Number(minimum=-1, maximum=INT32_MAX, unit="bytes")
 _MS: Final = Number(unit="ms")
 
 INERT_ROWS: Final = (
-    InertRow("num.network.threads", _SOME, "3", _THREADS, dynamic=True),
-    InertRow("num.io.threads", _SOME, "8", _THREADS, dynamic=True),
-    InertRow("background.threads", _SOME, "10", _THREADS, dynamic=True),
-    InertRow("queued.max.requests", _SOME, "500", "`queued.max.request.bytes` bounds them."),
-    InertRow("num.recovery.threads.per.data.dir", _SOME, "2", "One recovers.", dynamic=True),
-    InertRow("socket.send.buffer.bytes", _BYTES, "102400", _BUFFERS),
-    InertRow("socket.receive.buffer.bytes", _BYTES, "102400", _BUFFERS),
-    InertRow("socket.listen.backlog.size", _SOME, "50", _BUFFERS),
-    InertRow("log.cleaner.threads", _SOME, "1", _COMPACTION, dynamic=True),
-    InertRow("log.cleaner.io.buffer.size", _ANY, "524288", _COMPACTION, dynamic=True),
-    InertRow("log.cleaner.io.buffer.load.factor", Fraction(), "0.9", _COMPACTION, dynamic=True),
-    InertRow("log.flush.scheduler.interval.ms", _MS, "9223372036854775807", _SYNCED),
-    InertRow(
+    _inert("num.network.threads", _SOME, "3", _THREADS, dynamic=True),
+    _inert("num.io.threads", _SOME, "8", _THREADS, dynamic=True),
+    _inert("background.threads", _SOME, "10", _THREADS, dynamic=True),
+    _inert("queued.max.requests", _SOME, "500", "`queued.max.request.bytes` bounds them."),
+    _inert("num.recovery.threads.per.data.dir", _SOME, "2", "One recovers.", dynamic=True),
+    _inert("socket.send.buffer.bytes", _BYTES, "102400", _BUFFERS),
+    _inert("socket.receive.buffer.bytes", _BYTES, "102400", _BUFFERS),
+    _inert("socket.listen.backlog.size", _SOME, "50", _BUFFERS),
+    _inert("log.cleaner.threads", _SOME, "1", _COMPACTION, dynamic=True),
+    _inert("log.cleaner.io.buffer.size", _ANY, "524288", _COMPACTION, dynamic=True),
+    _inert("log.cleaner.io.buffer.load.factor", Fraction(), "0.9", _COMPACTION, dynamic=True),
+    _inert("log.flush.scheduler.interval.ms", _MS, "9223372036854775807", _SYNCED),
+    _inert(
         "log.flush.start.offset.checkpoint.interval.ms",
         _MS,
         "60000",
         "Where a log begins is written down before a deletion is answered.",
     ),
-    InertRow(
+    _inert(
         "replica.high.watermark.checkpoint.interval.ms",
         _MS,
         "5000",
         "It is written together with the recovery points.",
     ),
-    InertRow("num.replica.fetchers", _SOME, "1", _COPYING, dynamic=True),
-    InertRow("replica.fetch.max.bytes", _BYTES, "1048576", _COPYING),
-    InertRow("replica.fetch.min.bytes", _BYTES, "1", _COPYING),
-    InertRow("replica.fetch.response.max.bytes", _BYTES, "10485760", _COPYING),
-    InertRow("replica.fetch.wait.max.ms", _MS, "500", _COPYING),
-    InertRow("replica.fetch.backoff.ms", _MS, "1000", _COPYING),
-    InertRow("replica.socket.timeout.ms", _MS, "30000", _COPYING),
-    InertRow("replica.socket.receive.buffer.bytes", _BYTES, "65536", _COPYING),
-    InertRow(
+    _inert("num.replica.fetchers", _SOME, "1", _COPYING, dynamic=True),
+    _inert("replica.fetch.max.bytes", _BYTES, "1048576", _COPYING),
+    _inert("replica.fetch.min.bytes", _BYTES, "1", _COPYING),
+    _inert("replica.fetch.response.max.bytes", _BYTES, "10485760", _COPYING),
+    _inert("replica.fetch.wait.max.ms", _MS, "500", _COPYING),
+    _inert("replica.fetch.backoff.ms", _MS, "1000", _COPYING),
+    _inert("replica.socket.timeout.ms", _MS, "30000", _COPYING),
+    _inert("replica.socket.receive.buffer.bytes", _BYTES, "65536", _COPYING),
+    _inert(
         "replica.alter.log.dirs.io.max.bytes.per.second",
         Number(minimum=1, unit="bytes a second"),
         "9223372036854775807",
         "A broker has one directory, so nothing moves from one to another.",
         dynamic=True,
     ),
-    InertRow("fetch.purgatory.purge.interval.requests", _ANY, "1000", _WAITING),
-    InertRow("producer.purgatory.purge.interval.requests", _ANY, "1000", _WAITING),
-    InertRow("controlled.shutdown.enable", Choice(("true",)), "true", "Brokers always do."),
-    InertRow("delete.topic.enable", Choice(("true",)), "true", "Topics can be deleted."),
-    InertRow("share.coordinator.state.topic.replication.factor", _SOME, "3", _SHARE_GROUPS),
-    InertRow("share.coordinator.state.topic.min.isr", _SOME, "2", _SHARE_GROUPS),
-    InertRow(
+    _inert("fetch.purgatory.purge.interval.requests", _ANY, "1000", _WAITING),
+    _inert("producer.purgatory.purge.interval.requests", _ANY, "1000", _WAITING),
+    _inert("controlled.shutdown.enable", Choice(("true",)), "true", "Brokers always do."),
+    _inert("delete.topic.enable", Choice(("true",)), "true", "Topics can be deleted."),
+    _inert("share.coordinator.state.topic.replication.factor", _SOME, "3", _SHARE_GROUPS),
+    _inert("share.coordinator.state.topic.min.isr", _SOME, "2", _SHARE_GROUPS),
+    _inert(
         "process.roles",
         Text(),
         "",
         "`controller.quorum.voters` names the brokers that keep the metadata.",
     ),
-    InertRow(
+    _inert(
         "inter.broker.listener.name",
         Text(),
         "",
         "Brokers talk to each other at `grpc.listen`.",
     ),
-    InertRow(
+    _inert(
         "controller.listener.names",
         Text(),
         "",

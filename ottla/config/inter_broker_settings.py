@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
-from ottla.config.group_settings import GroupRow
+from ottla.config.broker_setting import BrokerSetting, Section
 from ottla.config.values import FilePath, Flag, Secrets
 
 SECRET: Final = "inter.broker.secret.value"  # noqa: S105 -- the name of a setting
@@ -15,27 +15,31 @@ SECRET_LOCATION: Final = "inter.broker.secret.location"  # noqa: S105
 REQUIRED: Final = "inter.broker.authentication.required"
 
 INTER_BROKER_ROWS: Final = (
-    GroupRow(
-        SECRET_LOCATION,
-        FilePath(),
-        "",
-        "File with the secret by which brokers [authenticate to each other]"
+    BrokerSetting(
+        key=SECRET_LOCATION,
+        section=Section.ACCESS,
+        kind=FilePath(),
+        default="",
+        documentation="File with the secret by which brokers [authenticate to each other]"
         "(access-control.md#between-brokers) without client certificates, read at the start. With "
         "several, one per line, the first signs calls and all are accepted.",
     ),
-    GroupRow(
-        SECRET,
-        Secrets(),
-        "",
-        "The same secrets as a value, for the environment. No request returns it.",
+    BrokerSetting(
+        key=SECRET,
+        section=Section.ACCESS,
+        kind=Secrets(),
+        default="",
+        documentation="The same secrets as a value, for the environment. No request returns it.",
     ),
-    GroupRow(
-        REQUIRED,
-        Flag(),
-        "false",
-        "true: calls between brokers always need a broker's certificate or the secret. false: they "
-        "need it if clients are restricted in any way, except in a cluster that [ran without "
-        "either before 0.3.0](access-control.md#clusters-from-before-030) and has never set this.",
+    BrokerSetting(
+        key=REQUIRED,
+        section=Section.ACCESS,
+        kind=Flag(),
+        default="false",
+        documentation="true: calls between brokers always need a broker's certificate or the "
+        "secret. false: they need it if clients are restricted in any way, except in a cluster "
+        "that [ran without either before 0.3.0](access-control.md#clusters-from-before-030) and "
+        "has never set this.",
     ),
 )
 

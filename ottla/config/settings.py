@@ -18,40 +18,34 @@ from __future__ import annotations
 
 import difflib
 from collections.abc import Mapping
-from enum import Enum
 from typing import Final
 
 from msgspec import Struct
 
 from ottla.config.access_settings import ACCESS_ROWS
-from ottla.config.compaction_settings import COMPACTION_ROWS, CompactionRow
-from ottla.config.console_settings import CONSOLE_ROWS
-from ottla.config.group_settings import GROUP_ROWS, GroupRow
-from ottla.config.inert_settings import INERT_ROWS, RENAMED, InertRow
+from ottla.config.broker_setting import BrokerSetting, Section, canonical_text
+from ottla.config.compaction_settings import COMPACTION_ROWS
+from ottla.config.group_settings import GROUP_ROWS
+from ottla.config.inert_settings import INERT_ROWS, RENAMED
 from ottla.config.inter_broker_settings import INTER_BROKER_ROWS
 from ottla.config.topic_settings import (
     INT32_MAX,
     INT64_MAX,
     TOPIC_SETTINGS,
-    SettingType,
     TopicSetting,
 )
 from ottla.config.transaction_settings import TRANSACTION_ROWS
 from ottla.config.values import (
-    HIDDEN,
     Choice,
     FilePath,
     Flag,
-    Fraction,
     GrpcListeners,
     Host,
     HostPort,
-    Kind,
     Listeners,
     Multiple,
     Number,
     ProtocolMap,
-    Secrets,
     Text,
     TopicDefault,
     Voters,
@@ -59,76 +53,6 @@ from ottla.config.values import (
 from ottla.model.errors import InvalidConfigError
 from ottla.model.limits import PARTITIONS_PER_TOPIC_MAX, REPLICATION_FACTOR_MAX
 from ottla.model.replacing import replace
-
-
-class Section(Enum):
-    """The part of the page that a setting stands in; the value is its heading."""
-
-    NODE = "This broker"
-    LISTENERS = "Addresses"
-    CONNECTIONS = "Connections of Kafka's protocol"
-    TLS = "TLS"
-    ACCESS = "Access control"
-    TOPICS = "New topics"
-    GROUPS = "Consumer groups"
-    TRANSACTIONS = "Transactions"
-    TOPIC_DEFAULTS = "Defaults of topic settings"
-    REPLICATION = "Replication"
-    STORAGE = "Housekeeping"
-    DIAGNOSTICS = "Diagnostics"
-    INERT = "Settings of Kafka without effect"
-
-
-class BrokerSetting(Struct, frozen=True, kw_only=True):
-    """One row of the table."""
-
-    key: str
-    section: Section
-    kind: Kind
-    default: str
-    """In canonical form; empty means "not set" for text, paths and addresses."""
-    documentation: str
-    """Effect and unit, in one or two sentences."""
-    dynamic: bool = False
-    """Whether it can be changed while brokers run: of one, or the default of all."""
-
-    @property
-    def is_secret(self) -> bool:
-        """Whether its value is never shown."""
-        return isinstance(self.kind, Secrets)
-
-    @property
-    def type(self) -> SettingType:
-        """What a describing tool prints beside the value."""
-        match self.kind:
-            case Flag():
-                return SettingType.BOOLEAN
-            case Fraction():
-                return SettingType.DOUBLE
-            case Number(maximum=maximum):
-                return SettingType.INT if maximum <= INT32_MAX else SettingType.LONG
-            case Voters() | Listeners():
-                return SettingType.LIST
-            case TopicDefault(row=row):
-                return row.type
-            case _:
-                return SettingType.STRING
-
-    def canonical(self, text: str) -> str:
-        """Return ``text`` in the one form that equal values share.
-
-        Raises :exc:`InvalidConfigError` if it is not a value that this setting takes.
-        """
-        return _canonical(self.key, self.kind, text)
-
-
-def _canonical(key: str, kind: Kind, text: str) -> str:
-    text = text.strip()
-    if (value := kind.canonical(text)) is None:
-        shown = HIDDEN if isinstance(kind, Secrets) else repr(text)
-        raise InvalidConfigError(f"{key} cannot be {shown}: it takes {kind.takes}")
-    return value
-
 
 _OWN_ROWS: Final = (
     BrokerSetting(
@@ -272,6 +196,29 @@ _OWN_ROWS: Final = (
         default="false",
         documentation="Whether the console and `/metrics` are served over TLS only. `/healthz` and "
         "`/readyz` are always served in plaintext, too.",
+    ),
+    BrokerSetting(
+        key="http.console.enable",
+        section=Section.LISTENERS,
+        kind=Flag(),
+        default="true",
+        documentation="Whether the [console](console.md) is served.",
+    ),
+    BrokerSetting(
+        key="http.console.hosts",
+        section=Section.LISTENERS,
+        kind=Text(),
+        default="",
+        documentation="Names, with commas, under which browsers may open the console, besides "
+        "addresses, `localhost` and the machine's name.",
+    ),
+    BrokerSetting(
+        key="http.console.connect.worker",
+        section=Section.LISTENERS,
+        kind=Text(),
+        default="http://127.0.0.1:8083",
+        documentation="REST address of the [Kafka Connect](connect.md) worker whose connectors the "
+        "console shows.",
     ),
     BrokerSetting(
         key="connections.max.idle.ms",
@@ -535,31 +482,6 @@ _OWN_ROWS: Final = (
 )
 
 
-def _group_row(row: GroupRow, section: Section = Section.GROUPS) -> BrokerSetting:
-    return BrokerSetting(
-        key=row.key,
-        section=section,
-        kind=row.kind,
-        default=row.default,
-        documentation=row.documentation,
-    )
-
-
-def _compaction_row(row: CompactionRow) -> BrokerSetting:
-    return BrokerSetting(section=Section.STORAGE, **row._asdict())
-
-
-def _inert(row: InertRow) -> BrokerSetting:
-    return BrokerSetting(
-        key=row.key,
-        section=Section.INERT,
-        kind=row.kind,
-        default=row.default,
-        documentation=row.documentation,
-        dynamic=row.dynamic,
-    )
-
-
 def _topic_default(row: TopicSetting) -> BrokerSetting:
     return BrokerSetting(
         key=row.synonym,
@@ -575,13 +497,13 @@ SETTINGS: Final[Mapping[str, BrokerSetting]] = {
     row.key: row
     for row in (
         *_OWN_ROWS,
-        *(_group_row(row, Section.LISTENERS) for row in CONSOLE_ROWS),
-        *map(_compaction_row, COMPACTION_ROWS),
-        *map(_group_row, GROUP_ROWS),
-        *(_group_row(row, Section.TRANSACTIONS) for row in TRANSACTION_ROWS),
-        *(_group_row(row, Section.ACCESS) for row in (*ACCESS_ROWS, *INTER_BROKER_ROWS)),
+        *COMPACTION_ROWS,
+        *GROUP_ROWS,
+        *TRANSACTION_ROWS,
+        *ACCESS_ROWS,
+        *INTER_BROKER_ROWS,
         *map(_topic_default, TOPIC_SETTINGS.values()),
-        *map(_inert, INERT_ROWS),
+        *INERT_ROWS,
     )
 }
 """By key; the broker's own in reading order, then the defaults of topics."""
@@ -630,7 +552,7 @@ def canonical_pair(key: str, text: str) -> tuple[str, str]:
     if (setting := SETTINGS.get(key)) is not None:
         return key, setting.canonical(text)
     if (row := UNIT_ROWS.get(key)) is not None:
-        return row.means, _canonical(key, row.kind, text)
+        return row.means, canonical_text(key, row.kind, text)
     raise InvalidConfigError(f"unknown setting {key!r}; {_advice(key)}")
 
 

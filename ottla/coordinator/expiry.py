@@ -20,10 +20,10 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.classic.group import ClassicGroup, ClassicState
 from ottla.coordinator.group_table import Group
 from ottla.coordinator.offsets import Expiry
-from ottla.coordinator.settings import GroupSettings
 from ottla.model.limits import EXPIRED_OFFSETS_PER_TICK_MAX
 from ottla.model.replacing import replace
 

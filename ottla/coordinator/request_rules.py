@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.requests import (
     ConsumerHeartbeat,
     DeleteOffsets,
@@ -13,7 +14,6 @@ from ottla.coordinator.requests import (
     LeaveGroup,
     SyncGroup,
 )
-from ottla.coordinator.settings import GroupSettings
 from ottla.model.errors import (
     InvalidGroupIdError,
     InvalidRequestError,

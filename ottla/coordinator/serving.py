@@ -30,6 +30,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.classic import requests as classic_requests
 from ottla.coordinator.classic.group import ClassicGroup
 from ottla.coordinator.classic.joining import ClassicJoining
@@ -61,7 +62,6 @@ from ottla.coordinator.requests import (
     LeaveGroup,
     SyncGroup,
 )
-from ottla.coordinator.settings import GroupSettings
 from ottla.model.errors import (
     GroupIdNotFoundError,
     GroupSubscribedToTopicError,

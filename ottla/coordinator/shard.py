@@ -30,6 +30,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.classic.group import ClassicGroup
 from ottla.coordinator.effects import Effects, GroupRecord, Token
 from ottla.coordinator.expiry import ExpirySweep, expiry_of
@@ -40,7 +41,6 @@ from ottla.coordinator.offsets import CommittedOffsets
 from ottla.coordinator.request_rules import check_group_id
 from ottla.coordinator.requests import GroupListing, GroupRequest, GroupSummary, ListGroups
 from ottla.coordinator.serving import GroupServing, listing, summary
-from ottla.coordinator.settings import GroupSettings
 from ottla.model.errors import OttlaError
 from ottla.model.ids import ProducerId, TopicId, TopicPartition
 from ottla.model.image import ClusterImage

@@ -15,6 +15,7 @@ from typing import Any, TypeVar, cast
 from uuid import UUID, uuid5
 
 from ottla.cluster.api.gate import Gate
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.effects import Effects, GroupRecord, Token
 from ottla.coordinator.requests import (
     CommitOffsets,
@@ -26,7 +27,6 @@ from ottla.coordinator.requests import (
     ListGroups,
     OffsetToCommit,
 )
-from ottla.coordinator.settings import GroupSettings
 from ottla.coordinator.shard import GroupShard
 from ottla.grpc_api.calls import Calls
 from ottla.grpc_api.groups import GroupsServicer

@@ -19,6 +19,7 @@ from google.protobuf import any_pb2
 from google.rpc import status_pb2
 from grpc_status import rpc_status
 
+from ottla.config.transaction_settings import TransactionSettings
 from ottla.coordinator.effects import Token
 from ottla.coordinator.transactions.requests import (
     AddPartitions,
@@ -29,7 +30,6 @@ from ottla.coordinator.transactions.requests import (
     PreparedTransactions,
     TransactionRequest,
 )
-from ottla.coordinator.transactions.settings import TransactionSettings
 from ottla.coordinator.transactions.shard import TransactionShard
 from ottla.model.errors import CoordinatorNotAvailableError, NotCoordinatorError, OttlaError
 from ottla.model.ids import ProducerEpoch, ProducerId, TopicPartition

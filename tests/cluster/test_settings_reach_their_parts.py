@@ -17,7 +17,8 @@ from msgspec.structs import astuple
 from ottla.broker.lifecycle import Broker
 from ottla.broker.wiring import BrokerParts, services
 from ottla.config.broker_config import BadConfigurationError, BrokerConfig, broker_config
-from ottla.config.settings import SETTINGS, Section
+from ottla.config.broker_setting import Section
+from ottla.config.settings import SETTINGS
 from ottla.config.sources import environment_variable
 from ottla.model.ids import BrokerEpoch
 from tests.cluster.object_graph import NOTHING, leaves

@@ -12,8 +12,9 @@ from ottla.config.broker_config import (
     BrokerConfig,
     broker_config,
 )
+from ottla.config.broker_setting import Section
 from ottla.config.inert_settings import RENAMED
-from ottla.config.settings import SETTINGS, SPELLINGS, UNIT_ROWS, Section
+from ottla.config.settings import SETTINGS, SPELLINGS, UNIT_ROWS
 from ottla.config.topic_settings import TOPIC_SETTINGS, resolve_topic_settings
 from ottla.model.ids import BrokerId
 

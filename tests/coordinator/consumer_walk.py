@@ -12,9 +12,9 @@ from collections.abc import Callable, Mapping
 from random import Random
 from typing import Final
 
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.effects import GroupRecord
 from ottla.coordinator.requests import ConsumerHeartbeatAnswer
-from ottla.coordinator.settings import GroupSettings
 from ottla.model.errors import (
     FencedInstanceIdError,
     FencedMemberEpochError,

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 from itertools import count
 from uuid import UUID
 
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.consumer.group import ConsumerGroup
 from ottla.coordinator.consumer.requests import check_heartbeat
 from ottla.coordinator.effects import Effects, GroupRecord
@@ -15,7 +16,6 @@ from ottla.coordinator.requests import (
     ConsumerHeartbeatAnswer,
     ConsumerMemberDescription,
 )
-from ottla.coordinator.settings import GroupSettings
 from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId, LeaderEpoch, PartitionEpoch, TopicId
 from ottla.model.image import ClusterImage, PartitionImage, TopicImage

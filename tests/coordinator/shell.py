@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 from uuid import UUID
 
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.effects import Effects, Token
 from ottla.coordinator.requests import (
     CommitOffsets,
@@ -23,7 +24,6 @@ from ottla.coordinator.requests import (
     OffsetToCommit,
     SyncGroup,
 )
-from ottla.coordinator.settings import GroupSettings
 from ottla.coordinator.shard import GroupShard
 from ottla.model.errors import MemberIdRequiredError, OttlaError
 from ottla.model.ids import NO_BROKER, LeaderEpoch, Offset, PartitionEpoch, TopicId, TopicPartition

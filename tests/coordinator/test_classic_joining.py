@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.requests import DescribeClassicGroup, JoinedMember, MemberProtocol
-from ottla.coordinator.settings import GroupSettings
 from ottla.model.errors import (
     GroupMaxSizeReachedError,
     InconsistentGroupProtocolError,

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.effects import Token
 from ottla.coordinator.requests import DescribeClassicGroup, SyncGroup
-from ottla.coordinator.settings import GroupSettings
 from ottla.model.errors import (
     GroupMaxSizeReachedError,
     IllegalGenerationError,

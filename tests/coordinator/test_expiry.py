@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.requests import DescribeClassicGroup
-from ottla.coordinator.settings import GroupSettings
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
 from tests.coordinator.shell import DAY_MS, Member, Shell, failure, stable, subscription

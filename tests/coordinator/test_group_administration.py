@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.requests import (
     ClassicGroupDescription,
     ClassicMemberDescription,
@@ -13,7 +14,6 @@ from ottla.coordinator.requests import (
     GroupType,
     ListGroups,
 )
-from ottla.coordinator.settings import GroupSettings
 from ottla.model import limits
 from ottla.model.errors import GroupIdNotFoundError, GroupMaxSizeReachedError, NonEmptyGroupError
 from tests.coordinator.shell import Member, Shell, commit_of, failure, stable, subscription

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.requests import (
     ConsumerGroupDescription,
     ConsumerHeartbeat,
@@ -21,7 +22,6 @@ from ottla.coordinator.requests import (
     LeavingMember,
     ListGroups,
 )
-from ottla.coordinator.settings import GroupSettings
 from ottla.model.errors import (
     GroupIdNotFoundError,
     InconsistentGroupProtocolError,

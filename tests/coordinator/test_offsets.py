@@ -6,6 +6,7 @@ from uuid import UUID
 
 import pytest
 
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.requests import (
     CommitOffsets,
     CommittedOffset,
@@ -13,7 +14,6 @@ from ottla.coordinator.requests import (
     FetchOffsets,
     OffsetToCommit,
 )
-from ottla.coordinator.settings import GroupSettings
 from ottla.model.errors import (
     GroupIdNotFoundError,
     IllegalGenerationError,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.requests import DeleteOffsets, DescribeClassicGroup
-from ottla.coordinator.settings import GroupSettings
 from ottla.model.errors import (
     FencedInstanceIdError,
     GroupSubscribedToTopicError,

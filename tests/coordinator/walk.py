@@ -7,6 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final
 
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.effects import Effects, Token
 from ottla.coordinator.requests import (
     ConsumerHeartbeat,
@@ -16,7 +17,6 @@ from ottla.coordinator.requests import (
     Joined,
     Synced,
 )
-from ottla.coordinator.settings import GroupSettings
 from ottla.model.errors import MemberIdRequiredError, OttlaError
 from ottla.model.ids import TopicPartition
 from tests.coordinator.shell import Member, Shell, commit_of, subscription

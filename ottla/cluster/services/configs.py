@@ -25,9 +25,10 @@ from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.services.topics import why_unknown
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
+from ottla.config.broker_setting import BrokerSetting
 from ottla.config.group_settings import OF_ONE_GROUP
 from ottla.config.listeners import write_listeners
-from ottla.config.settings import SETTINGS, BrokerSetting
+from ottla.config.settings import SETTINGS
 from ottla.config.topic_settings import (
     INERT_SETTINGS,
     TOPIC_SETTINGS,

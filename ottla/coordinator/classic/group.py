@@ -40,6 +40,7 @@ from collections.abc import Callable, Mapping
 from enum import Enum
 from typing import Final
 
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.classic.log import as_stored, members_of
 from ottla.coordinator.classic.member import PER_MEMBER_BYTES, ClassicMember
 from ottla.coordinator.classic.members import ClassicMembers
@@ -47,7 +48,6 @@ from ottla.coordinator.classic.subscription import CONSUMER_PROTOCOL_TYPE, subsc
 from ottla.coordinator.effects import Effects, GroupRecord, Token
 from ottla.coordinator.records import StoredGroup, group_record, group_tombstone
 from ottla.coordinator.requests import Joined, JoinedMember, Synced
-from ottla.coordinator.settings import GroupSettings
 from ottla.coordinator.timers import Timers
 from ottla.model.errors import (
     GroupMaxSizeReachedError,

@@ -31,6 +31,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.consumer.assignment import Partitions, as_lists
 from ottla.coordinator.consumer.current_assignment import CurrentAssignment
 from ottla.coordinator.consumer.member import ConsumerMember, MemberProfile
@@ -50,7 +51,6 @@ from ottla.coordinator.requests import (
     LeavingMember,
     OffsetToCommit,
 )
-from ottla.coordinator.settings import GroupSettings
 from ottla.model.errors import (
     GroupMaxSizeReachedError,
     InvalidRequestError,

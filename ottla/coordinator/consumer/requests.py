@@ -6,8 +6,8 @@ codes are kept exactly: clients distinguish a bug of their own from a state of t
 
 from __future__ import annotations
 
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.requests import ConsumerHeartbeat, ConsumerJoin
-from ottla.coordinator.settings import GroupSettings
 from ottla.model.errors import InvalidRequestError, UnsupportedAssignorError
 from ottla.model.limits import (
     CONSUMER_REBALANCE_TIMEOUT_MAX_MS,

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.consumer import records
 from ottla.coordinator.consumer.assignment import NOTHING, Partitions
 from ottla.coordinator.consumer.current_assignment import (
@@ -22,7 +23,6 @@ from ottla.coordinator.consumer.subscriptions import Subscriptions, TopicExpress
 from ottla.coordinator.consumer.target_assignment import divide
 from ottla.coordinator.effects import Effects, GroupRecord
 from ottla.coordinator.requests import ConsumerJoin, TopicAccess
-from ottla.coordinator.settings import GroupSettings
 from ottla.coordinator.timers import Timers
 from ottla.model.image import ClusterImage
 from ottla.model.limits import CONSUMER_TOPIC_CHANGES_DELAY_MS

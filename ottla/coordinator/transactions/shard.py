@@ -26,6 +26,7 @@ from collections.abc import Collection, Iterator
 from itertools import takewhile
 from typing import Any, Final
 
+from ottla.config.transaction_settings import TransactionSettings
 from ottla.coordinator.effects import Effects, GroupRecord, Token
 from ottla.coordinator.timers import Timers
 from ottla.coordinator.transactions.decisions import (
@@ -52,7 +53,6 @@ from ottla.coordinator.transactions.requests import (
     TransactionRequest,
     VerifyPartitions,
 )
-from ottla.coordinator.transactions.settings import TransactionSettings
 from ottla.model.errors import (
     ConcurrentTransactionsError,
     InvalidProducerIdMappingError,

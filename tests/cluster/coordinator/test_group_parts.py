@@ -6,14 +6,14 @@ from pathlib import Path
 
 import pytest
 
-from ottla.broker.group_parts import group_settings, new_member_id
+from ottla.broker.group_parts import new_member_id
 from ottla.config.broker_config import BadConfigurationError, broker_config
-from ottla.coordinator.settings import GroupSettings
+from ottla.config.group_settings import GroupSettings
 
 
 def settings(**values: str) -> GroupSettings:
     by_key = {key.replace("_", "."): value for key, value in values.items()}
-    return group_settings(broker_config(by_key, default_log_dir=Path("/data")).groups)
+    return broker_config(by_key, default_log_dir=Path("/data")).groups.coordinator
 
 
 def test_the_defaults_are_those_of_the_coordinator() -> None:

@@ -10,13 +10,13 @@ from functools import partial
 import pytest
 
 from ottla.broker.group_parts import new_member_id
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.requests import (
     JoinGroup,
     ListGroups,
     MemberProtocol,
     SyncGroup,
 )
-from ottla.coordinator.settings import GroupSettings
 from ottla.coordinator.shard import GroupShard
 from ottla.model.errors import OttlaError, UnknownMemberIdError
 from ottla.model.topic_names import CONSUMER_OFFSETS

@@ -9,8 +9,8 @@ import pytest
 from ottla.broker.group_parts import new_member_id
 from ottla.cluster.coordinator.lags import sample_groups
 from ottla.cluster.partitions.lag_meter import LagMeter
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.requests import JoinGroup, MemberProtocol
-from ottla.coordinator.settings import GroupSettings
 from ottla.coordinator.shard import GroupShard
 from ottla.metrics.samples import GroupLagSample, GroupSample
 from ottla.model.limits import GROUP_SERIES_ID_MAX, LAG_READING_MAX_MS

@@ -6,15 +6,14 @@ from pathlib import Path
 
 import pytest
 
-from ottla.broker.transaction_parts import transaction_settings
 from ottla.cluster.coordinator.coordinator_topic import CoordinatorTopicConfig
 from ottla.config.broker_config import broker_config
-from ottla.coordinator.transactions.settings import TransactionSettings
+from ottla.config.transaction_settings import TransactionSettings
 
 
 def settings(**values: str) -> TransactionSettings:
     by_key = {key.replace("_", "."): value for key, value in values.items()}
-    return transaction_settings(broker_config(by_key, default_log_dir=Path("/data")).transactions)
+    return broker_config(by_key, default_log_dir=Path("/data")).transactions.coordinator
 
 
 def test_the_defaults_are_those_of_the_coordinator() -> None:

@@ -16,7 +16,7 @@ from ottla.cluster.services.producer_ids import BrokerProducerIdsService
 from ottla.cluster.transactions.markers import MarkerWriter
 from ottla.cluster.transactions.service import BrokerTransactionsService
 from ottla.cluster.transactions.shard import HostedTransactions
-from ottla.coordinator.transactions.settings import TransactionSettings
+from ottla.config.transaction_settings import TransactionSettings
 from ottla.coordinator.transactions.shard import TransactionShard
 from ottla.model.errors import BrokerNotAvailableError, OttlaError
 from ottla.model.ids import BrokerEpoch, BrokerId, TopicPartition

@@ -5,6 +5,7 @@ from __future__ import annotations
 from ottla.cluster.api.transactions import Outcome, TransactionMarker
 from ottla.cluster.services.transaction_markers import BrokerTransactionMarkersService
 from ottla.cluster.services.transaction_verification import TransactionVerifier
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.requests import (
     CommittedOffset,
     CommittingTransaction,
@@ -12,7 +13,6 @@ from ottla.coordinator.requests import (
     FetchOffsets,
     OffsetToCommit,
 )
-from ottla.coordinator.settings import GroupSettings
 from ottla.coordinator.shard import GroupShard
 from ottla.model.errors import OttlaError
 from ottla.model.ids import Offset, TopicPartition

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, TypeVar
 
+from ottla.config.transaction_settings import TransactionSettings
 from ottla.coordinator.effects import Effects, Token
 from ottla.coordinator.transactions.requests import (
     AddPartitions,
@@ -15,7 +16,6 @@ from ottla.coordinator.transactions.requests import (
     PreparedTransactions,
     TransactionRequest,
 )
-from ottla.coordinator.transactions.settings import TransactionSettings
 from ottla.coordinator.transactions.shard import TransactionShard
 from ottla.model.errors import OttlaError
 from ottla.model.ids import ProducerId, TopicPartition

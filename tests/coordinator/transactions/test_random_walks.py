@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 
 import pytest
 
+from ottla.config.transaction_settings import TransactionSettings
 from ottla.coordinator.transactions.requests import PreparedTransaction
-from ottla.coordinator.transactions.settings import TransactionSettings
 from ottla.model.errors import (
     ConcurrentTransactionsError,
     InvalidProducerIdMappingError,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from ottla.config.transaction_settings import TransactionSettings
 from ottla.coordinator.effects import Token
 from ottla.coordinator.transactions.metadata import TransactionMetadata
 from ottla.coordinator.transactions.records import transaction_record
@@ -12,7 +13,6 @@ from ottla.coordinator.transactions.requests import (
     PreparedTransactions,
     VerifyPartitions,
 )
-from ottla.coordinator.transactions.settings import TransactionSettings
 from ottla.model.errors import (
     ConcurrentTransactionsError,
     InvalidProducerIdMappingError,

@@ -10,7 +10,7 @@ from typing import Any, cast
 
 from ottla.broker.group_parts import new_member_id
 from ottla.config.addresses import Address
-from ottla.coordinator.settings import GroupSettings
+from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.shard import GroupShard
 from ottla.kafka.apis import group_handlers
 from ottla.kafka.handling import Connection, RequestContext
