@@ -15,7 +15,7 @@ is raised as :exc:`DisconnectError` and costs the connection, as in Kafka.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable
 from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
 
 from msgspec import Struct, field
@@ -150,8 +150,6 @@ class ServedApi(Struct, frozen=True, kw_only=True):
 
 ADVERTISED_FROM: Final = {ApiKey.PRODUCE: 0}
 """Clients up to librdkafka 2.11.0 compress only if version 0 is offered, and none sends it."""
-
-ServedApis = Sequence[ServedApi]
 
 
 class Api(NamedTuple):

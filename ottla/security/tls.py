@@ -24,30 +24,10 @@ PEM_BYTES_MAX: Final = 4 << 20
 """All authorities that browsers trust are a twentieth of this."""
 
 
-def server_credentials(
-    *, certificate: Path, key: Path, ca: Path | None, client_certificate_required: bool
-) -> grpc.ServerCredentials:
-    """Return what a gRPC server needs to serve TLS; mutual TLS if clients must show certificates.
-
-    Raises :exc:`InvalidConfigError`. Reads files: may wait for the disk.
-    """
-    configuration = server_configuration(
-        certificate=certificate,
-        key=key,
-        ca=ca,
-        client_certificate_required=client_certificate_required,
-    )
-    return grpc.dynamic_ssl_server_credentials(
-        configuration,
-        lambda: configuration,
-        require_client_authentication=client_certificate_required,
-    )
-
-
 def server_configuration(
     *, certificate: Path, key: Path, ca: Path | None, client_certificate_required: bool
 ) -> grpc.ServerCertificateConfiguration:
-    """Return the same for a server that asks for it with each connection.
+    """Return a gRPC server's TLS configuration; mutual TLS if clients must show certificates.
 
     Raises :exc:`InvalidConfigError`. Reads files: may wait for the disk.
     """

@@ -15,8 +15,8 @@ from ottla.client.consumer.consumer import Consumer
 from ottla.client.errors import NoBrokersAvailableError
 from ottla.client.producer.producer import Producer
 from ottla.model.errors import InvalidConfigError
-from ottla.security.tls import server_credentials
 from tests.client.fake_broker import FakeCluster
+from tests.security.server_credentials import server_credentials
 from tests.security.test_tls import Authority
 
 pytestmark = pytest.mark.skipif(shutil.which("openssl") is None, reason="needs openssl")

@@ -10,6 +10,7 @@ from msgspec.structs import fields
 
 from ottla.config.topic_settings import (
     INERT_SETTINGS,
+    RESOLVED_SETTINGS,
     TOPIC_SETTINGS,
     SettingType,
     TopicSetting,
@@ -82,7 +83,7 @@ def test_unit_is_the_end_of_the_key_where_the_key_has_one(setting: TopicSetting)
     assert last not in {"ms", "bytes"} or setting.unit == last
 
 
-@by_key
+@pytest.mark.parametrize("setting", RESOLVED_SETTINGS, ids=lambda row: row.key)
 def test_type_of_the_row_is_the_type_of_the_field(setting: TopicSetting) -> None:
     declared = get_type_hints(TopicSettings)[setting.key.replace(".", "_")]
 
@@ -92,7 +93,7 @@ def test_type_of_the_row_is_the_type_of_the_field(setting: TopicSetting) -> None
 def test_every_setting_is_a_field_and_every_field_a_setting() -> None:
     names = [field.name for field in fields(TopicSettings)]
 
-    assert names == [key.replace(".", "_") for key in TOPIC_SETTINGS]
+    assert names == [row.key.replace(".", "_") for row in RESOLVED_SETTINGS]
 
 
 @pytest.mark.parametrize("setting", NUMBERS, ids=lambda row: row.key)

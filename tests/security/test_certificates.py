@@ -16,7 +16,8 @@ from cryptography.x509.oid import NameOID
 from ottla.model.errors import InvalidConfigError
 from ottla.security.certificates import Authority, Credential
 from ottla.security.identity import broker_of, common_name
-from ottla.security.tls import channel_credentials, peer_credentials, server_credentials
+from ottla.security.tls import channel_credentials, peer_credentials
+from tests.security.server_credentials import server_credentials
 
 HOSTS = ("localhost", "127.0.0.1")
 

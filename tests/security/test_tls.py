@@ -14,7 +14,8 @@ import grpc
 import pytest
 
 from ottla.model.errors import InvalidConfigError
-from ottla.security.tls import channel_credentials, server_credentials
+from ottla.security.tls import channel_credentials
+from tests.security.server_credentials import server_credentials
 
 pytestmark = pytest.mark.skipif(shutil.which("openssl") is None, reason="needs openssl")
 

@@ -1,0 +1,22 @@
+"""TLS credentials for a test's gRPC server, made by the code that makes a broker's."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import grpc
+
+from ottla.config.broker_config import TlsConfig
+from ottla.security.certificate_files import CertificateFiles
+
+
+def server_credentials(
+    *, certificate: Path, key: Path, ca: Path | None, client_certificate_required: bool
+) -> grpc.ServerCredentials:
+    tls = TlsConfig(
+        certificate=certificate,
+        key=key,
+        ca=ca,
+        client_certificate_required=client_certificate_required,
+    )
+    return CertificateFiles(tls).of_grpc_server()
