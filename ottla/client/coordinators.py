@@ -18,6 +18,7 @@ import grpc
 from ottla.client.addresses import Address
 from ottla.client.any_broker import call_any_broker
 from ottla.client.backoff import Backoff
+from ottla.client.clock import loop_time_ms
 from ottla.client.connections import BrokerConnection, Connections
 from ottla.client.metadata import MetadataCache
 from ottla.client.rpc import call
@@ -93,23 +94,23 @@ class Coordinator(ABC):
         take an answer. Raises the last error.
         """
         backoff = Backoff(self.settings.retry_backoff_ms, self.settings.retry_backoff_max_ms)
-        deadline_ms = _now_ms() + (
+        deadline_ms = loop_time_ms() + (
             self.settings.request_timeout_ms if timeout_ms is None else timeout_ms
         )
         while True:
             due_ms = math.inf
             try:
-                left_ms = deadline_ms - _now_ms()
+                left_ms = deadline_ms - loop_time_ms()
                 patience_ms = min(left_ms, self.settings.request_timeout_ms / 3)
                 address = await self._locate()
-                due_ms = _now_ms() + patience_ms
+                due_ms = loop_time_ms() + patience_ms
                 return await self._call_at(address, method, request, patience_ms)
             except OttlaError as error:
-                deadline_ms += max(0, _now_ms() - due_ms)
+                deadline_ms += max(0, loop_time_ms() - due_ms)
                 if isinstance(error, CoordinatorLoadInProgressError):
                     backoff.succeeded()  # it is found and alive, and ready in a moment
                 delay_ms = backoff.next_delay_ms()
-                if not error.retriable or _now_ms() + delay_ms >= deadline_ms:
+                if not error.retriable or loop_time_ms() + delay_ms >= deadline_ms:
                     raise
             await asyncio.sleep(delay_ms / 1000)
 
@@ -160,7 +161,3 @@ class TransactionCoordinator(Coordinator):
                 transactional_id=self.transactional_id
             ),
         )
-
-
-def _now_ms() -> float:
-    return asyncio.get_running_loop().time() * 1000

@@ -26,6 +26,7 @@ from typing import Final
 
 from ottla.client.addresses import Address, parse_addresses
 from ottla.client.backoff import Backoff
+from ottla.client.clock import monotonic_ms
 from ottla.client.cluster_metadata import ClusterMetadata, TopicLeaders
 from ottla.client.connections import Connections
 from ottla.client.errors import AccessDeniedError, NoBrokersAvailableError
@@ -114,18 +115,18 @@ class MetadataCache:
         """
         await self._connections.authorize()
         timeout_ms = self._settings.connect_timeout_ms
-        deadline_ms = _now_ms() + timeout_ms
+        deadline_ms = monotonic_ms() + timeout_ms
         backoff = self._backoff()
         while True:
             try:
                 return await self._refresh(
-                    timeout_ms=max(1.0, deadline_ms - _now_ms()), patience_ms=PATIENCE_MS
+                    timeout_ms=max(1.0, deadline_ms - monotonic_ms()), patience_ms=PATIENCE_MS
                 )
             except (AccessDeniedError, AuthenticationError):
                 raise
             except OttlaError as error:
                 delay_ms = backoff.next_delay_ms()
-                if _now_ms() + delay_ms >= deadline_ms:
+                if monotonic_ms() + delay_ms >= deadline_ms:
                     raise self._no_brokers(error, timeout_ms) from error
                 await asyncio.sleep(delay_ms / 1000)
 
@@ -217,7 +218,7 @@ class MetadataCache:
         """
         is_new = name not in self._topics
         first_error: OttlaError | None = None
-        started_ms = _now_ms()
+        started_ms = monotonic_ms()
         backoff = self._backoff()
         while True:
             self._topics.add(name)
@@ -226,7 +227,7 @@ class MetadataCache:
                 if is_new:
                     self._watch.topics_changed()
                 return known
-            error = await self._look_up(name, timeout_ms - (_now_ms() - started_ms))
+            error = await self._look_up(name, timeout_ms - (monotonic_ms() - started_ms))
             if error is None:
                 continue
             if isinstance(error, RequestTimedOutError):
@@ -234,7 +235,7 @@ class MetadataCache:
                 error = first_error or error
             first_error = error
             delay_ms = backoff.next_delay_ms()
-            waited_ms = _now_ms() - started_ms
+            waited_ms = monotonic_ms() - started_ms
             if self._is_settled(error, waited_ms) or waited_ms + delay_ms >= timeout_ms:
                 if is_new:
                     self._topics.discard(name)
@@ -274,12 +275,12 @@ class MetadataCache:
             addresses = [*_rotated(addresses, self._turn), self._watch.address]
         else:
             addresses = _rotated(addresses, self._turn)
-        deadline_ms = _now_ms() + timeout_ms
+        deadline_ms = monotonic_ms() + timeout_ms
         failure: OttlaError | None = None
         for number, address in enumerate(addresses):
             # A broker that hangs must leave time to ask the others.
             left = len(addresses) - number
-            share_ms = (deadline_ms - _now_ms()) / left
+            share_ms = (deadline_ms - monotonic_ms()) / left
             try:
                 snapshot = await self._request_metadata(
                     address, timeout_ms=share_ms if left == 1 else min(share_ms, patience_ms)
@@ -405,7 +406,3 @@ def _about_topic(name: str, error: OttlaError) -> OttlaError:
             f"topic {name!r} does not exist; check the name, or create it first"
         )
     return error
-
-
-def _now_ms() -> float:
-    return time.monotonic() * 1000

@@ -16,12 +16,12 @@ Records are fetched ahead, up to ``prefetch_bytes``; see :mod:`ottla.client.cons
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import AsyncIterator, Iterable, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
 from types import TracebackType
 from typing import Final, Self, Unpack
 
+from ottla.client.clock import monotonic_ms
 from ottla.client.consumer.delivered import DeliveredRecords
 from ottla.client.consumer.fetcher import Fetcher
 from ottla.client.consumer.group_member import Subscription
@@ -227,7 +227,7 @@ class Consumer:
         records_max = self._settings.max_poll_records if max_records is None else max_records
         if records_max < 1:
             raise InvalidRequestError(f"max_records is {max_records}; it takes 1 or more")
-        return await self._take(fetcher, records_max, None, _now_ms() + timeout_ms)
+        return await self._take(fetcher, records_max, None, monotonic_ms() + timeout_ms)
 
     async def _take(
         self, fetcher: Fetcher, records_max: int, partitions_max: int | None, deadline_ms: float
@@ -240,14 +240,14 @@ class Consumer:
                 self.delivered_records.many(taken)
                 return taken
             fetcher.raise_errors()
-            if _now_ms() >= deadline_ms:
+            if monotonic_ms() >= deadline_ms:
                 # Who polls without patience must let the fetching go on all the same.
                 await asyncio.sleep(0)
                 taken = fetcher.take(records_max, partitions_max=partitions_max)
                 self.delivered_records.many(taken)
                 return taken
             try:
-                async with asyncio.timeout((deadline_ms - _now_ms()) / 1000):
+                async with asyncio.timeout((deadline_ms - monotonic_ms()) / 1000):
                     await fetcher.wait_for_updates()
             except TimeoutError:
                 continue
@@ -280,7 +280,9 @@ class Consumer:
         while True:
             try:
                 # Of one partition at a time: what is not handed out must not count as processed.
-                taken = await self._take(self._usable(), records_max, 1, _now_ms() + _A_WHILE_MS)
+                taken = await self._take(
+                    self._usable(), records_max, 1, monotonic_ms() + _A_WHILE_MS
+                )
             except ClientClosedError:
                 if self._is_stopped:
                     return
@@ -655,7 +657,3 @@ _A_WHILE_MS = 60_000
 def _hindrance(fetcher: Fetcher, reader: PartitionReader) -> OttlaError | None:
     """Return why the reader's position was not found."""
     return reader.blocked_by or fetcher.refusals.of(reader.topic_partition)
-
-
-def _now_ms() -> float:
-    return time.monotonic() * 1000

@@ -7,12 +7,12 @@ belongs to the event loop.
 from __future__ import annotations
 
 import asyncio
-import time
 from collections import deque
 from dataclasses import dataclass
 from typing import Generic
 
 from ottla.client.any_broker import call_any_broker
+from ottla.client.clock import monotonic_ms
 from ottla.client.connections import Connections
 from ottla.client.coordinators import GroupCoordinator, TransactionCoordinator
 from ottla.client.errors import BufferFullError, ClientClosedError
@@ -129,10 +129,10 @@ class ProducerSession(Generic[Handle]):
         timestamp_ms: int,
     ) -> Handle:
         """Append as soon as there is memory, within ``max_block_ms``."""
-        deadline_ms = _now_ms() + self._settings.max_block_ms
+        deadline_ms = monotonic_ms() + self._settings.max_block_ms
         needed_bytes = size_upper_bound(key, value, headers)
         while True:
-            await self.wait_for_space(needed_bytes, timeout_ms=deadline_ms - _now_ms())
+            await self.wait_for_space(needed_bytes, timeout_ms=deadline_ms - monotonic_ms())
             try:
                 with self.accumulator.lock:
                     return self.accumulator.append(
@@ -145,7 +145,7 @@ class ProducerSession(Generic[Handle]):
                     )
             except BufferFullError:
                 # Another caller was faster.
-                if _now_ms() >= deadline_ms:
+                if monotonic_ms() >= deadline_ms:
                     raise
 
     async def wait_for_space(
@@ -253,7 +253,3 @@ class ProducerSession(Generic[Handle]):
             sender=self._sender,
             flush=self.flush,
         )
-
-
-def _now_ms() -> float:
-    return time.monotonic() * 1000
