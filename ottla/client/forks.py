@@ -26,10 +26,10 @@ from ottla.client.loop_thread import LoopThread
 class Forkable(Protocol):
     """A client that has been started."""
 
-    def pause(self) -> None:
+    def _before_fork(self) -> None:
         """Disconnect until the next use, if nothing is under way."""
 
-    def begin_anew(self, refusal: ClientClosedError | None) -> None:
+    def _after_fork(self, refusal: ClientClosedError | None) -> None:
         """Forget threads that were left in the parent; with a ``refusal``, raise it from now on."""
 
 
@@ -76,7 +76,7 @@ def _before() -> None:
         return  # it would wait for itself
     LoopThread.hold()
     for client in list(started):
-        client.pause()
+        client._before_fork()  # noqa: SLF001 -- a hook that is not for applications
     if _state.is_grpc_used and not _connected:
         # What has ended refers to each other in circles, and to gRPC, which ends with the last.
         gc.collect()
@@ -96,7 +96,7 @@ def _in_child() -> None:
             "and not before it (gunicorn: post_fork, Celery: worker_process_init)"
         )
     for client in list(started):
-        client.begin_anew(_state.refusal)
+        client._after_fork(_state.refusal)  # noqa: SLF001
     started.clear()
     _connected.clear()
 

@@ -50,6 +50,10 @@ class Admin(BlockingClient):
         super().__init__(start=self._admin.start, stop=self._admin.stop)
 
     def pause(self) -> None:
+        """Disconnect until the next use, if idle. This happens by itself before a fork."""
+        self._before_fork()
+
+    def _before_fork(self) -> None:
         """Disconnect until the next use, unless another thread waits for an answer."""
         thread = self._thread
         if thread is None or self._is_stopped or self._callers:

@@ -77,17 +77,15 @@ class BlockingClient:
         """Do what :meth:`stop` does, under the name that other Python clients give it."""
         self.stop()
 
-    def pause(self) -> None:
-        """Disconnect until the next use, if nothing is under way: the process is about to fork.
-
-        This one does not: whatever it does would be interrupted.
-        """
-
     def begin_anew(self, refusal: ClientClosedError | None) -> None:
-        """Begin as if never used: this process is a child of the one that used the client.
+        """Run the hook that follows a fork. Applications need not call this; 0.2.0 offered it."""
+        self._after_fork(refusal)
 
-        With a ``refusal``, it is of no use any more, and raises that.
-        """
+    def _before_fork(self) -> None:
+        """Disconnect until the next use, if the client is idle. By default it stays connected."""
+
+    def _after_fork(self, refusal: ClientClosedError | None) -> None:
+        """Reset the client in the child of a fork. With a ``refusal``, every call raises it."""
         self._refusal = refusal
         self._thread = None
         self._callers = set()

@@ -273,6 +273,10 @@ class Producer(BlockingClient):
         return now if before is None else now.after(before)
 
     def pause(self) -> None:
+        """Disconnect until the next use, if idle. This happens by itself before a fork."""
+        self._before_fork()
+
+    def _before_fork(self) -> None:
         """Disconnect until the next use, if all that was sent is settled within a moment."""
         thread = self._thread
         if thread is None or self._is_stopped:
@@ -284,9 +288,8 @@ class Producer(BlockingClient):
             thread.call(session.stop())
             thread.release()
 
-    def begin_anew(self, refusal: ClientClosedError | None) -> None:
-        """Begin as if never used; see :meth:`BlockingClient.begin_anew`."""
-        super().begin_anew(refusal)
+    def _after_fork(self, refusal: ClientClosedError | None) -> None:
+        super()._after_fork(refusal)
         # Kept, for taking it apart would touch what the fork has left broken.
         self._session_of_parent, self._session = self._session, None
         self._starting = threading.RLock()
