@@ -7,9 +7,10 @@ caller, an operation and a resource, until the rules change, for refused clients
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from typing import Final, NamedTuple, Protocol, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 from ottla.cluster.api.access import CALLER, Caller
+from ottla.cluster.metadata_cache import MetadataCache
 from ottla.model.acls import Acl, Operation, Resource, ResourceType, word
 from ottla.model.errors import (
     ClusterAuthorizationError,
@@ -20,7 +21,6 @@ from ottla.model.errors import (
     TransactionalIdAuthorizationError,
 )
 from ottla.model.ids import TopicPartition
-from ottla.model.image import ClusterImage
 from ottla.model.limits import ACCESS_DECISIONS_REMEMBERED_MAX
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.security.access import AccessRules
@@ -47,14 +47,6 @@ _CHANGES: Final = frozenset(
 )
 
 
-class Metadata(Protocol):
-    """Where the rules are."""
-
-    @property
-    def image(self) -> ClusterImage:
-        """The cluster as this broker knows it."""
-
-
 class CallerAccess(NamedTuple):
     """One caller's rights under one set of rules, for decisions made after its request."""
 
@@ -72,7 +64,7 @@ class Authorizer:
 
     def __init__(
         self,
-        metadata: Metadata,
+        metadata: MetadataCache,
         *,
         super_users: Collection[str],
         allow_without_rule: bool,

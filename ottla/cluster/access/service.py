@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Protocol, TypeVar
+from typing import TypeVar
 
 from ottla.cluster.access.administration import (
     AuthorizedAdministrationService,
@@ -11,7 +11,7 @@ from ottla.cluster.access.administration import (
     AuthorizedConfigsService,
     AuthorizedTopicsService,
 )
-from ottla.cluster.access.authorizer import Authorizer, Metadata
+from ottla.cluster.access.authorizer import Authorizer
 from ottla.cluster.access.coordination import (
     AuthorizedGroupsService,
     AuthorizedMarkersService,
@@ -25,6 +25,8 @@ from ottla.cluster.access.records import (
 )
 from ottla.cluster.api.access import Caller
 from ottla.cluster.api.services import Services
+from ottla.cluster.controller.client import ControllerClient
+from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.services.audit import record_change
 from ottla.controller.requests import (
     AclResult,
@@ -46,18 +48,11 @@ from ottla.security.access import Verdict
 Answer = TypeVar("Answer")
 
 
-class Controller(Protocol):
-    """Changes the metadata."""
-
-    async def submit(self, request: TypedRequest[Answer], *, timeout_ms: int) -> Answer:
-        """Have the controller serve a request."""
-
-
 class BrokerAccessService:
     """See :class:`~ottla.cluster.api.access.AccessService`."""
 
     def __init__(
-        self, controller: Controller, metadata: Metadata, authorizer: Authorizer | None
+        self, controller: ControllerClient, metadata: MetadataCache, authorizer: Authorizer | None
     ) -> None:
         """Without an ``authorizer`` every caller may do everything, and there are no rules."""
         self._controller = controller
