@@ -44,6 +44,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import BrokerEpoch, BrokerId
 from ottla.model.image import BrokerImage, PartitionImage
+from ottla.model.wording import plural
 
 
 def fence_broker(
@@ -132,7 +133,7 @@ def unregister_broker(state: MetadataState, request: UnregisterBroker) -> Decisi
     if replicas:
         raise InvalidRequestError(
             f"broker {broker.broker_id} has replicas of {replicas} "
-            f"partition{'' if replicas == 1 else 's'}, and cannot be unregistered; move them to "
+            f"{plural(replicas, 'partition')}, and cannot be unregistered; move them to "
             "other brokers first"
         )
     return decided(state, None, (records.broker_unregistered(broker.broker_id),))

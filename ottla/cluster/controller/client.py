@@ -57,6 +57,7 @@ from ottla.model.errors import (
     RequestTimedOutError,
 )
 from ottla.model.ids import BrokerId, MetadataOffset
+from ottla.model.wording import plural
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.v1.controller_pb2 import ControllerRequest, ControllerResponse
 
@@ -256,7 +257,7 @@ class ControllerClient:
         missing = self._missing_voters()
         if not missing:
             return ""
-        are = "is" if len(missing) == 1 else "are"
+        are = plural(len(missing), "is", "are")
         return (
             f"{len(missing)} of {len(self._voters)} voters ({_listed(missing)}) {are} not "
             f"reachable from broker {self._broker_id}"
