@@ -32,7 +32,7 @@ class Database:
 
 
 @contextmanager
-def postgres() -> Iterator[Database]:
+def postgres(wal_level: str = "logical") -> Iterator[Database]:
     """Run a server until the end of the block."""
     folders = sorted(Path("/usr/lib/postgresql").glob("*/bin"), key=lambda path: int(path.parts[4]))
     path = os.pathsep.join([os.environ["PATH"], *map(str, reversed(folders))])
@@ -53,7 +53,7 @@ def postgres() -> Iterator[Database]:
             "port": port,
             "listen_addresses": "127.0.0.1",
             "unix_socket_directories": "",
-            "wal_level": "logical",  # the one setting that Debezium needs
+            "wal_level": wal_level,  # the one setting that Debezium needs
             "fsync": "off",
         }
         options = [word for key, value in settings.items() for word in ("-c", f"{key}={value}")]

@@ -306,7 +306,10 @@ def test_every_reason_is_given_and_nothing_is_changed(source):
         CREATE UNLOGGED TABLE cache (id int PRIMARY KEY);
         CREATE TABLE blind (id int PRIMARY KEY); ALTER TABLE blind REPLICA IDENTITY NOTHING;
         CREATE TABLE "a b" (id int PRIMARY KEY); CREATE TABLE a_b (id int PRIMARY KEY);
-        CREATE ROLE guest LOGIN""")
+        CREATE TABLE parent (id int PRIMARY KEY); CREATE TABLE child () INHERITS (parent);
+        CREATE ROLE guest LOGIN;
+        CREATE TABLE secret (id int PRIMARY KEY); ALTER TABLE secret OWNER TO guest;
+        ALTER TABLE secret ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY""")
     said = source.add(status=1)
     reasons = (
         "audit has no primary key",
@@ -314,6 +317,7 @@ def test_every_reason_is_given_and_nothing_is_changed(source):
         "cache is unlogged",
         "blind has a replica identity",
         "would share its topic",
+        "parent has tables that inherit from it",
     )
     assert [reason for reason in reasons if reason not in said] == []
     assert "no such table: public.order (did you mean public.orders?)" in source.add(
@@ -322,12 +326,23 @@ def test_every_reason_is_given_and_nothing_is_changed(source):
     said = source.add("--table", "orders", status=1, user="guest")
     reasons = ("REPLICATION", "GRANT CREATE", "orders belongs to another user")
     assert [reason for reason in reasons if reason not in said] == []
+    assert "row-level security" in source.add("--table", "secret", status=1, user="guest")
     source.sql("""SELECT pg_create_physical_replication_slot('full' || n)
         FROM generate_series(1, current_setting('max_replication_slots')::int) n""")
     said = source.add("--table", "orders", status=1)
     source.sql("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots")
     assert "all replication slots are in use" in said
     assert source.left() == []
+
+
+def test_a_server_with_the_default_wal_level_is_rejected_unchanged(connect):
+    with postgres(wal_level="replica") as server:
+        source = Source(server, connect, "plain")
+        with source.connection:
+            source.sql("CREATE TABLE orders (id int PRIMARY KEY)")
+
+            assert "ALTER SYSTEM SET wal_level = logical" in source.add(status=1)
+            assert source.left() == []
 
 
 def test_an_owner_who_is_no_superuser_adds_and_removes_without_a_trace(source):

@@ -15,7 +15,7 @@ from typing import Any
 import grpc
 import pytest
 
-from ottla.client import Admin, ConfigChange, ConfigOperation, ConfigResource, Producer
+from ottla.client import Admin, ConfigChange, ConfigOperation, ConfigResource, NewTopic, Producer
 from ottla.model.errors import AuthenticationError, TopicAuthorizationError
 from ottla.model.metadata_levels import ACCESS_CONTROL, TRANSACTIONS
 from ottla.testing.cluster_processes import ClusterProcesses
@@ -86,6 +86,37 @@ def test_data_of_a_release_opens(release: Release, tmp_path: Path) -> None:
 
     with cluster_of(NEW, release, 1, tmp_path) as cluster:
         assert differences(before, read(NEW, release, cluster)) == {}
+
+
+def test_release_serves_a_topic_with_settings_that_only_tune_kafka(release, tmp_path):
+    """They are stored at every metadata level."""
+    tuning = {
+        "segment.jitter.ms": "60000",
+        "compression.zstd.level": "9",
+        "preallocate": "true",
+        "segment.bytes": "1000",
+        "confluent.tier.enable": "false",
+    }
+
+    async def create(cluster):
+        async with Admin(cluster.bootstrap) as admin:
+            await admin.create_topics([NewTopic("tuned", configs=tuning)])
+
+    async def use(cluster):
+        async with Admin(cluster.bootstrap) as admin, Producer(cluster.bootstrap) as producer:
+            change = ConfigChange("retention.ms", "1000000")
+            await admin.alter_configs({ConfigResource.topic("tuned"): [change]})
+            await admin.describe_configs([ConfigResource.topic("tuned")])
+            return (await producer.send_and_wait("tuned", b"v")).offset
+
+    with cluster_of(Version.of(release), release, 1, tmp_path) as cluster:
+        cluster.stop()
+    with cluster_of(NEW, release, 1, tmp_path) as cluster:
+        asyncio.run(create(cluster))
+        cluster.stop()
+
+    with cluster_of(Version.of(release), release, 1, tmp_path) as cluster:
+        assert asyncio.run(use(cluster)) == 0
 
 
 @pytest.fixture(scope="module", params=[1, 3], ids=["one broker", "three brokers"])
