@@ -1,10 +1,13 @@
-"""Asks the parts of a broker for their state, when ``/metrics`` is read and at no other time."""
+"""Samples the state of a broker for ``/metrics``, and a small part of it for its history."""
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import partial
+from itertools import count
+from typing import Final
 
 from ottla.broker.wiring import BrokerParts, address_of
 from ottla.cluster.coordinator.lags import sample_groups
@@ -12,11 +15,15 @@ from ottla.cluster.partitions.lag_meter import Lag, LagMeter, Position
 from ottla.cluster.rpc.lags import measure_remotely
 from ottla.config.broker_config import BrokerConfig
 from ottla.coordinator.transactions.metadata import TransactionMetadata
-from ottla.metrics.samples import BrokerSample, ClusterSample, TransactionsSample
+from ottla.metrics.history import LAG_INTERVAL_MS, LAG_SERIES_MAX, TRAFFIC_INTERVAL_MS, History
+from ottla.metrics.samples import BrokerSample, ClusterSample, GroupLagSample, TransactionsSample
 from ottla.model.errors import OttlaError
 from ottla.model.ids import NO_BROKER, BrokerId
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
+
+HISTORY_PARTITIONS_MAX: Final = 1_000
+"""Lags per sample of the history, which is taken even if nobody looks at it."""
 
 
 class BrokerSampler:
@@ -44,6 +51,35 @@ class BrokerSampler:
             cluster=self._cluster(image),
             groups=groups,
             transactions=self._transactions(),
+        )
+
+    async def keep_history(self, history: History) -> None:
+        """Add samples to ``history`` until cancelled."""
+        for turn in count():
+            history.add_traffic(*self._parts.description.transferred())
+            if turn % (LAG_INTERVAL_MS // TRAFFIC_INTERVAL_MS) == 0:
+                with suppress(OttlaError):  # leaves a gap in the chart
+                    history.add_lags(await self._lags_for_history())
+            await asyncio.sleep(TRAFFIC_INTERVAL_MS / 1000)
+
+    async def _lags_for_history(self) -> Sequence[GroupLagSample]:
+        parts = self._parts
+        image = parts.control.metadata.image
+        sample = await sample_groups(
+            parts.groups.shards.values(),
+            image,
+            partial(self._measure, image),
+            broker_id=parts.broker_id,
+            groups_max=LAG_SERIES_MAX,
+            lags_max=HISTORY_PARTITIONS_MAX,
+        )
+        # If the bound was reached, the last group may lack some of its partitions.
+        measured = {lag.group for lag in sample.lags}
+        names = [each.group for each in sample.groups if each.group in measured]
+        incomplete = names[-1:] if len(sample.lags) >= HISTORY_PARTITIONS_MAX else []
+        rank = {name: index for index, name in enumerate(names) if name not in incomplete}
+        return sorted(
+            (one for one in sample.lags if one.group in rank), key=lambda one: rank[one.group]
         )
 
     async def _measure(

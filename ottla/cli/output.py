@@ -18,11 +18,11 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 from ottla.cli.failure import CommandError
+from ottla.model.wording import as_size
 
 if TYPE_CHECKING:
     from _typeshed import ReadableBuffer
 
-_THOUSAND: Final = 1_000
 _TABS: Final = str.maketrans("\t\n\r", "   ")
 
 
@@ -124,15 +124,6 @@ def say(text: str) -> None:
     """Say something about the work on standard error, if that is a terminal."""
     with contextlib.suppress(OSError):
         print(text, file=sys.stderr)
-
-
-def as_size(size_bytes: float) -> str:
-    """Return a number of bytes as people read it: ``1.5 MB``."""
-    for unit in ("bytes", "kB", "MB", "GB"):
-        if size_bytes < _THOUSAND:
-            return f"{size_bytes:,.0f} {unit}" if unit == "bytes" else f"{size_bytes:,.1f} {unit}"
-        size_bytes /= _THOUSAND
-    return f"{size_bytes:,.1f} TB"
 
 
 def _cell(value: object) -> str:

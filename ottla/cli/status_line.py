@@ -8,8 +8,7 @@ from abc import ABC, abstractmethod
 from types import TracebackType
 from typing import TYPE_CHECKING, Self
 
-from ottla.cli.output import as_size
-from ottla.model.wording import counted
+from ottla.model.wording import as_size, counted
 
 if TYPE_CHECKING:
     from rich.status import Status

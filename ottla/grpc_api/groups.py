@@ -56,6 +56,7 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
         self._listener = listener
         self._groups = services.groups
         self._cluster = services.cluster
+        self._history = services.history
         self._clock = clock
         self._calls = calls
 
@@ -178,7 +179,15 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
         self, request: groups_pb2.DescribeGroupRequest, context: Context
     ) -> groups_pb2.DescribeGroupResponse:
         async with self._calls.call("DescribeGroup", context):
-            return await described(self._groups, self._cluster.image, request.group_id)
+            response = await described(self._groups, self._cluster.image, request.group_id)
+            if request.with_history and (samples := self._history.lags_of(request.group_id)):
+                names = sorted({name for _, lags in samples for name in lags})
+                topics = await self._cluster.metadata(names, allow_auto_creation=False)
+                visible = [name for name, found in topics if not isinstance(found, OttlaError)]
+                for age_ms, lags in samples:
+                    response.history.age_ms.append(age_ms)
+                    response.history.records.append(sum(lags.get(name, 0) for name in visible))
+            return response
 
     async def DeleteGroup(
         self, request: groups_pb2.DeleteGroupRequest, context: Context

@@ -101,6 +101,9 @@ class LogServicer(log_pb2_grpc.LogServicer):
                 else:
                     answer.offset, answer.timestamp_ms = result.offset, result.timestamp_ms
                     answer.leader_epoch = result.leader_epoch
+                    if result.records is not None:
+                        answer.records = result.records
+                        answer.is_upper_bound = result.is_upper_bound
             return response
 
     async def DeleteRecords(
@@ -182,7 +185,11 @@ def _offset_to_find(
         case "from_offset":
             if requested.from_offset < 0:
                 raise InvalidRequestError(f"from_offset is {requested.from_offset}; 0 is the least")
-            position = FirstFrom(Offset(requested.from_offset))
+            position = FirstFrom(
+                Offset(requested.from_offset),
+                Offset(requested.count_until) if requested.HasField("count_until") else None,
+                requested.count_aborted,
+            )
         case None:
             raise InvalidRequestError(
                 f"{requested.topic}-{requested.partition}: say which position is asked for "

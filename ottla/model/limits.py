@@ -297,6 +297,9 @@ is free."""
 DISK_PROBE_INTERVAL_MS: Final = 2_000
 """Before the first such try, and between two that fail."""
 
+DISK_GROWTH_MEASURED_MIN_MS: Final = 6 * 3_600_000
+"""Before a full disk is predicted. Over a shorter time, one import would pass for a trend."""
+
 DISK_GROWTH_INTERVAL_MS: Final = 60_000
 """Between two looks at how full a disk is, of which those of a day are kept."""
 

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 _UNITS: Final = ((86_400, "d"), (3_600, "h"), (60, "min"), (1, "s"))
 _SECOND_MS: Final = 1_000
+_THOUSAND: Final = 1_000
+_NAMED_MAX: Final = 5
 
 
 def plural(count: int, one: str, other: str = "") -> str:
@@ -19,6 +22,12 @@ def plural(count: int, one: str, other: str = "") -> str:
 def counted(count: int, one: str, other: str = "") -> str:
     """Return a number with its noun: ``1 partition``, ``1,200 partitions``."""
     return f"{count:,} {plural(count, one, other)}"
+
+
+def named(names: Sequence[object]) -> str:
+    """Return the first few names of a list: ``a, b, c, d, e and 2 more``."""
+    shown = ", ".join(map(str, names[:_NAMED_MAX]))
+    return f"{shown} and {len(names) - _NAMED_MAX:,} more" if len(names) > _NAMED_MAX else shown
 
 
 def duration(duration_ms: float) -> str:
@@ -35,3 +44,12 @@ def duration(duration_ms: float) -> str:
         if count:
             parts.append(f"{count:,} {unit}")
     return " ".join(parts) or "0 s"
+
+
+def as_size(size_bytes: float) -> str:
+    """Return a number of bytes as people read it: ``1.5 MB``."""
+    for unit in ("bytes", "kB", "MB", "GB"):
+        if size_bytes < _THOUSAND:
+            return f"{size_bytes:,.0f} {unit}" if unit == "bytes" else f"{size_bytes:,.1f} {unit}"
+        size_bytes /= _THOUSAND
+    return f"{size_bytes:,.1f} TB"

@@ -82,13 +82,24 @@ class DescribeClusterResponse(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ..., controller_id: _Optional[int] = ..., brokers: _Optional[_Iterable[_Union[Broker, _Mapping]]] = ..., topics: _Optional[int] = ..., partitions: _Optional[int] = ..., under_replicated_partitions: _Optional[int] = ..., offline_partitions: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., metadata_level: _Optional[int] = ..., latest_metadata_level: _Optional[int] = ...) -> None: ...
 
 class DescribeBrokerRequest(_message.Message):
-    __slots__ = ("without_partitions",)
+    __slots__ = ("without_partitions", "with_history")
     WITHOUT_PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    WITH_HISTORY_FIELD_NUMBER: _ClassVar[int]
     without_partitions: bool
-    def __init__(self, without_partitions: _Optional[bool] = ...) -> None: ...
+    with_history: bool
+    def __init__(self, without_partitions: _Optional[bool] = ..., with_history: _Optional[bool] = ...) -> None: ...
 
 class DescribeBrokerResponse(_message.Message):
-    __slots__ = ("id", "version", "started_at_ms", "log_directories", "produced_bytes", "fetched_bytes", "machine", "kafka_listeners", "accepts_unauthenticated_brokers")
+    __slots__ = ("id", "version", "started_at_ms", "log_directories", "produced_bytes", "fetched_bytes", "machine", "kafka_listeners", "accepts_unauthenticated_brokers", "history")
+    class History(_message.Message):
+        __slots__ = ("age_ms", "produced_bytes", "fetched_bytes")
+        AGE_MS_FIELD_NUMBER: _ClassVar[int]
+        PRODUCED_BYTES_FIELD_NUMBER: _ClassVar[int]
+        FETCHED_BYTES_FIELD_NUMBER: _ClassVar[int]
+        age_ms: _containers.RepeatedScalarFieldContainer[int]
+        produced_bytes: _containers.RepeatedScalarFieldContainer[int]
+        fetched_bytes: _containers.RepeatedScalarFieldContainer[int]
+        def __init__(self, age_ms: _Optional[_Iterable[int]] = ..., produced_bytes: _Optional[_Iterable[int]] = ..., fetched_bytes: _Optional[_Iterable[int]] = ...) -> None: ...
     ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     STARTED_AT_MS_FIELD_NUMBER: _ClassVar[int]
@@ -98,6 +109,7 @@ class DescribeBrokerResponse(_message.Message):
     MACHINE_FIELD_NUMBER: _ClassVar[int]
     KAFKA_LISTENERS_FIELD_NUMBER: _ClassVar[int]
     ACCEPTS_UNAUTHENTICATED_BROKERS_FIELD_NUMBER: _ClassVar[int]
+    HISTORY_FIELD_NUMBER: _ClassVar[int]
     id: int
     version: str
     started_at_ms: int
@@ -107,7 +119,8 @@ class DescribeBrokerResponse(_message.Message):
     machine: Machine
     kafka_listeners: _containers.RepeatedCompositeFieldContainer[KafkaListener]
     accepts_unauthenticated_brokers: bool
-    def __init__(self, id: _Optional[int] = ..., version: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., log_directories: _Optional[_Iterable[_Union[LogDirectory, _Mapping]]] = ..., produced_bytes: _Optional[int] = ..., fetched_bytes: _Optional[int] = ..., machine: _Optional[_Union[Machine, _Mapping]] = ..., kafka_listeners: _Optional[_Iterable[_Union[KafkaListener, _Mapping]]] = ..., accepts_unauthenticated_brokers: _Optional[bool] = ...) -> None: ...
+    history: DescribeBrokerResponse.History
+    def __init__(self, id: _Optional[int] = ..., version: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., log_directories: _Optional[_Iterable[_Union[LogDirectory, _Mapping]]] = ..., produced_bytes: _Optional[int] = ..., fetched_bytes: _Optional[int] = ..., machine: _Optional[_Union[Machine, _Mapping]] = ..., kafka_listeners: _Optional[_Iterable[_Union[KafkaListener, _Mapping]]] = ..., accepts_unauthenticated_brokers: _Optional[bool] = ..., history: _Optional[_Union[DescribeBrokerResponse.History, _Mapping]] = ...) -> None: ...
 
 class Machine(_message.Message):
     __slots__ = ("now_ms", "machine_id", "open_files", "open_files_max", "memory_bytes", "available_memory_bytes", "swap_bytes", "used_swap_bytes", "disk", "file_system", "disk_growth_bytes_per_hour")

@@ -232,13 +232,15 @@ class ListGroupsResponse(_message.Message):
     def __init__(self, groups: _Optional[_Iterable[_Union[ListGroupsResponse.Group, _Mapping]]] = ...) -> None: ...
 
 class DescribeGroupRequest(_message.Message):
-    __slots__ = ("group_id",)
+    __slots__ = ("group_id", "with_history")
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
+    WITH_HISTORY_FIELD_NUMBER: _ClassVar[int]
     group_id: str
-    def __init__(self, group_id: _Optional[str] = ...) -> None: ...
+    with_history: bool
+    def __init__(self, group_id: _Optional[str] = ..., with_history: _Optional[bool] = ...) -> None: ...
 
 class DescribeGroupResponse(_message.Message):
-    __slots__ = ("group_id", "type", "state", "protocol_type", "assignor", "epoch", "members", "coordinator_id")
+    __slots__ = ("group_id", "type", "state", "protocol_type", "assignor", "epoch", "members", "coordinator_id", "history")
     class Member(_message.Message):
         __slots__ = ("member_id", "instance_id", "client_id", "client_host", "rack", "member_epoch", "subscription", "assignment", "target")
         MEMBER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -260,6 +262,13 @@ class DescribeGroupResponse(_message.Message):
         assignment: GroupAssignment
         target: GroupAssignment
         def __init__(self, member_id: _Optional[str] = ..., instance_id: _Optional[str] = ..., client_id: _Optional[str] = ..., client_host: _Optional[str] = ..., rack: _Optional[str] = ..., member_epoch: _Optional[int] = ..., subscription: _Optional[_Union[GroupSubscription, _Mapping]] = ..., assignment: _Optional[_Union[GroupAssignment, _Mapping]] = ..., target: _Optional[_Union[GroupAssignment, _Mapping]] = ...) -> None: ...
+    class History(_message.Message):
+        __slots__ = ("age_ms", "records")
+        AGE_MS_FIELD_NUMBER: _ClassVar[int]
+        RECORDS_FIELD_NUMBER: _ClassVar[int]
+        age_ms: _containers.RepeatedScalarFieldContainer[int]
+        records: _containers.RepeatedScalarFieldContainer[int]
+        def __init__(self, age_ms: _Optional[_Iterable[int]] = ..., records: _Optional[_Iterable[int]] = ...) -> None: ...
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
     TYPE_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
@@ -268,6 +277,7 @@ class DescribeGroupResponse(_message.Message):
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     MEMBERS_FIELD_NUMBER: _ClassVar[int]
     COORDINATOR_ID_FIELD_NUMBER: _ClassVar[int]
+    HISTORY_FIELD_NUMBER: _ClassVar[int]
     group_id: str
     type: str
     state: str
@@ -276,7 +286,8 @@ class DescribeGroupResponse(_message.Message):
     epoch: int
     members: _containers.RepeatedCompositeFieldContainer[DescribeGroupResponse.Member]
     coordinator_id: int
-    def __init__(self, group_id: _Optional[str] = ..., type: _Optional[str] = ..., state: _Optional[str] = ..., protocol_type: _Optional[str] = ..., assignor: _Optional[str] = ..., epoch: _Optional[int] = ..., members: _Optional[_Iterable[_Union[DescribeGroupResponse.Member, _Mapping]]] = ..., coordinator_id: _Optional[int] = ...) -> None: ...
+    history: DescribeGroupResponse.History
+    def __init__(self, group_id: _Optional[str] = ..., type: _Optional[str] = ..., state: _Optional[str] = ..., protocol_type: _Optional[str] = ..., assignor: _Optional[str] = ..., epoch: _Optional[int] = ..., members: _Optional[_Iterable[_Union[DescribeGroupResponse.Member, _Mapping]]] = ..., coordinator_id: _Optional[int] = ..., history: _Optional[_Union[DescribeGroupResponse.History, _Mapping]] = ...) -> None: ...
 
 class DeleteGroupRequest(_message.Message):
     __slots__ = ("group_id",)

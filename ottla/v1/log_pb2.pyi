@@ -164,7 +164,7 @@ class PartitionFetched(_message.Message):
 class ListOffsetsRequest(_message.Message):
     __slots__ = ("partitions", "read_committed")
     class Partition(_message.Message):
-        __slots__ = ("topic", "partition", "earliest", "latest", "timestamp_ms", "max_timestamp", "from_offset", "current_leader_epoch")
+        __slots__ = ("topic", "partition", "earliest", "latest", "timestamp_ms", "max_timestamp", "from_offset", "current_leader_epoch", "count_until", "count_aborted")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
         PARTITION_FIELD_NUMBER: _ClassVar[int]
         EARLIEST_FIELD_NUMBER: _ClassVar[int]
@@ -173,6 +173,8 @@ class ListOffsetsRequest(_message.Message):
         MAX_TIMESTAMP_FIELD_NUMBER: _ClassVar[int]
         FROM_OFFSET_FIELD_NUMBER: _ClassVar[int]
         CURRENT_LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+        COUNT_UNTIL_FIELD_NUMBER: _ClassVar[int]
+        COUNT_ABORTED_FIELD_NUMBER: _ClassVar[int]
         topic: str
         partition: int
         earliest: bool
@@ -181,7 +183,9 @@ class ListOffsetsRequest(_message.Message):
         max_timestamp: bool
         from_offset: int
         current_leader_epoch: int
-        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., earliest: _Optional[bool] = ..., latest: _Optional[bool] = ..., timestamp_ms: _Optional[int] = ..., max_timestamp: _Optional[bool] = ..., from_offset: _Optional[int] = ..., current_leader_epoch: _Optional[int] = ...) -> None: ...
+        count_until: int
+        count_aborted: bool
+        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., earliest: _Optional[bool] = ..., latest: _Optional[bool] = ..., timestamp_ms: _Optional[int] = ..., max_timestamp: _Optional[bool] = ..., from_offset: _Optional[int] = ..., current_leader_epoch: _Optional[int] = ..., count_until: _Optional[int] = ..., count_aborted: _Optional[bool] = ...) -> None: ...
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     READ_COMMITTED_FIELD_NUMBER: _ClassVar[int]
     partitions: _containers.RepeatedCompositeFieldContainer[ListOffsetsRequest.Partition]
@@ -191,20 +195,24 @@ class ListOffsetsRequest(_message.Message):
 class ListOffsetsResponse(_message.Message):
     __slots__ = ("partitions",)
     class Partition(_message.Message):
-        __slots__ = ("topic", "partition", "error", "offset", "timestamp_ms", "leader_epoch")
+        __slots__ = ("topic", "partition", "error", "offset", "timestamp_ms", "leader_epoch", "records", "is_upper_bound")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
         PARTITION_FIELD_NUMBER: _ClassVar[int]
         ERROR_FIELD_NUMBER: _ClassVar[int]
         OFFSET_FIELD_NUMBER: _ClassVar[int]
         TIMESTAMP_MS_FIELD_NUMBER: _ClassVar[int]
         LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+        RECORDS_FIELD_NUMBER: _ClassVar[int]
+        IS_UPPER_BOUND_FIELD_NUMBER: _ClassVar[int]
         topic: str
         partition: int
         error: _types_pb2.Error
         offset: int
         timestamp_ms: int
         leader_epoch: int
-        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., offset: _Optional[int] = ..., timestamp_ms: _Optional[int] = ..., leader_epoch: _Optional[int] = ...) -> None: ...
+        records: int
+        is_upper_bound: bool
+        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., offset: _Optional[int] = ..., timestamp_ms: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., records: _Optional[int] = ..., is_upper_bound: _Optional[bool] = ...) -> None: ...
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     partitions: _containers.RepeatedCompositeFieldContainer[ListOffsetsResponse.Partition]
     def __init__(self, partitions: _Optional[_Iterable[_Union[ListOffsetsResponse.Partition, _Mapping]]] = ...) -> None: ...

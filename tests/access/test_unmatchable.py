@@ -10,8 +10,8 @@ from click.testing import CliRunner
 
 from ottla.cli.access.commands import acl
 from ottla.cli.access.quotas import quota
-from ottla.cli.doctor.access_checks import check_super_users, check_unmatchable
-from ottla.cli.doctor.collect import Collector
+from ottla.health.access_checks import check_super_users, check_unmatchable
+from ottla.health.collect import Collector
 from ottla.model.acls import Operation, PatternType, Permission, Resource, ResourceType
 from ottla.model.errors import InvalidRequestError
 from ottla.model.image import QuotaEntity

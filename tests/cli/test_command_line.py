@@ -16,9 +16,10 @@ from ottla.cli.arguments import timestamp_of
 from ottla.cli.client_loop import in_words_of_the_command_line
 from ottla.cli.connection import Connection
 from ottla.cli.main import cli, run
-from ottla.cli.output import ByteCount, as_size, print_facts, print_table
+from ottla.cli.output import ByteCount, print_facts, print_table
 from ottla.config.settings import SETTINGS, UNIT_ROWS
 from ottla.config.topic_settings import TOPIC_SETTINGS
+from ottla.model.wording import as_size
 
 CaptureFixture = pytest.CaptureFixture[str]
 

@@ -12,12 +12,13 @@ from ottla.cli.arguments import AtTime, Beginning, End
 from ottla.cli.failure import CommandError
 from ottla.cli.group import run as group_work
 from ottla.cli.group.commands import group as group_command
-from ottla.cli.group.lag import lags_of_all, lags_of_groups
+from ottla.cli.group.lag import group_rows, partition_rows
 from ottla.cli.group.reset_offsets import Shift, ToOffset, named, plan
 from ottla.cli.records.consume import consume
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
 from ottla.client.consumer.consumer import Consumer
+from ottla.model.errors import InvalidRequestError
 from ottla.model.ids import TopicPartition
 from tests.client.conftest import cluster, trio  # noqa: F401  # fixtures
 from tests.client.consumer.test_consumer import WEB_0, WEB_1, WEB_2, fill
@@ -180,14 +181,14 @@ async def test_goal_becomes_an_offset_that_the_partition_has(
     await fill(cluster, 10)
     async with Admin(cluster.bootstrap) as admin:
         await admin.alter_group_offsets("mine", {WEB_0: 4})
-        (change,) = await plan(admin, "mine", [], goal)
+        (change,) = (await plan(admin, "mine", [], goal)).changes
 
-    assert change == ("web", 0, 4, new, new - 4)
+    assert (change, change.difference) == ((WEB_0, 4, new), new - 4)
 
 
 async def test_what_was_never_committed_cannot_be_shifted(cluster: FakeCluster) -> None:  # noqa: F811
     async with Admin(cluster.bootstrap) as admin:
-        with pytest.raises(CommandError, match="nothing is committed"):
+        with pytest.raises(InvalidRequestError, match="nothing is committed"):
             await plan(admin, "mine", ["web"], Shift(1))
 
 
@@ -195,8 +196,8 @@ async def test_lag_of_a_group_is_what_it_has_not_committed(trio: FakeCluster) ->
     await fill(trio, 10)
     async with Admin(trio.bootstrap) as admin:
         await admin.alter_group_offsets("mine", {WEB_0: 4, WEB_1: 0})
-        lags = await lags_of_groups(admin, ["mine"])
-        sums = await lags_of_all(admin)
+        lags, _ = await partition_rows(admin, ["mine"])
+        sums = await group_rows(admin)
 
     assert [(each.partition, each.committed, each.end, each.lag, each.member) for each in lags] == [
         (0, 4, 10, 6, "-"),
@@ -213,7 +214,7 @@ async def test_lag_in_seconds_is_the_age_of_the_oldest_record_that_is_left(
         await admin.alter_group_offsets("behind", {WEB_0: 4})
         await admin.alter_group_offsets("done", {WEB_0: 10})
         written = await admin.times_written({WEB_0: 4})
-        behind, done = await lags_of_groups(admin, ["behind", "done"])
+        (behind, done), _ = await partition_rows(admin, ["behind", "done"])
 
     assert written == {WEB_0: 1_004}
     assert behind.seconds == pytest.approx(time.time() - 1.004, abs=60)
@@ -226,7 +227,7 @@ async def test_lag_does_not_count_records_that_are_gone(cluster: FakeCluster) ->
         await admin.alter_group_offsets("mine", {WEB_0: 2})
         await admin.delete_records({WEB_0: 7})
 
-        assert await lags_of_all(admin) == [("mine", "Empty", 1, 3)]
+        assert await group_rows(admin) == [("mine", "Empty", 1, 3)]
 
 
 async def test_group_that_reads_and_never_commits_has_everything_before_it(
@@ -242,8 +243,8 @@ async def test_group_that_reads_and_never_commits_has_everything_before_it(
     )
     async with stuck, Admin(cluster.bootstrap) as admin:
         assert await anext(stuck)
-        (lag,) = await lags_of_groups(admin, ["stuck"])
-        sums = await lags_of_all(admin)
+        (lag,), _ = await partition_rows(admin, ["stuck"])
+        sums = await group_rows(admin)
 
     assert (lag.committed, lag.end, lag.lag) == (None, 10, 10)
     assert sums == [("stuck", "Stable", 1, 10)]

@@ -573,6 +573,9 @@ class FakeLogService(log_pb2_grpc.LogServicer):
             answer.offset, answer.timestamp_ms = partition.find(
                 part, read_committed=request.read_committed
             )
+            if part.HasField("count_until"):
+                offsets = range(part.from_offset, part.count_until)
+                answer.records = partition.count(offsets, with_aborted=part.count_aborted)
         return response
 
     async def DeleteRecords(

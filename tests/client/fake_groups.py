@@ -30,6 +30,7 @@ from ottla.coordinator.requests import (
 from ottla.coordinator.shard import GroupShard
 from ottla.grpc_api.calls import Calls
 from ottla.grpc_api.groups import GroupsServicer
+from ottla.metrics.history import History
 from ottla.metrics.instruments import Instruments
 from ottla.metrics.registry import BrokerMetrics
 from ottla.model.errors import (
@@ -287,6 +288,7 @@ class _Services:
     def __init__(self, broker: Any) -> None:
         self.groups = _GroupsAtBroker(broker)
         self.cluster = _ClusterAtBroker(broker)
+        self.history = History()
 
 
 class _GroupsWithTransactions(GroupsServicer):

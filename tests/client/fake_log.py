@@ -255,6 +255,15 @@ class FakePartition:
                 return record.offset, record.timestamp_ms
         return -1, -1
 
+    def count(self, offsets: range, *, with_aborted: bool) -> int:
+        """Return the number of records at ``offsets``."""
+        return sum(
+            record.offset in offsets
+            for batch in self.batches
+            if not batch.header.is_control and (with_aborted or not self.is_aborted(batch))
+            for record in iterate_records(batch)
+        )
+
     def records(self) -> list[Record]:
         """Return everything in the log."""
         return [

@@ -55,7 +55,7 @@ def test_classic_group_forms_rebalances_and_ends(shell: Shell, crew: Crew) -> No
 
     refused = shell.run("group", "reset-offsets", "billing", "--to-latest", "--yes")
     assert refused.returncode == 1
-    assert b"has members" in refused.stderr
+    assert b"active member" in refused.stderr
     crew.disband()
 
     reset = ("group", "reset-offsets", "billing", "--topic", "invoices", "--to-offset", "3")

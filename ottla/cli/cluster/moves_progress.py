@@ -8,8 +8,9 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, Final
 
-from ottla.cli.output import as_size, say
+from ottla.cli.output import say
 from ottla.cli.status_line import StatusLine
+from ottla.model.wording import as_size
 
 if TYPE_CHECKING:
     from ottla.cli.cluster.reassignment import Moving

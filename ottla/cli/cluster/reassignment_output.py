@@ -15,10 +15,10 @@ from dataclasses import dataclass
 from typing import Final
 
 from ottla.cli.cluster.reassignment import BrokerLoad, brings, takes
-from ottla.cli.output import ByteCount, as_size, print_json, print_table
+from ottla.cli.output import ByteCount, print_json, print_table
 from ottla.model.administration import PlannedMove
 from ottla.model.ids import TopicPartition
-from ottla.model.wording import counted
+from ottla.model.wording import as_size, counted
 
 LISTED_MAX: Final = 20
 

@@ -15,7 +15,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Final
 
 from ottla.client.admin.values import (
     BrokerAddress,
@@ -24,11 +23,10 @@ from ottla.client.admin.values import (
     ReportedLog,
     TopicDescription,
 )
+from ottla.health.cluster_checks import CERTIFICATE_WARNING_MS
 from ottla.model.administration import BrokerDescription, LogDirectory, QuorumDescription
 from ottla.model.ids import NO_BROKER
-
-CERTIFICATE_WARNING_MS: Final = 30 * 86_400_000
-"""Time enough to renew it in working hours."""
+from ottla.model.replica_health import is_under_replicated
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -177,9 +175,7 @@ def cluster_status(
     partitions = [(topic.name, each) for topic in topics for each in topic.partitions]
     offline = tuple(_status(*each) for each in partitions if each[1].leader == NO_BROKER)
     under_replicated = tuple(
-        _status(name, each)
-        for name, each in partitions
-        if each.leader != NO_BROKER and _is_under_replicated(each)
+        _status(name, each) for name, each in partitions if is_under_replicated(each)
     )
     return ClusterStatus(
         cluster_id=cluster.cluster_id,
@@ -238,11 +234,6 @@ def _disk_state(directory: LogDirectory) -> str:
     if directory.is_stalled:
         return "stalled"
     return "full" if directory.is_full else "failed"
-
-
-def _is_under_replicated(partition: PartitionDescription) -> bool:
-    wanted = set(partition.replicas) - set(partition.adding_replicas)
-    return not wanted <= set(partition.in_sync_replicas)
 
 
 def _status(topic: str, partition: PartitionDescription) -> PartitionStatus:

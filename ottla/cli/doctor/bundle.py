@@ -1,8 +1,7 @@
-"""The file for a bug report: all facts and findings, as JSON that its sender can read first.
+"""Writes all facts and findings as JSON, for a bug report.
 
-The facts hold no records, users, rules, keys or credentials of the caller. Only settings of brokers
-can carry a secret, such as a password in a URL. So a text is kept only if its setting is known to
-be harmless: one that a later version adds is withheld.
+The facts hold no records, users, rules, keys or credentials. Values of broker settings are filtered
+by :mod:`ottla.health.public_settings`.
 """
 
 from __future__ import annotations
@@ -10,51 +9,18 @@ from __future__ import annotations
 import json
 import os
 import platform
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import fields, is_dataclass
 from enum import Enum
 from functools import partial
 from pathlib import Path
-from typing import Final
 
 from ottla import __version__
-from ottla.cli.doctor.facts import Facts
-from ottla.cli.doctor.finding import Finding
+from ottla.health.facts import Facts
+from ottla.health.finding import Finding
+from ottla.health.public_settings import shown
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
-
-WITHHELD: Final = "(withheld)"
-
-_NO_TEXT: Final = re.compile(r"|true|false|-?\d[\d.E]*")
-_HARMLESS: Final = frozenset(
-    (
-        "advertised.listeners",
-        "broker.rack",
-        "compression.type",
-        "controller.quorum.voters",
-        "diagnostics.format",
-        "diagnostics.level",
-        "grpc.advertised",
-        "grpc.inter.broker.listener",
-        "grpc.listen",
-        "grpc.security.protocol.map",
-        "http.listen",
-        "listen.host",
-        "listener.security.protocol.map",
-        "listeners",
-        "log.cleanup.policy",
-        "log.dir",
-        "log.message.timestamp.type",
-        "sasl.enabled.mechanisms",
-        "ssl.client.auth",
-    )
-)
-
-
-def shown(key: str, value: str) -> str:
-    """Return the value of a broker's setting as strangers may see it."""
-    return value if key in _HARMLESS or _NO_TEXT.fullmatch(value) else WITHHELD
 
 
 def write_bundle(path: Path, facts: Facts, findings: Sequence[Finding]) -> None:

@@ -1,4 +1,4 @@
-"""The work of ``ottla doctor``: asking, checking, printing."""
+"""``ottla doctor``: runs the checks of :mod:`ottla.health` and prints the findings."""
 
 from __future__ import annotations
 
@@ -9,13 +9,14 @@ from pathlib import Path
 from ottla.cli.client_loop import run_client
 from ottla.cli.connection import Connection
 from ottla.cli.doctor.bundle import write_bundle
-from ottla.cli.doctor.checks import examine
-from ottla.cli.doctor.collect import ANSWER_TIMEOUT_S, Collector
-from ottla.cli.doctor.facts import Facts
-from ottla.cli.doctor.finding import Finding, Severity, counted
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, say
 from ottla.client.admin.admin import Admin
+from ottla.health.checks import examine
+from ottla.health.collect import ANSWER_TIMEOUT_S, Collector
+from ottla.health.facts import Facts
+from ottla.health.finding import Finding, Severity
+from ottla.model.wording import counted
 
 
 class CouldNotLookError(CommandError):
@@ -55,7 +56,7 @@ def examine_cluster(connection: Connection, *, as_json: bool, bundle: Path | Non
             write_bundle(bundle, facts, findings)
         except OSError as error:
             raise CouldNotLookError(
-                f"cannot write {bundle}: {error.strerror}; give --bundle another file"
+                f"cannot write {bundle}: {error.strerror}; specify another file with --bundle"
             ) from error
         say(f"wrote {bundle}; it names topics, groups and hosts, so read it before you send it")
     return int(any(each.severity is not Severity.NOTE for each in findings))

@@ -1,163 +1,116 @@
-"""The work of ``ottla group lag``: what groups have committed beside what there is.
-
-The lag is how many records are there that the group has not committed. Where it reads and has never
-committed, these are all: lags should show a group that is stuck at its first record. Records that
-retention has taken away do not count.
-"""
+"""``ottla group lag``: prints what :mod:`ottla.client.admin.lags` measures."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from ottla.cli.admin_call import with_admin
+from ottla.cli.client_loop import in_words_of_the_command_line
 from ottla.cli.connection import Connection
-from ottla.cli.group.run import existing
-from ottla.cli.output import print_json, print_table
+from ottla.cli.failure import CommandError
+from ottla.cli.output import print_json, print_table, say
+from ottla.client.admin import lags
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.groups import GroupDescription
-from ottla.client.group_offsets import OffsetAndMetadata
-from ottla.client.offset_lookup import EARLIEST, LATEST
-from ottla.model.ages import age_seconds
-from ottla.model.errors import GroupIdNotFoundError, InvalidRequestError
-from ottla.model.ids import TopicPartition
+from ottla.client.admin.groups import GroupMemberDescription
+from ottla.model.errors import GroupIdNotFoundError, OttlaError
+from ottla.model.wording import named
 
 
-class PartitionLag(NamedTuple):
-    """One partition of one group; the field names are the columns."""
+class PartitionRow(NamedTuple):
+    """One partition of one group. The field names are the columns; ``None`` is unknown."""
 
     group: str
     topic: str
     partition: int
     committed: int | None
-    """``None``: the group reads the partition and has committed nothing yet."""
     end: int | None
-    """``None``: the partition is gone."""
     lag: int | None
-    """Records that are there and not committed; ``None``: the partition is gone."""
     member: str
     seconds: int | None
-    """How old the oldest record is that is not committed; ``None``: not known."""
+
+
+class GroupRow(NamedTuple):
+    """The sum of one group. The field names are the columns; ``None`` is unknown."""
+
+    group: str
+    state: str
+    partitions: int | None
+    lag: int | None
 
 
 def of_groups(connection: Connection, names: Sequence[str], *, as_json: bool) -> None:
-    """Show every partition of some groups."""
-    lags = with_admin(connection, lambda admin: lags_of_groups(admin, names))
-    if as_json:
-        print_json([lag._asdict() for lag in lags])
-        return
-    print_table(
-        PartitionLag._fields, [["-" if cell is None else cell for cell in lag] for lag in lags]
-    )
+    """Print every partition of some groups, then raise the error of the first that failed."""
+    rows, errors = with_admin(connection, lambda admin: partition_rows(admin, names))
+    if rows or not errors:
+        _print(PartitionRow._fields, rows, as_json=as_json)
+    if errors:
+        raise CommandError(in_words_of_the_command_line(str(errors[0])))
 
 
 def of_all(connection: Connection, *, as_json: bool) -> None:
-    """Show the sum of each group."""
-    columns = ("group", "state", "partitions", "lag")
-    rows = with_admin(connection, lags_of_all)
-    if as_json:
-        print_json([dict(zip(columns, row, strict=True)) for row in rows])
-    else:
-        print_table(columns, rows)
+    """Print the sum of each group."""
+    _print(GroupRow._fields, with_admin(connection, group_rows), as_json=as_json)
 
 
-async def lags_of_groups(admin: Admin, names: Sequence[str]) -> list[PartitionLag]:
-    """Return how far groups are in all that they have committed or are reading.
-
-    Raises :exc:`GroupIdNotFoundError`.
-    """
-    return [
-        lag
-        for lags in (await _lags(admin, names)).values()
-        for lag in await _with_seconds(admin, lags)
-    ]
-
-
-async def lags_of_all(admin: Admin) -> list[tuple[str, str, int, int]]:
-    """Return name, state, number of partitions and lag of every group."""
-    states = {listing.group_id: listing.state for listing in await admin.list_groups()}
-    found = await _lags(admin, list(states), is_strict=False)
-    return [
-        (name, states[name], len(lags), sum(lag.lag or 0 for lag in lags))
-        for name, lags in found.items()
-    ]
-
-
-async def _lags(
-    admin: Admin, names: Sequence[str], *, is_strict: bool = True
-) -> dict[str, list[PartitionLag]]:
-    """Return the lags of several groups; unless ``is_strict``, of those that there are."""
-    readers: dict[str, dict[TopicPartition, str]] = {}
-    committed: dict[str, dict[TopicPartition, OffsetAndMetadata | None]] = {}
-    for name in names:
-        try:
-            readers[name] = _readers(await admin.describe_group(name))
-            committed[name] = await admin.group_offsets(name)
-        except GroupIdNotFoundError:
-            if is_strict:
-                raise
-            readers.pop(name, None)  # it has gone since
-    partitions = {name: sorted({*committed[name], *readers[name]}) for name in readers}
-    # Asked once for all groups, which may read the same topics.
-    there = await existing(admin, sorted({each for found in partitions.values() for each in found}))
-    starts = await admin.list_offsets(dict.fromkeys(there, EARLIEST)) if there else {}
-    ends = await admin.list_offsets(dict.fromkeys(there, LATEST)) if there else {}
-    logs = {each: range(starts[each].offset, ends[each].offset) for each in there}
-    return {
-        name: [
-            _lag(name, partition, committed[name].get(partition), logs.get(partition), its)
-            for partition in partitions[name]
-        ]
-        for name, its in readers.items()
-    }
-
-
-async def _with_seconds(admin: Admin, lags: Sequence[PartitionLag]) -> list[PartitionLag]:
-    """Add how old the first record is that each group has not committed, one group's lags."""
-    behind = {
-        TopicPartition(lag.topic, lag.partition): lag.committed or 0 for lag in lags if lag.lag
-    }
-    try:
-        written = await admin.times_written(behind) if behind else {}
-    except InvalidRequestError:  # brokers of an older version do not say
-        return list(lags)
+async def partition_rows(
+    admin: Admin, names: Sequence[str]
+) -> tuple[list[PartitionRow], list[OttlaError]]:
+    """Return the rows of the groups that are available, and the errors of the others."""
+    found = (await lags.lags_of_groups(admin, names)).values()
+    groups = [each for each in found if not isinstance(each, OttlaError)]
+    _explain(groups)
     now_ms = time.time() * 1000
-    return [
-        lag
-        if lag.lag is None
-        else lag._replace(
-            seconds=age_seconds(
-                written.get(TopicPartition(lag.topic, lag.partition)), now_ms=now_ms
-            )
+    rows = [
+        PartitionRow(
+            group.group_id,
+            *each.topic_partition,
+            committed=each.committed,
+            end=None if each.offsets is None else each.offsets.stop,
+            lag=each.records,
+            member="-" if (one := each.member) is None else _name_of(one),
+            seconds=each.seconds(now_ms),
         )
-        for lag in lags
+        for group, partitions in groups
+        for each in partitions
     ]
+    return rows, [each for each in found if isinstance(each, OttlaError)]
 
 
-def _lag(
-    group: str,
-    partition: TopicPartition,
-    committed: OffsetAndMetadata | None,
-    log: range | None,
-    readers: dict[TopicPartition, str],
-) -> PartitionLag:
-    offset = None if committed is None else committed.offset
-    return PartitionLag(
-        group,
-        partition.topic,
-        partition.partition,
-        offset,
-        None if log is None else log.stop,
-        None if log is None else log.stop - min(max(offset or 0, log.start), log.stop),
-        readers.get(partition, "-"),
-        None,
-    )
+async def group_rows(admin: Admin) -> list[GroupRow]:
+    """Return one row per group."""
+    states = {each.group_id: each.state for each in await admin.list_groups()}
+    found = await lags.lags_of_groups(admin, list(states))
+    _explain(each for each in found.values() if not isinstance(each, OttlaError))
+    rows = []
+    for name, lag in found.items():
+        if not isinstance(lag, OttlaError):
+            rows.append(GroupRow(name, states[name], len(lag.partitions), lag.records))
+        elif not isinstance(lag, GroupIdNotFoundError):  # deleted since it was listed
+            say(f"the lag of group {name} is unknown: {lag}")
+            rows.append(GroupRow(name, states[name], None, None))
+    return rows
 
 
-def _readers(group: GroupDescription) -> dict[TopicPartition, str]:
-    return {
-        partition: member.instance_id or member.client_id or member.member_id
-        for member in group.members
-        for partition in member.assignment
-    }
+def _name_of(member: GroupMemberDescription) -> str:
+    return member.instance_id or member.client_id or member.member_id
+
+
+def _explain(groups: Iterable[lags.GroupLag]) -> None:
+    for lag in groups:
+        name = lag.group.group_id
+        if missing := lag.unavailable:
+            partitions = named([each.topic_partition for each in missing])
+            say(f"the lag of group {name} leaves out {partitions}: {missing[0].error}")
+        if not lag.is_exact:
+            say(f"the lag of group {name} is an upper bound: part of it is counted in offsets")
+
+
+def _print(
+    columns: Sequence[str], rows: Sequence[PartitionRow | GroupRow], *, as_json: bool
+) -> None:
+    if as_json:
+        print_json([row._asdict() for row in rows])
+    else:
+        print_table(columns, [["-" if cell is None else cell for cell in row] for row in rows])

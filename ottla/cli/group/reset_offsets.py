@@ -1,4 +1,4 @@
-"""The work of ``ottla group reset-offsets``: what would change, a question, a commit."""
+"""``ottla group reset-offsets``: prints the plan, asks for confirmation, and commits."""
 
 from __future__ import annotations
 
@@ -10,12 +10,9 @@ from ottla.cli.arguments import AtTime, Beginning, End
 from ottla.cli.cluster.reassignment_run import confirm
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
-from ottla.cli.group.run import existing
-from ottla.cli.output import print_json, print_table
+from ottla.cli.output import print_json, print_table, say
 from ottla.client.admin.admin import Admin
-from ottla.client.group_offsets import OffsetAndMetadata
-from ottla.client.offset_lookup import EARLIEST, LATEST
-from ottla.model.errors import GroupIdNotFoundError
+from ottla.client.admin.resets import ResetPlan, Target, plan_reset
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
 
@@ -27,7 +24,7 @@ class ToOffset(NamedTuple):
 
 
 class Shift(NamedTuple):
-    """So far from where the group is; negative: back."""
+    """A number of offsets from the committed one; negative moves back."""
 
     offsets: int
 
@@ -56,11 +53,13 @@ def reset(
     as_json: bool,
 ) -> None:
     """Show what would change, ask, and commit."""
-    changes = with_admin(connection, lambda admin: plan(admin, name, topics, goal))
+    planned = with_admin(connection, lambda admin: plan(admin, name, topics, goal))
+    changes = [
+        Change(*each.topic_partition, each.committed, each.new, each.difference)
+        for each in planned.changes
+    ]
     if not changes:
-        raise CommandError(
-            f"group {name} has committed nothing that could be changed; name a topic with --topic"
-        )
+        raise CommandError(f"group {name} has no committed offsets; specify a topic with --topic")
     if as_json:
         print_json([change._asdict() for change in changes])
     else:
@@ -68,6 +67,8 @@ def reset(
             Change._fields,
             [["-" if cell is None else cell for cell in change] for change in changes],
         )
+    if not as_json and (effect := planned.effect()):
+        say(effect)
     if dry_run:
         return
     what = "this offset" if len(changes) == 1 else f"these {len(changes)} offsets"
@@ -78,70 +79,20 @@ def reset(
         print(f"group {name} goes on at these offsets")
 
 
-async def plan(admin: Admin, name: str, topics: Sequence[str], goal: Goal) -> list[Change]:
-    """Return what would change.
-
-    Raises :exc:`CommandError` if the group has members, or a topic is written in no form that is
-    known.
-    """
-    try:
-        members = (await admin.describe_group(name)).members
-    except GroupIdNotFoundError:
-        members = ()
-    if members:
-        raise CommandError(
-            f"group {name} has members ({len(members)}), who would not notice: stop them first"
-        )
-    committed = await admin.group_offsets(name)
-    if topics:
-        partitions = await named(admin, topics)
-    else:
-        partitions = await existing(admin, sorted(committed))
-    if not partitions:
-        return []
-    goals = await _goals(admin, partitions, goal, committed)
-    changes = []
-    for partition, new in goals.items():
-        before = committed.get(partition)
-        offset = None if before is None else before.offset
-        difference = None if offset is None else new - offset
-        changes.append(Change(partition.topic, partition.partition, offset, new, difference))
-    return changes
-
-
-async def _goals(
-    admin: Admin,
-    partitions: Sequence[TopicPartition],
-    goal: Goal,
-    committed: dict[TopicPartition, OffsetAndMetadata | None],
-) -> dict[TopicPartition, int]:
-    first = await admin.list_offsets(dict.fromkeys(partitions, EARLIEST))
-    end = await admin.list_offsets(dict.fromkeys(partitions, LATEST))
-    wanted: dict[TopicPartition, int] = {}
+async def plan(admin: Admin, name: str, topics: Sequence[str], goal: Goal) -> ResetPlan:
+    """Plan the reset that the options describe. Raises as :func:`named` and ``plan_reset``."""
     match goal:
         case Beginning():
-            wanted = {each: first[each].offset for each in partitions}
+            target = Target("start")
         case End():
-            wanted = {each: end[each].offset for each in partitions}
+            target = Target("end")
         case ToOffset(offset):
-            wanted = dict.fromkeys(partitions, offset)
+            target = Target("offset", offset)
         case AtTime(timestamp_ms):
-            found = await admin.list_offsets(dict.fromkeys(partitions, timestamp_ms))
-            for each in partitions:
-                offset = found[each].offset
-                wanted[each] = end[each].offset if offset < 0 else offset
+            target = Target("time", timestamp_ms)
         case Shift(offsets):
-            for each in partitions:
-                before = committed.get(each)
-                if before is None:
-                    raise CommandError(
-                        f"nothing is committed for {each} that could be shifted; leave it out"
-                    )
-                wanted[each] = before.offset + offsets
-    return {
-        each: min(max(offset, first[each].offset), end[each].offset)
-        for each, offset in wanted.items()
-    }
+            target = Target("shift", offsets)
+    return await plan_reset(admin, name, target, await named(admin, topics) if topics else None)
 
 
 async def named(admin: Admin, topics: Sequence[str]) -> list[TopicPartition]:

@@ -69,15 +69,6 @@ def delete(connection: Connection, names: Sequence[str], *, if_exists: bool) -> 
     with_admin(connection, call)
 
 
-async def existing(admin: Admin, partitions: Sequence[TopicPartition]) -> list[TopicPartition]:
-    """Return those that exist: a group may have committed for a topic that is gone."""
-    counts = {
-        topic.name: len(topic.partitions)
-        for topic in await admin.describe_topics(None, include_internal=True)
-    }
-    return [each for each in partitions if each.partition < counts.get(each.topic, 0)]
-
-
 def partitions_text(partitions: Iterable[TopicPartition]) -> str:
     """Return partitions as people read them: ``web 0-3,5; logs 0``."""
     by_topic: dict[str, list[int]] = defaultdict(list)

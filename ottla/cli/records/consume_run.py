@@ -20,6 +20,8 @@ from ottla.cli.failure import CommandError
 from ottla.cli.group.run import partitions_text
 from ottla.cli.output import say, write_output
 from ottla.cli.status_line import Progress
+from ottla.client.admin.admin import Admin
+from ottla.client.admin.logs import CHANGE_RETRY_S, Logs
 from ottla.client.consumer.consumer import Consumer
 from ottla.client.consumer.rebalance_listener import RebalanceListener
 from ottla.client.consumer.record import ConsumerRecord
@@ -99,17 +101,17 @@ class _Reader:
             if reading.partition is not None:
                 await _check_partition(consumer, reading.topic, reading.partition)
                 consumer.assign([TopicPartition(reading.topic, reading.partition)])
-            await self._go_to_start(consumer)
+            await self._go_to_start(consumer, connection)
             if isinstance(reading.start, End) and sys.stderr.isatty():
                 say("Waiting for new records; Ctrl-C ends. (--from-beginning reads what is there.)")
             with nullcontext() if sys.stdout.isatty() else self._progress:
                 await self._copy(consumer)
         return 0
 
-    async def _go_to_start(self, consumer: Consumer) -> None:
+    async def _go_to_start(self, consumer: Consumer, connection: Connection) -> None:
         partitions = consumer.assignment()
         ends = await consumer.end_offsets(partitions)
-        starts = await self._starts(consumer, ends)
+        starts = await self._starts(consumer, ends, connection)
         for partition, offset in starts.items():
             consumer.seek(partition, offset)
         if not self._reading.follow:
@@ -118,7 +120,7 @@ class _Reader:
             consumer.pause(*partitions - set(self._ends))
 
     async def _starts(
-        self, consumer: Consumer, ends: Mapping[TopicPartition, int]
+        self, consumer: Consumer, ends: Mapping[TopicPartition, int], connection: Connection
     ) -> dict[TopicPartition, int]:
         """Say where to seek to; nowhere if the consumer begins there anyway."""
         start = self._reading.start
@@ -127,6 +129,9 @@ class _Reader:
                 return {}
             case AtOffset():
                 begins = await consumer.beginning_offsets(ends)
+                if start.offset < 0:
+                    bounds = {each: range(begins[each], ends[each]) for each in ends}
+                    return await self._last_records(bounds, -start.offset, connection)
                 return {each: _offset(start, each, begins[each], ends[each]) for each in ends}
             case AtTime():
                 found = await consumer.offsets_for_times(dict.fromkeys(ends, start.timestamp_ms))
@@ -136,6 +141,16 @@ class _Reader:
                 }
             case _:
                 assert_never(start)
+
+    async def _last_records(
+        self, bounds: Mapping[TopicPartition, range], count: int, connection: Connection
+    ) -> dict[TopicPartition, int]:
+        reading = self._reading
+        async with Admin(connection.servers, **connection.options()) as admin:
+            logs = await Logs.of(admin, [reading.topic], retry_s=CHANGE_RETRY_S)
+            starts = await logs.last_records(bounds, count, with_aborted=not reading.committed)
+        logs.check()
+        return starts
 
     async def _copy(self, consumer: Consumer) -> None:
         reading = self._reading
@@ -230,8 +245,6 @@ def _check_reader() -> None:
 
 
 def _offset(start: AtOffset, partition: TopicPartition, begin: int, end: int) -> int:
-    if start.offset < 0:
-        return max(begin, end + start.offset)
     if not begin <= start.offset <= end:
         raise CommandError(
             f"{partition} has the offsets {begin} to {end}, and {start.offset} is outside; choose "

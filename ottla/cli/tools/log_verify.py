@@ -8,10 +8,11 @@ from pathlib import Path
 from typing import Final
 
 from ottla.cli.failure import CommandError
-from ottla.cli.output import as_size, write_output
+from ottla.cli.output import write_output
 from ottla.cli.status_line import Progress
 from ottla.cli.tools.log_dump import note_journal
 from ottla.controller.raft.verification import verify_metadata
+from ottla.model.wording import as_size
 from ottla.runtime.files import FileSystem
 from ottla.runtime.read_only import ReadOnlyFileSystem
 from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY

@@ -10,6 +10,7 @@ from ottla.cli.admin_call import with_admin
 from ottla.cli.connection import Connection
 from ottla.cli.output import ByteCount, print_facts, print_json, print_table, say
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.logs import Count, records_of_topics
 from ottla.client.admin.sizes import compaction_of, with_sizes
 from ottla.client.admin.values import CreatedTopic, NewTopic, PartitionDescription, TopicDescription
 from ottla.model.administration import (
@@ -22,7 +23,7 @@ from ottla.model.administration import (
 )
 from ottla.model.errors import TopicAlreadyExistsError, UnknownTopicOrPartitionError
 from ottla.model.ids import TopicPartition
-from ottla.model.wording import counted
+from ottla.model.wording import counted, named
 
 Described: TypeAlias = tuple[TopicDescription, list[ConfigEntry]]
 Progress: TypeAlias = Mapping[TopicPartition, CompactionProgress]
@@ -86,12 +87,16 @@ def _print_created(created: Sequence[CreatedTopic], *, as_json: bool) -> None:
 def list_(connection: Connection, *, internal: bool, as_json: bool) -> None:
     """List topics."""
 
-    async def call(admin: Admin) -> list[TopicDescription]:
-        return await with_sizes(admin, await admin.describe_topics(include_internal=internal))
+    async def call(admin: Admin) -> tuple[list[TopicDescription], dict[str, Count | None]]:
+        topics = await with_sizes(admin, await admin.describe_topics(include_internal=internal))
+        return topics, await records_of_topics(admin, topics)
 
-    topics = with_admin(connection, call)
+    topics, counts = with_admin(connection, call)
+    if bounded := [name for name, count in counts.items() if count and not count.is_exact]:
+        say(f"the records of {named(bounded)} are upper bounds: part of them is counted in offsets")
+    records = {name: count.records for name, count in counts.items() if count is not None}
     rows = [
-        (t.name, len(t.partitions), _replicas(t), _records(t), _size_bytes(t))
+        (t.name, len(t.partitions), _replicas(t), records.get(t.name), _size_bytes(t))
         for t in sorted(topics, key=lambda topic: topic.name)
     ]
     columns = ("topic", "partitions", "replicas", "records", "bytes")
@@ -177,13 +182,6 @@ def delete(connection: Connection, names: Sequence[str], *, if_exists: bool) -> 
 
 def _replicas(topic: TopicDescription) -> int:
     return max((len(partition.replicas) for partition in topic.partitions), default=0)
-
-
-def _records(topic: TopicDescription) -> int | None:
-    """Offsets in use; ``None`` if the leader of a partition cannot be asked."""
-    if any(partition.high_watermark < 0 for partition in topic.partitions):
-        return None
-    return sum(p.high_watermark - p.log_start_offset for p in topic.partitions)
 
 
 def _size_bytes(topic: TopicDescription) -> int | None:

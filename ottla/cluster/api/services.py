@@ -27,13 +27,14 @@ from collections.abc import (
 from enum import Enum
 from typing import Protocol, TypeVar
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from ottla.cluster.api.access import AccessService
 from ottla.cluster.api.admin import AdministrationService, ConfigsService
 from ottla.cluster.api.transactions import TransactionMarkersService, TransactionsService
 from ottla.controller.requests import CreatedTopic, NewPartitions, NewTopic
 from ottla.coordinator.requests import GroupListing, GroupRequest, ListGroups
+from ottla.metrics.history import History
 from ottla.model.administration import BrokerDescription, RecentChange
 from ottla.model.errors import OttlaError, Result
 from ottla.model.ids import (
@@ -308,6 +309,9 @@ class FirstFrom(Struct, frozen=True):
     """The first record at or after an offset: to learn when it was written."""
 
     offset: Offset
+    count_until: Offset | None = None
+    """Also count the records below this offset. The first record is then one that counts."""
+    with_aborted: bool = False
 
 
 class OffsetToFind(Struct, frozen=True):
@@ -326,6 +330,9 @@ class OffsetFound(Struct, frozen=True):
     offset: Offset
     timestamp_ms: int
     leader_epoch: LeaderEpoch
+    records: int | None = None
+    """The count that :class:`FirstFrom` requested."""
+    is_upper_bound: bool = False
 
 
 class EpochToFind(Struct, frozen=True):
@@ -610,3 +617,5 @@ class Services(Struct, frozen=True, kw_only=True):
     markers: TransactionMarkersService
     quotas: QuotasService
     access: AccessService
+    history: History = field(default_factory=History)
+    """Unfiltered: a server sends only the part that its caller may describe."""

@@ -8,12 +8,10 @@ from __future__ import annotations
 from collections import deque
 from typing import Final
 
-from ottla.model.limits import DISK_GROWTH_INTERVAL_MS
+from ottla.model.limits import DISK_GROWTH_INTERVAL_MS, DISK_GROWTH_MEASURED_MIN_MS
 
 _HOUR_MS: Final = 3_600_000
 _WINDOW_MS: Final = 24 * _HOUR_MS
-_MEASURED_MIN_MS: Final = 600_000
-"""In less time, one large file would pass for a habit."""
 
 
 class DiskGrowth:
@@ -34,6 +32,6 @@ class DiskGrowth:
         if not self._free:
             return None
         (first_ms, first_free), (last_ms, last_free) = self._free[0], self._free[-1]
-        if last_ms - first_ms < _MEASURED_MIN_MS:
+        if last_ms - first_ms < DISK_GROWTH_MEASURED_MIN_MS:
             return None
         return (first_free - last_free) * _HOUR_MS // (last_ms - first_ms)

@@ -1,8 +1,8 @@
-"""How far offsets are behind the ends of this broker's logs, in records and in seconds.
+"""Measures how far offsets are behind the ends of this broker's logs, in records and in seconds.
 
-Records are a difference of offsets. Seconds are the age of the first record at the offset, which is
-read from the log: in one thread, the largest lags first, and for a bounded time. What was read is
-remembered, so a group that stands still costs one read, and one that has read everything none.
+The log counts the records (:mod:`ottla.storage.log.counting`), and the seconds are the age of the
+first one. Both are read in one thread for a bounded time, and cached. A lag that was not counted in
+time is reported as a number of offsets.
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ from ottla.model.limits import (
     LAGS_AT_ONCE_MAX,
 )
 from ottla.runtime.clock import Clock
+from ottla.storage.log.counting import RecordCount
 from ottla.storage.log.log import PartitionLog
 
 T = TypeVar("T")
@@ -56,93 +57,140 @@ class Lag(NamedTuple):
 _Record = tuple[Position, int]
 """With the number of truncations of its log, after which another record may have the offset."""
 
+_Range = tuple[_Record, Offset, Offset]
+"""With the high watermark and the last stable offset."""
+
 
 class _Backlog(NamedTuple):
     first: _Record
-    log: PartitionLog
-    start_offset: Offset
     end_offset: Offset
+    stable_offset: Offset
+    log: PartitionLog
 
     @property
-    def records(self) -> int:
-        return max(0, self.end_offset - self.start_offset)
+    def offsets(self) -> range:
+        return range(self.first[0].offset, self.end_offset)
+
+    @property
+    def key(self) -> _Range:
+        return self.first, self.end_offset, self.stable_offset
+
+    def record_at(self, offset: int) -> _Record:
+        position, truncations = self.first
+        return position._replace(offset=offset), truncations
+
+
+class _Read(NamedTuple):
+    counts: dict[_Range, RecordCount]
+    written_ms: dict[_Record, int]
 
 
 class LagMeter:
-    """See the module. Does nothing unless it is asked."""
+    """See the module. Does nothing until it is called."""
 
     def __init__(self, find: Callable[[TopicId, int], Partition | None], clock: Clock) -> None:
         """``find`` returns a partition of this broker."""
         self._find = find
         self._clock = clock
+        self._counts: OrderedDict[_Range, RecordCount] = OrderedDict()
         self._written_ms: OrderedDict[_Record, int] = OrderedDict()
-        self._reading: asyncio.Future[dict[_Record, int | None]] | None = None
+        self._reading: asyncio.Future[_Read] | None = None
 
     async def measure(self, positions: Sequence[Position]) -> dict[Position, Lag]:
-        """Return the lags of those positions whose partitions are here."""
+        """Return the lags of the positions whose partitions are on this broker."""
         backlogs = {
             each: found
             async for each in paced(positions)
             if (found := self._backlog(each)) is not None
         }
-        written_ms = await self._times_written([each for each in backlogs.values() if each.records])
-        now_ms = self._clock.wall_ms()
-
-        def seconds(backlog: _Backlog) -> int | None:
-            if backlog.first in written_ms:
-                return age_seconds(written_ms[backlog.first], now_ms=now_ms)
-            return None if backlog.records else 0
-
-        return {
-            position: Lag(each.records, seconds(each))
-            async for position, each in paced(backlogs.items())
-        }
+        read = _Read({}, {})
+        if unknown := [each async for each in paced(backlogs.values()) if not self._knows(each)]:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(LAG_READING_TIMEOUT_MS / 1000):
+                    read = await self._read_in_turn(unknown)
+        lags = {position: self._lag(each, read) async for position, each in paced(backlogs.items())}
+        for cache in (self._counts, self._written_ms):
+            while len(cache) > GROUP_LAG_SERIES_MAX:
+                cache.popitem(last=False)
+        return lags
 
     def _backlog(self, position: Position) -> _Backlog | None:
         partition = self._find(position.topic_id, position.partition)
         if partition is None or partition.is_truncating:
             return None
-        log = partition.log
-        # Records that retention has taken away do not count.
-        start_offset = Offset(max(position.offset, log.log_start_offset))
-        first = Position(position.topic_id, position.partition, start_offset)
-        return _Backlog((first, log.cuts), log, start_offset, partition.high_watermark)
+        log, end_offset = partition.log, partition.high_watermark
+        # Records that retention has deleted do not count.
+        first = position._replace(offset=max(position.offset, log.log_start_offset))
+        return _Backlog((first, log.cuts), end_offset, log.last_stable_offset(end_offset), log)
 
-    async def _times_written(self, backlogs: Sequence[_Backlog]) -> dict[_Record, int | None]:
-        """Return the timestamps of first records; ``None``: only markers of transactions follow."""
-        remembered = self._written_ms
-        found: dict[_Record, int | None] = {
-            each.first: remembered[each.first]
-            async for each in paced(backlogs)
-            if each.first in remembered
-        }
-        if unknown := [each for each in backlogs if each.first not in found]:
-            with suppress(TimeoutError):
-                async with asyncio.timeout(LAG_READING_TIMEOUT_MS / 1000):
-                    found |= await self._read_in_turn(unknown)
-        async for record, written_ms in paced(found.items()):
-            if written_ms is not None:
-                remembered[record] = written_ms
-                remembered.move_to_end(record)
-        while len(remembered) > GROUP_LAG_SERIES_MAX:
-            remembered.popitem(last=False)
-        return found
+    def _knows(self, backlog: _Backlog) -> bool:
+        if not backlog.offsets:
+            return True
+        count = self._counts.get(backlog.key)
+        return count is not None and (
+            count.first_offset is None or backlog.record_at(count.first_offset) in self._written_ms
+        )
 
-    async def _read_in_turn(self, backlogs: Sequence[_Backlog]) -> dict[_Record, int | None]:
-        """A disk that hangs keeps one thread, however many callers give up on it."""
+    def _lag(self, backlog: _Backlog, read: _Read) -> Lag:
+        """Return a lag from ``read`` and the caches, and update the caches."""
+        offsets = backlog.offsets
+        if not offsets:
+            return Lag(0, 0)
+        count = read.counts.get(backlog.key) or self._counts.get(backlog.key)
+        if count is None:
+            count = RecordCount(len(offsets), offsets.start, is_exact=False)
+        # Compaction can lower a count while its offsets stay the same.
+        if count.is_exact and not (count.records and backlog.log.config.compaction):
+            self._counts[backlog.key] = count
+            self._counts.move_to_end(backlog.key)
+        if count.first_offset is None:
+            return Lag(0, 0)
+        first = backlog.record_at(count.first_offset)
+        written_ms = read.written_ms.get(first, self._written_ms.get(first))
+        if written_ms is None:
+            return Lag(count.records, None)
+        if not backlog.log.config.compaction:
+            self._written_ms[first] = written_ms
+            self._written_ms.move_to_end(first)
+        return Lag(count.records, age_seconds(written_ms, now_ms=self._clock.wall_ms()))
+
+    async def _read_in_turn(self, backlogs: Sequence[_Backlog]) -> _Read:
+        """A stalled disk blocks one thread, however many callers time out."""
         while self._reading is not None and not self._reading.done():
             await asyncio.wait((self._reading,))
         self._reading = asyncio.get_running_loop().run_in_executor(None, self._read, backlogs)
         return await asyncio.shield(self._reading)
 
-    def _read(self, backlogs: Sequence[_Backlog]) -> dict[_Record, int | None]:
-        found: dict[_Record, int | None] = {}
-        deadline_ms = self._clock.now_ms() + LAG_READING_MAX_MS
-        for each in sorted(backlogs, key=lambda each: -each.records):
-            # It was deleted meanwhile, or the group's next fetch gets the error.
+    def _read(self, backlogs: Sequence[_Backlog]) -> _Read:
+        """Count the smallest lags first, which markers distort most; date the largest first."""
+        read = _Read({}, {})
+        ordered = sorted(backlogs, key=lambda each: len(each.offsets))
+        has_time = self._timer()
+        for each in ordered:
+            # The log was deleted meanwhile, or the group's next fetch gets the error.
             with suppress(OttlaError):
-                record = each.log.first_record_from(each.start_offset, end_offset=each.end_offset)
-                found[each.first] = None if record is None else record.timestamp_ms
-            if self._clock.now_ms() >= deadline_ms:
+                read.counts[each.key] = self._counts.get(each.key) or each.log.count_records(
+                    each.offsets, stable_offset=each.stable_offset, has_time=has_time
+                )
+            if not has_time():
                 break
-        return found
+        has_time = self._timer()
+        for each in reversed(ordered):
+            count = read.counts.get(each.key)
+            offset = each.offsets.start if count is None else count.first_offset
+            if offset is None or each.record_at(offset) in self._written_ms:
+                continue
+            with suppress(OttlaError):
+                record = each.log.first_record_from(Offset(offset), end_offset=each.end_offset)
+                if record is None:
+                    read.counts[each.key] = RecordCount(0, None)
+                else:
+                    read.written_ms[each.record_at(offset)] = record.timestamp_ms
+            if not has_time():
+                break
+        return read
+
+    def _timer(self) -> Callable[[], bool]:
+        """Return a test that passes for half of the time that a scrape may read."""
+        deadline_ms = self._clock.now_ms() + LAG_READING_MAX_MS // 2
+        return lambda: self._clock.now_ms() < deadline_ms

@@ -16,7 +16,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor
 from functools import partial
-from typing import Final
+from typing import Final, TypeVar
 
 from ottla.cluster.api.services import (
     EpochToFind,
@@ -38,7 +38,7 @@ from ottla.model.errors import (
     UnsupportedVersionError,
 )
 from ottla.model.ids import NO_OFFSET, NO_TIMESTAMP_MS, LeaderEpoch, Offset, TopicPartition
-from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
+from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS, LAG_READING_MAX_MS
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.runtime.clock import Clock
 from ottla.runtime.purgatory import Outcome, Purgatory
@@ -46,6 +46,8 @@ from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.log.removal import RemovedSegments
 from ottla.storage.segment.damage import DamagedLogError
 from ottla.storage.segment.time_lookup import FoundRecord
+
+T = TypeVar("T")
 
 HIGH_WATERMARK: Final = Offset(-1)
 """In a request to delete: everything that is committed."""
@@ -80,7 +82,8 @@ class BrokerOffsetsService:
             InvalidRequestError: too many partitions, or one named twice.
         """
         check_partitions([query.topic_partition for query in queries])
-        return [await self._answer(query) for query in queries]
+        counting_until_ms = self._clock.now_ms() + LAG_READING_MAX_MS
+        return [await self._answer(query, counting_until_ms) for query in queries]
 
     async def delete_records(
         self,
@@ -109,15 +112,17 @@ class BrokerOffsetsService:
 
     # --- Finding ---
 
-    async def _answer(self, query: OffsetToFind) -> Result[OffsetFound]:
+    async def _answer(self, query: OffsetToFind, counting_until_ms: int) -> Result[OffsetFound]:
         try:
             partition = self._partitions.led(query.topic_partition)
             partition.check_leader_epoch(query.leader_epoch)
-            return await self._find(partition, query)
+            return await self._find(partition, query, counting_until_ms)
         except OttlaError as error:
             return error
 
-    async def _find(self, partition: Partition, query: OffsetToFind) -> OffsetFound:
+    async def _find(
+        self, partition: Partition, query: OffsetToFind, counting_until_ms: int
+    ) -> OffsetFound:
         log, position = partition.log, query.position
         current_epoch = partition.leader.leader_epoch
         if position is SpecialPosition.EARLIEST:
@@ -131,6 +136,9 @@ class BrokerOffsetsService:
             end_offset = log.last_stable_offset(end_offset)
         if position is SpecialPosition.LATEST:
             return OffsetFound(end_offset, NO_TIMESTAMP_MS, current_epoch)
+        if isinstance(position, FirstFrom) and position.count_until is not None:
+            offsets = range(position.offset, min(position.count_until, end_offset))
+            return await self._count(partition, offsets, position, counting_until_ms)
         if position is SpecialPosition.MAX_TIMESTAMP:
             look_up = partial(log.record_with_max_timestamp, end_offset=end_offset)
         elif isinstance(position, FirstFrom):
@@ -143,18 +151,49 @@ class BrokerOffsetsService:
                     "special position, and milliseconds since 1970 for a time"
                 )
             look_up = partial(log.offset_for_timestamp, position, end_offset=end_offset)
-        try:
-            found: FoundRecord | None = await partition.directory.unless_stalled(
-                asyncio.get_running_loop().run_in_executor(self._readers, look_up)
-            )
-        except DamagedLogError as error:
-            partition.damage_found(error)
-            raise
+        found: FoundRecord | None = await self._read(partition, look_up)
         if found is None:
             return OffsetFound(NO_OFFSET, NO_TIMESTAMP_MS, current_epoch)
         return OffsetFound(
             Offset(found.offset), found.timestamp_ms, LeaderEpoch(found.leader_epoch)
         )
+
+    async def _count(
+        self, partition: Partition, offsets: range, position: FirstFrom, until_ms: int
+    ) -> OffsetFound:
+        log, epoch = partition.log, partition.leader.leader_epoch
+        stable_offset = log.last_stable_offset(partition.served_high_watermark)
+
+        def count() -> OffsetFound:
+            records, first_offset, is_exact = log.count_records(
+                offsets,
+                stable_offset=stable_offset,
+                with_aborted=position.with_aborted,
+                has_time=lambda: self._clock.now_ms() < until_ms,
+            )
+            first = None
+            if first_offset is not None:
+                first = log.first_record_from(Offset(first_offset), end_offset=Offset(offsets.stop))
+            if first is None:
+                return OffsetFound(NO_OFFSET, NO_TIMESTAMP_MS, epoch, 0)
+            return OffsetFound(
+                Offset(first.offset),
+                first.timestamp_ms,
+                LeaderEpoch(first.leader_epoch),
+                records,
+                is_upper_bound=not is_exact,
+            )
+
+        return await self._read(partition, count)
+
+    async def _read(self, partition: Partition, read: Callable[[], T]) -> T:
+        try:
+            return await partition.directory.unless_stalled(
+                asyncio.get_running_loop().run_in_executor(self._readers, read)
+            )
+        except DamagedLogError as error:
+            partition.damage_found(error)
+            raise
 
     def _end_of_epoch(self, query: EpochToFind) -> Result[EpochEnd | None]:
         try:

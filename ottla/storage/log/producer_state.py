@@ -146,6 +146,12 @@ class ProducerStates:
     def __len__(self) -> int:
         return len(self._producers)
 
+    @property
+    def has_markers(self) -> bool:
+        """Whether a known producer has ended a transaction here. Any thread may ask."""
+        producers = list(self._producers.values())
+        return any(each.coordinator_epoch != NO_COORDINATOR_EPOCH for each in producers)
+
     # --- Before an append -------------------------------------------------------------
 
     def check(

@@ -42,6 +42,15 @@ class Extent(NamedTuple):
     size_bytes: int
 
 
+class CountedRun(NamedTuple):
+    """The records from some offset to ``end_offset``; see :mod:`ottla.storage.log.counting`."""
+
+    end_offset: int
+    records: int
+    first_offset: int | None
+    """No record is before it; ``None`` if there are no records."""
+
+
 class KnownPositions:
     """Where some batches begin: the last hundred or so that were appended or read up to.
 
@@ -79,6 +88,7 @@ class Segment:
         "_indexes_checked",
         "base_offset",
         "begun_ms",
+        "counted",
         "created_ms",
         "directory",
         "extent",
@@ -123,6 +133,8 @@ class Segment:
         )
         self.extent = Extent(base_offset, 0)
         self.positions = KnownPositions()
+        self.counted: dict[tuple[int, bool, int], CountedRun] = {}
+        """Cached counts, by truncations of the log, whether aborted records count, and offset."""
         self.synced = False
         """Whether all of it, indexes included, was synced after it was closed."""
         self.created_ms = created_ms

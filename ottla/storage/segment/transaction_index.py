@@ -82,6 +82,11 @@ class TransactionIndex:
         )
 
     @property
+    def exists(self) -> bool:
+        """Whether the segment has such an index."""
+        return self._exists
+
+    @property
     def paths(self) -> tuple[Path, Path]:
         """Where the two files are, or would be."""
         return self._entries.path, self._checksums.path

@@ -7,10 +7,10 @@ from ottla.cluster.partitions.disk_growth import DiskGrowth
 HOUR_MS = 3_600_000
 
 
-def test_growth_is_unknown_for_ten_minutes() -> None:
+def test_growth_is_unknown_for_six_hours() -> None:
     growth = DiskGrowth()
     growth.note(0, 1000)
-    growth.note(599_999, 500)
+    growth.note(6 * HOUR_MS - 1, 500)
 
     assert growth.bytes_per_hour() is None
 
@@ -18,17 +18,17 @@ def test_growth_is_unknown_for_ten_minutes() -> None:
 def test_growth_is_what_is_taken_in_an_hour() -> None:
     growth = DiskGrowth()
     growth.note(0, 1000)
-    growth.note(2 * HOUR_MS, 400)
+    growth.note(6 * HOUR_MS, 400)
 
-    assert growth.bytes_per_hour() == 300
+    assert growth.bytes_per_hour() == 100
 
 
 def test_a_disk_that_gets_emptier_shrinks() -> None:
     growth = DiskGrowth()
     growth.note(0, 400)
-    growth.note(HOUR_MS, 1000)
+    growth.note(6 * HOUR_MS, 1000)
 
-    assert growth.bytes_per_hour() == -600
+    assert growth.bytes_per_hour() == -100
 
 
 def test_what_was_longer_than_a_day_ago_does_not_count() -> None:

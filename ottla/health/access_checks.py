@@ -4,24 +4,26 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ottla.cli.doctor.facts import Facts
-from ottla.cli.doctor.finding import Finding, Severity, counted, named
+from ottla.health.facts import Facts
+from ottla.health.finding import Finding, Severity
 from ottla.model.unmatchable import is_unmatchable_super_user
+from ottla.model.wording import counted, named, plural
 
 
 def check_unmatchable(facts: Facts) -> Iterator[Finding]:
     """Find stored rules and quotas that match no request."""
     found = facts.unmatchable
     for count, what, effect, command in (
-        (found.denying_rules, "deny rule", "nothing is forbidden by that", "ottla acl list"),
-        (found.allowing_rules, "allow rule", "nothing is allowed by that", "ottla acl list"),
-        (found.quotas, "quota", "nothing is limited by that", "ottla quota list"),
+        (found.denying_rules, "deny rule", "denied", "ottla acl list"),
+        (found.allowing_rules, "allow rule", "allowed", "ottla acl list"),
+        (found.quotas, "quota", "limited", "ottla quota list"),
     ):
         if count:
             yield Finding(
                 severity=Severity.WARNING,
                 check="access",
-                problem=f"{counted(count, what)} cannot match any request: {effect}.",
+                problem=f"{counted(count, what)} cannot match any request, so nothing "
+                f"is {effect} by {plural(count, 'it', 'them')}.",
                 remedy="Replace each one; the list marks them, with what was probably meant.",
                 command=command,
             )

@@ -6,12 +6,14 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from typing import Final
 
-from ottla.cli.cluster.status import CERTIFICATE_WARNING_MS
-from ottla.cli.doctor.facts import Facts, number
-from ottla.cli.doctor.finding import Finding, Severity, counted, duration, named
-from ottla.client.admin.values import PartitionDescription
+from ottla.health.facts import Facts, number
+from ottla.health.finding import Finding, Severity, first_topics
 from ottla.model.ids import NO_BROKER
+from ottla.model.replica_health import is_under_replicated
+from ottla.model.wording import counted, duration, named, plural
 
+CERTIFICATE_WARNING_MS: Final = 30 * 86_400_000
+"""Enough time to renew a certificate during working hours."""
 SEGMENT_MIN_MS: Final = 60_000
 """Shorter segments are not advised: each is some files."""
 LEADERS_ELSEWHERE_SHARE_MAX: Final = 0.1
@@ -23,16 +25,16 @@ LEADERS_BEYOND_SHARE_MIN: Final = 3
 
 def check_brokers(facts: Facts) -> Iterator[Finding]:
     """Find brokers that do not serve, or do not answer."""
-    remedy = "See in its log why, and start it again; if it is gone for good, remove it."
+    remedy = "Check its log and restart it; if it is permanently lost, remove it."
     for broker in facts.cluster.brokers:
-        if broker.broker_id in facts.answers:
+        if broker.broker_id in facts.answers or broker.broker_id in facts.hidden_brokers:
             continue
-        state = "does not serve" if broker.is_fenced else "does not answer here"
+        state = "is not serving" if broker.is_fenced else "does not respond"
         yield Finding(
             severity=Severity.ERROR,
             check="brokers",
             problem=f"Broker {broker.broker_id} at {broker.address} {state}.",
-            remedy=remedy if broker.is_fenced else "See whether it runs, hangs or is cut off.",
+            remedy=remedy if broker.is_fenced else "Check that it is running and reachable.",
             command="ottla cluster status",
         )
 
@@ -47,8 +49,8 @@ def check_quorum(facts: Facts) -> Iterator[Finding]:
         yield Finding(
             severity=Severity.ERROR,
             check="metadata quorum",
-            problem=f"{len(linked)} of {len(voters)} voters are connected, so nothing about the "
-            "cluster can change.",
+            problem=f"{len(linked)} of {len(voters)} voters are connected, so there is no "
+            "controller and metadata cannot change.",
             remedy="Start the other voters.",
             command="ottla cluster status",
         )
@@ -60,7 +62,7 @@ def check_quorum(facts: Facts) -> Iterator[Finding]:
                 check="metadata quorum",
                 problem=f"{counted(len(missing), 'voter')} of {len(voters)} cannot be reached: "
                 f"broker {named(missing)}.",
-                remedy="Start it: the cluster stands still if too many voters are away.",
+                remedy="Start it: without a majority of the voters there is no controller.",
                 command="ottla cluster status",
             )
     for node in voters:
@@ -68,8 +70,9 @@ def check_quorum(facts: Facts) -> Iterator[Finding]:
             yield Finding(
                 severity=Severity.ERROR,
                 check="metadata quorum",
-                problem=f"Voter {node.broker_id} is refused, for it has lost its data directory.",
-                remedy="Mount the old disk if there is one; else let it vote with the new one.",
+                problem=f"Voter {node.broker_id} is rejected because it has lost its data "
+                "directory.",
+                remedy="Mount the old disk if it still exists; otherwise readmit the voter.",
                 command=f"ottla cluster readmit-voter {node.broker_id}",
             )
 
@@ -82,21 +85,24 @@ def check_partitions(facts: Facts) -> Iterator[Finding]:
         yield Finding(
             severity=Severity.ERROR,
             check="partitions",
-            problem=f"{counted(len(offline), 'partition')} cannot be read or written: "
-            f"{named(offline)}.",
-            remedy="Start the brokers that have them; only if those are gone for good, see "
+            problem=f"{counted(len(offline), 'partition')} {plural(len(offline), 'is', 'are')} "
+            "offline "
+            f"(no leader) and cannot be read or written: {named(offline)}.",
+            remedy="Start the brokers that hold the replicas; if those are permanently lost, see "
             "docs/operations.md#offline-partitions.",
+            topics=first_topics(name.rpartition("-")[0] for name in offline),
             command="ottla cluster status",
         )
-    lacking = [name for name, part in partitions if part.leader != NO_BROKER and _lacks(part)]
+    lacking = [name for name, part in partitions if is_under_replicated(part)]
     if lacking:
         yield Finding(
             severity=Severity.WARNING,
             check="partitions",
-            problem=f"{counted(len(lacking), 'partition')} {_have(lacking)} fewer replicas in sync "
-            f"than wanted: {named(lacking)}.",
-            remedy="Start brokers that are away, and wait; if it lasts, look at their disks.",
+            problem=f"{counted(len(lacking), 'partition')} {plural(len(lacking), 'is', 'are')} "
+            f"under-replicated: {named(lacking)}.",
+            remedy="Start any stopped brokers and wait; if it persists, check their disks.",
             command="ottla cluster status --watch",
+            topics=first_topics(name.rpartition("-")[0] for name in lacking),
         )
     elsewhere = [
         name
@@ -109,7 +115,7 @@ def check_partitions(facts: Facts) -> Iterator[Finding]:
             severity=Severity.WARNING,
             check="leaders",
             problem=f"{len(elsewhere):,} of {len(partitions):,} partitions are not led by their "
-            "preferred broker, so others work more.",
+            "preferred broker, so the load is uneven.",
             remedy="Elect the preferred leaders.",
             command="ottla cluster elect-leaders",
         )
@@ -145,8 +151,8 @@ def check_kept_records(facts: Facts) -> Iterator[Finding]:
                 severity=Severity.WARNING,
                 check="partitions",
                 problem=f"Broker {broker_id} keeps records of "
-                f"{named(sorted({each.partition for each in kept}))} that its leaders lack.",
-                remedy="Look at them on that broker, send them again if they matter, and remove "
+                f"{named(sorted({each.partition for each in kept}))} that the leaders do not have.",
+                remedy="Inspect them on that broker, produce them again if they matter, and remove "
                 "the directory.",
                 command=f"ottla log dump {kept[0].path}",
             )
@@ -163,10 +169,12 @@ def check_replication(facts: Facts) -> Iterator[Finding]:
         yield Finding(
             severity=Severity.WARNING,
             check="replication",
-            problem=f"{counted(len(single), 'topic')} {_have(single)} partitions with one replica "
+            problem=f"{counted(len(single), 'topic')} {plural(len(single), 'has', 'have')} "
+            "partitions with one replica "
             f"although there are {len(facts.cluster.brokers)} brokers: {named(single)}.",
             remedy="Give each partition more replicas, one partition after another.",
             command=_more_replicas(facts, single[0]),
+            topics=first_topics(single),
         )
     by_problem: dict[tuple[int, int], list[str]] = defaultdict(list)
     for topic in facts.topics:
@@ -181,8 +189,8 @@ def check_replication(facts: Facts) -> Iterator[Finding]:
             severity=Severity.WARNING,
             check="settings",
             problem=f"min.insync.replicas is {needed} and there are {counted(replicas, 'replica')} "
-            f"of {named(names)}: one broker away, and nothing can be written.",
-            remedy="Ask for fewer replicas in sync than there are.",
+            f"of {named(names)}, so writes with acks=all fail if one replica is down.",
+            remedy="Set min.insync.replicas below the replication factor.",
             command=f"ottla topic alter {names[0]} --config min.insync.replicas="
             f"{max(1, replicas - 1)}",
         )
@@ -207,13 +215,14 @@ def check_retention(facts: Facts) -> Iterator[Finding]:
             problem=f"{counted(len(late), 'topic')} may keep records for {duration(segment_ms)} "
             f"(segment.ms) instead of {duration(retention_ms)} (retention.ms): "
             f"{named([each for each, *_ in late])}.",
-            remedy="Close segments sooner: only closed ones are deleted.",
+            remedy="Lower segment.ms: retention deletes only closed segments.",
             command=f"ottla topic alter {name} --config segment.ms={shorter_ms}",
+            topics=first_topics(each for each, *_ in late),
         )
 
 
 def check_certificates(facts: Facts) -> Iterator[Finding]:
-    """Find certificates that end within a month."""
+    """Find certificates that expire within a month."""
     for broker in facts.cluster.brokers:
         left_ms = broker.certificate_ends_at_ms - facts.now_ms
         if not broker.certificate_ends_at_ms or left_ms > CERTIFICATE_WARNING_MS:
@@ -221,10 +230,11 @@ def check_certificates(facts: Facts) -> Iterator[Finding]:
         yield Finding(
             severity=Severity.ERROR if left_ms <= 0 else Severity.WARNING,
             check="certificates",
-            problem=f"The certificate of broker {broker.broker_id} ended {duration(left_ms)} ago."
+            problem=f"The certificate of broker {broker.broker_id} expired {duration(-left_ms)} "
+            "ago."
             if left_ms <= 0
-            else f"The certificate of broker {broker.broker_id} ends in {duration(left_ms)}.",
-            remedy="Renew it where the authority is; the broker takes the new one by itself.",
+            else f"The certificate of broker {broker.broker_id} expires in {duration(left_ms)}.",
+            remedy="Renew it on the machine with the CA key; the broker reloads it.",
             command="ottla certs renew",
         )
 
@@ -266,20 +276,11 @@ def check_versions(facts: Facts) -> Iterator[Finding]:
             severity=Severity.WARNING,
             check="versions",
             problem="All brokers are upgraded, but the cluster is at metadata level "
-            f"{facts.cluster.metadata_level} of {facts.cluster.latest_metadata_level}, without "
-            "what the new version brought.",
-            remedy="Finish the upgrade; no older broker can come back then.",
+            f"{facts.cluster.metadata_level} of {facts.cluster.latest_metadata_level}, so "
+            "the features of the new version are disabled.",
+            remedy="Finish the upgrade; after that, brokers cannot be downgraded.",
             command="ottla cluster finish-upgrade",
         )
-
-
-def _lacks(partition: PartitionDescription) -> bool:
-    wanted = set(partition.replicas) - set(partition.adding_replicas)
-    return not wanted <= set(partition.in_sync_replicas)
-
-
-def _have(names: list[str]) -> str:
-    return "has" if len(names) == 1 else "have"
 
 
 def _more_replicas(facts: Facts, name: str) -> str:

@@ -1,19 +1,19 @@
-"""All checks: functions of the facts, which ask nobody."""
+"""The list of checks. Each is a pure function of the facts."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from ottla.cli.doctor import (
+from ottla.health import (
     access_checks,
     client_checks,
     cluster_checks,
     machine_checks,
     settings_checks,
 )
-from ottla.cli.doctor.facts import Facts
-from ottla.cli.doctor.finding import Finding
+from ottla.health.facts import Facts
+from ottla.health.finding import Finding
 
 Check = Callable[[Facts], Iterator[Finding]]
 
@@ -48,6 +48,6 @@ CHECKS: Final[tuple[Check, ...]] = (
 
 
 def examine(facts: Facts) -> list[Finding]:
-    """Return what all checks find, the gravest first."""
+    """Return the findings of all checks, the most serious first."""
     found = [finding for check in CHECKS for finding in check(facts)]
     return sorted(found, key=lambda finding: finding.severity)

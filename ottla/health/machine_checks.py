@@ -7,11 +7,12 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from typing import Final
 
-from ottla.cli.doctor.facts import Endpoint, Facts
-from ottla.cli.doctor.finding import Finding, Severity, duration, named
-from ottla.cli.output import as_size
-from ottla.model.administration import LogDirectory
+from ottla.health.facts import Endpoint, Facts
+from ottla.health.finding import Finding, Severity
+from ottla.model.administration import BrokerDescription, LogDirectory
+from ottla.model.limits import DISK_GROWTH_MEASURED_MIN_MS
 from ottla.model.topic_names import INTERNAL_TOPICS
+from ottla.model.wording import as_size, duration, named
 
 CLOCK_DIFFERENCE_MAX_MS: Final = 1_000
 """Time stamps, retention and certificates go by clocks; half a second is usual without NTP."""
@@ -31,7 +32,7 @@ SWAP_USED_SHARE_MAX: Final = 0.1
 GRPC: Final = "gRPC"
 """Among the names of listeners."""
 
-_PASSING: Final = {"tmpfs": "memory", "ramfs": "memory", "overlay": "the container's own layer"}
+_VOLATILE: Final = {"tmpfs": "memory", "ramfs": "memory", "overlay": "the container's own layer"}
 _NETWORKED: Final = frozenset(("nfs", "nfs4", "cifs", "smb3", "smbfs", "9p", "fuse.sshfs"))
 
 
@@ -48,14 +49,14 @@ def check_clocks(facts: Facts) -> Iterator[Finding]:
             ahead[broker_id] = difference_ms
     if not ahead:
         return
-    remedy = "Let all machines take their time from the same servers."
+    remedy = "Synchronize all machines with the same NTP servers."
     spread_ms = max(ahead.values()) - min(ahead.values())
     if len(ahead) == len(facts.answers) > 1 and spread_ms < CLOCK_DIFFERENCE_MAX_MS:
         difference_ms = next(iter(ahead.values()))
         yield Finding(
             severity=Severity.WARNING,
             check="clocks",
-            problem=f"The clock of this machine is {duration(difference_ms)} "
+            problem=f"The clock of this machine is {duration(abs(difference_ms))} "
             f"{'behind' if difference_ms > 0 else 'ahead of'} those of all brokers.",
             remedy=remedy,
             command="timedatectl set-ntp true",
@@ -65,7 +66,7 @@ def check_clocks(facts: Facts) -> Iterator[Finding]:
         yield Finding(
             severity=Severity.WARNING,
             check="clocks",
-            problem=f"The clock of broker {broker_id} is {duration(difference_ms)} "
+            problem=f"The clock of broker {broker_id} is {duration(abs(difference_ms))} "
             f"{'ahead of' if difference_ms > 0 else 'behind'} this machine's.",
             remedy=remedy,
             command="timedatectl set-ntp true",
@@ -101,17 +102,24 @@ def check_open_files(facts: Facts) -> Iterator[Finding]:
             yield Finding(
                 severity=Severity.WARNING,
                 check="open files",
-                problem=f"Broker {broker_id} may open {most:,} files and connections only.",
+                problem=f"Broker {broker_id} may open only {most:,} files and connections.",
                 remedy=remedy,
                 command="ulimit -n 1048576",
             )
 
 
+def disk_growth(broker: BrokerDescription) -> int | None:
+    """Return the bytes per hour by which a broker's disk fills; ``None`` if it is too early."""
+    machine = broker.machine
+    if machine is None or machine.now_ms - broker.started_at_ms < DISK_GROWTH_MEASURED_MIN_MS:
+        return None  # brokers of 0.2.0 report a growth after ten minutes
+    return machine.disk_growth_bytes_per_hour
+
+
 def check_disks(facts: Facts) -> Iterator[Finding]:
     """Look at failures, room and growth of each broker's disk."""
     for broker_id, answer in sorted(facts.answers.items()):
-        machine = answer.broker.machine
-        growth = None if machine is None else machine.disk_growth_bytes_per_hour
+        growth = disk_growth(answer.broker)
         for directory in answer.broker.log_directories:
             where = f"The disk of broker {broker_id} with {directory.path}"
             if directory.is_stalled:
@@ -127,27 +135,27 @@ def check_disks(facts: Facts) -> Iterator[Finding]:
                     severity=Severity.ERROR,
                     check="disks",
                     problem=f"{where} failed: {directory.error}.",
-                    remedy="Replace the disk, or restart the broker if the disk is sound.",
+                    remedy="Replace the disk, or restart the broker if the disk is healthy.",
                 )
                 continue
             if directory.total_bytes <= 0:
                 continue
             free = directory.usable_bytes
             hours = free / growth if growth is not None and growth > 0 else None
-            when = "" if hours is None else f"; it is full in {duration(hours * 3_600_000)}"
+            when = "" if hours is None else f"; it will be full in {duration(hours * 3_600_000)}"
             left = f"{as_size(free)} ({free / directory.total_bytes:.0%}) free"
             is_short = free < DISK_LEFT_SHARE_MIN * directory.total_bytes
             is_soon = hours is not None and hours < DISK_FULL_SOON_HOURS
             if not (directory.is_full or is_short or is_soon):
                 continue
-            is_grave = directory.is_full or (hours is not None and hours < DISK_FULL_NOW_HOURS)
+            is_urgent = directory.is_full or (hours is not None and hours < DISK_FULL_NOW_HOURS)
             yield Finding(
-                severity=Severity.ERROR if is_grave else Severity.WARNING,
+                severity=Severity.ERROR if is_urgent else Severity.WARNING,
                 check="disks",
-                problem=f"{where} is full: it takes no records."
+                problem=f"{where} is full, so writes are rejected."
                 if directory.is_full
                 else f"{where} has {left}{when}.",
-                remedy="Enlarge the disk, or keep less of the largest topic there, such as a day.",
+                remedy="Enlarge the disk, or shorten the retention of its largest topic.",
                 command=_shorten_largest(directory),
             )
 
@@ -165,20 +173,21 @@ def check_file_systems(facts: Facts) -> Iterator[Finding]:
     """Find data that a restart takes away, and disks behind a network."""
     for broker_id, answer in sorted(facts.answers.items()):
         kind = "" if answer.broker.machine is None else answer.broker.machine.file_system
-        if kind in _PASSING:
+        if kind in _VOLATILE:
             yield Finding(
                 severity=Severity.WARNING,
                 check="file systems",
-                problem=f"Broker {broker_id} keeps its data in {_PASSING[kind]} ({kind}): the data "
+                problem=f"Broker {broker_id} keeps its data in {_VOLATILE[kind]} ({kind}): the "
+                "data "
                 f"is gone with {'the container' if kind == 'overlay' else 'the next restart'}.",
-                remedy="Put the data directory on a volume or disk that stays.",
+                remedy="Put the data directory on a persistent volume or disk.",
             )
         elif kind in _NETWORKED:
             yield Finding(
                 severity=Severity.WARNING,
                 check="file systems",
-                problem=f"Broker {broker_id} keeps its data on a network's file system ({kind}), "
-                "whose locks and syncs may not hold.",
+                problem=f"Broker {broker_id} keeps its data on a network file system ({kind}), "
+                "whose locks and syncs may be unreliable.",
                 remedy="Put the data directory on a disk of the machine or a block device.",
             )
 
@@ -221,9 +230,9 @@ def check_memory(facts: Facts) -> Iterator[Finding]:
             yield Finding(
                 severity=Severity.WARNING,
                 check="memory",
-                problem=f"The machine of broker {broker_id} has moved "
-                f"{as_size(machine.used_swap_bytes)} of memory to disk, which makes brokers hang.",
-                remedy="Give it more memory, or have it swap less.",
+                problem=f"The machine of broker {broker_id} has swapped "
+                f"{as_size(machine.used_swap_bytes)} of memory to disk, which stalls brokers.",
+                remedy="Give it more memory, or reduce swapping.",
                 command="sysctl vm.swappiness=1",
             )
 
@@ -259,7 +268,7 @@ def check_addresses(facts: Facts) -> Iterator[Finding]:
             check="addresses",
             problem=f"Clients of {listener} are told to find broker "
             f"{named([each.broker_id for each in endpoints])} at {addresses}, {reason}.",
-            remedy="Nothing, if that listener is for another network."
+            remedy="No action is needed if that listener is for another network."
             if is_other_network
             else "If the broker runs, advertise an address that clients reach, and restart it.",
             command="" if is_other_network else f"ottla broker --set {setting}={example}",

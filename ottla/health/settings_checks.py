@@ -6,11 +6,11 @@ from collections import defaultdict
 from collections.abc import Iterator
 from typing import Final
 
-from ottla.cli.doctor.bundle import shown
-from ottla.cli.doctor.facts import Facts, number
-from ottla.cli.doctor.finding import Finding, Severity, counted, named
-from ottla.cli.output import as_size
+from ottla.health.facts import Facts, number
+from ottla.health.finding import Finding, Severity
+from ottla.health.public_settings import shown
 from ottla.model.limits import MIB
+from ottla.model.wording import as_size, counted, named
 
 ALIKE: Final = (
     "allow.everyone.if.no.acl.found",
@@ -48,7 +48,7 @@ def check_differences(facts: Facts) -> Iterator[Finding]:
                 severity=Severity.WARNING,
                 check="settings",
                 problem=f"The brokers differ in {key}: {listed}.",
-                remedy="Give all the same value, or it depends on who leads which one holds.",
+                remedy="Set the same value everywhere; otherwise behavior depends on the leader.",
             )
 
 
@@ -90,7 +90,7 @@ def check_record_sizes(facts: Facts) -> Iterator[Finding]:
             severity=Severity.WARNING,
             check="settings",
             problem=f"max.message.bytes of {named(topics)} allows more than the {as_size(most)} "
-            f"that broker {broker_id} takes from Kafka clients (socket.request.max.bytes).",
+            f"that broker {broker_id} accepts from Kafka clients (socket.request.max.bytes).",
             remedy="Raise the broker's limit, or lower the topic's.",
         )
 
@@ -112,6 +112,6 @@ def check_retained_sizes(facts: Facts) -> Iterator[Finding]:
             check="settings",
             problem=f"{counted(len(topics), 'topic')} may keep a whole segment (segment.bytes) of "
             f"each partition, which is more than retention.bytes: {named(list(topics))}.",
-            remedy="Close segments sooner: only closed ones are deleted.",
+            remedy="Lower segment.bytes: retention deletes only closed segments.",
             command=f"ottla topic alter {name} --config segment.bytes={max(MIB, kept // 4)}",
         )

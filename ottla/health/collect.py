@@ -1,6 +1,6 @@
-"""Collects the facts: asks all brokers at the same time, none for longer than some seconds.
+"""Collects the facts for the checks, from all brokers in parallel and with a timeout per request.
 
-What a broker does not answer, or this user may not see, is left out and said to be unseen.
+Data that is unavailable, or that the user may not see, is left out and listed in ``Facts.unseen``.
 """
 
 from __future__ import annotations
@@ -8,32 +8,33 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, TypeVar
 
-from ottla.cli.doctor.facts import Answered, Backlog, Endpoint, Facts, Unmatchable
-from ottla.cli.doctor.machine_checks import GRPC
 from ottla.client.addresses import Address, parse_addresses
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.checked_access import known_users
 from ottla.client.admin.groups import GroupDescription
+from ottla.client.admin.lags import lags_of_groups
 from ottla.client.admin.stalled_brokers import describe_if_stalled
 from ottla.client.admin.transactions import TransactionDescription
 from ottla.client.admin.values import BrokerAddress, ClusterDescription, TopicDescription
+from ottla.health.facts import Answered, Endpoint, Facts, Unmatchable
+from ottla.health.group_watch import WATCH_MS, GroupWatch, Observation
+from ottla.health.machine_checks import GRPC
 from ottla.model.acls import Permission
-from ottla.model.administration import ConfigResource
-from ottla.model.errors import OttlaError, SecurityDisabledError
-from ottla.model.ids import NO_BROKER, TopicPartition
+from ottla.model.administration import BrokerDescription, ConfigResource
+from ottla.model.errors import (
+    ClusterAuthorizationError,
+    GroupIdNotFoundError,
+    OttlaError,
+    SecurityDisabledError,
+)
 from ottla.model.limits import TOPICS_PER_REQUEST_MAX
 from ottla.model.unmatchable import quota_problem, rule_problem
 
 ANSWER_TIMEOUT_S: Final = 5.0
 """A broker that needs longer hangs."""
 CONNECT_TIMEOUT_S: Final = 2.0
-GROUP_WATCH_S: Final = 6.0
-"""Longer than a healthy group needs to rebalance, with the three seconds that it waits for more
-members, and than the five seconds after which clients commit."""
-BACKLOG_AGE_MAX_MS: Final = 600_000
-"""Twice the time that clients allow an application between two polls."""
 DESCRIBED_MAX: Final = 200
 """Groups and open transactions, each of which costs a request."""
 AT_ONCE: Final = 16
@@ -47,28 +48,29 @@ _SETTINGS: Final = (
     "segment.bytes",
     "max.message.bytes",
 )
-_REBALANCING: Final = ("PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling")
 _OPEN: Final = ("Ongoing", "PrepareCommit", "PrepareAbort")
 
 T = TypeVar("T")
 Item = TypeVar("Item")
 
 
-class _Old(NamedTuple):
-    committed: int
-    written_ms: int
-
-
 class Collector:
-    """Asks the brokers of one cluster."""
+    """Collects the facts of one cluster, once."""
 
-    def __init__(self, admin: Admin, bootstrap: str) -> None:
+    def __init__(self, admin: Admin, bootstrap: str = "", watch: GroupWatch | None = None) -> None:
+        """Without ``bootstrap``, the advertised addresses are not tried.
+
+        With a ``watch`` that has earlier observations, groups are looked at only once.
+        """
         self._admin = admin
         self._bootstrap = bootstrap
+        self._looks_twice = watch is None
+        self._watch = watch or GroupWatch()
         self._unseen: list[str] = []
+        self._hidden_brokers: set[int] = set()
 
     async def collect(self) -> Facts:
-        """Return what could be seen; raises :exc:`OttlaError` if no broker answers."""
+        """Return the facts. Raises :exc:`OttlaError` if no broker responds."""
         admin = self._admin
         cluster = await admin.describe_cluster()
         topics, quorum, answers, groups, transactions, changes = await asyncio.gather(
@@ -80,34 +82,28 @@ class Collector:
             self._seen("recent changes", admin.list_recent_changes()),
         )
         serving = [number for number, each in answers.items() if not each.broker.has_stalled_disk]
-        (
-            settings,
-            endpoints,
-            rebalancing_ms,
-            backlogs,
-            broker_settings,
-            stored,
-        ) = await asyncio.gather(
+        settings, endpoints, broker_settings, stored = await asyncio.gather(
             self._settings(topics or ()),
-            _try_all(_endpoints(cluster, answers)),
-            self._rebalancing(groups),
-            self._backlogs(groups, topics or ()),
+            _try_all(_endpoints(cluster, answers) if self._bootstrap else ()),
             _each(serving, self._broker_settings),
             self._seen("rules and quotas", self._unmatchable()),
         )
         return Facts(
             now_ms=_now_ms(),
-            bootstrap=parse_addresses(self._bootstrap),
+            bootstrap=parse_addresses(self._bootstrap) if self._bootstrap else (),
             cluster=cluster,
             topics=tuple(topics or ()),
             quorum=quorum,
             answers=answers,
+            hidden_brokers=frozenset(self._hidden_brokers),
             endpoints=endpoints,
             topic_settings=settings,
-            groups=tuple(groups),
-            rebalancing_ms=rebalancing_ms,
+            groups=tuple(group for group, _ in groups),
+            rebalancing_ms={
+                group.group_id: seen.rebalancing_ms for group, seen in groups if seen.rebalancing_ms
+            },
             transactions=tuple(transactions),
-            backlogs=backlogs,
+            backlogs={group.group_id: seen.backlog for group, seen in groups if seen.backlog},
             broker_settings=dict(zip(serving, broker_settings, strict=True)),
             unmatchable=stored or Unmatchable(),
             recent_changes=tuple(changes or ()),
@@ -120,7 +116,7 @@ class Collector:
             async with asyncio.timeout(ANSWER_TIMEOUT_S):
                 return await answer
         except TimeoutError:
-            self._unseen.append(f"{what}: no answer within {ANSWER_TIMEOUT_S:g} seconds")
+            self._unseen.append(f"{what}: no response within {ANSWER_TIMEOUT_S:g} seconds")
         except OttlaError as error:
             self._unseen.append(f"{what}: {error}")
         return None
@@ -131,13 +127,20 @@ class Collector:
             if address.is_fenced:
                 broker = await describe_if_stalled(admin, broker_id)
             else:
-                broker = await self._seen(f"broker {broker_id}", admin.describe_broker(broker_id))
+                broker = await self._seen(f"broker {broker_id}", self._describe(broker_id))
             if broker is None:
                 return None
             return Answered(broker=broker, asked_at_ms=asked_at_ms, answered_at_ms=_now_ms())
 
         answers = await _each(cluster.brokers, ask)
         return {each.broker.broker_id: each for each in answers if each is not None}
+
+    async def _describe(self, broker_id: int) -> BrokerDescription:
+        try:
+            return await self._admin.describe_broker(broker_id)
+        except ClusterAuthorizationError:
+            self._hidden_brokers.add(broker_id)
+            raise
 
     async def _settings(self, topics: Sequence[TopicDescription]) -> dict[str, dict[str, str]]:
         names = [each.name for each in topics if not each.is_internal][:TOPICS_PER_REQUEST_MAX]
@@ -173,84 +176,33 @@ class Collector:
             quotas=sum(quota_problem(entity, users) is not None for entity in quotas),
         )
 
-    async def _groups(self) -> list[GroupDescription]:
+    async def _groups(self) -> list[tuple[GroupDescription, Observation]]:
         listed = await self._seen("groups", self._admin.list_groups()) or []
         listed.sort(key=lambda each: each.state == "Empty")
         names = [each.group_id for each in listed if each.state != "Dead"]
         self._leave_out("groups", len(names))
-        found = await _each(
-            names[:DESCRIBED_MAX],
-            lambda name: self._seen(f"group {name}", self._admin.describe_group(name)),
-        )
-        return [each for each in found if each is not None]
+        found = await self._observe(names[:DESCRIBED_MAX])
+        again = [name for name, (_, seen) in found.items() if seen.needs_second_look]
+        if again and self._looks_twice:
+            await asyncio.sleep(WATCH_MS / 1000)
+            found |= await self._observe(again)
+        return list(found.values())
 
-    async def _rebalancing(self, groups: Sequence[GroupDescription]) -> dict[str, int]:
-        """Look again at groups that were rebalancing; return those that still are."""
-        first = {each.group_id: each for each in groups if each.state in _REBALANCING}
-        if not first:
+    async def _observe(
+        self, names: Sequence[str]
+    ) -> dict[str, tuple[GroupDescription, Observation]]:
+        try:
+            lags = await lags_of_groups(self._admin, names)
+        except OttlaError as error:
+            self._unseen.append(f"lags of groups: {error}")
             return {}
-        await asyncio.sleep(GROUP_WATCH_S)
-        again = await _each(
-            list(first),
-            lambda name: self._seen(f"group {name}", self._admin.describe_group(name)),
-        )
-        return {
-            each.group_id: int(GROUP_WATCH_S * 1000)
-            for each in again
-            if each is not None
-            and each.state in _REBALANCING
-            and each.epoch == first[each.group_id].epoch
-        }
-
-    async def _backlogs(
-        self, groups: Sequence[GroupDescription], topics: Sequence[TopicDescription]
-    ) -> dict[str, Backlog]:
-        """Find groups with old records before them, and watch whether their members commit."""
-        led = {
-            TopicPartition(topic.name, part.partition)
-            for topic in topics
-            for part in topic.partitions
-            if part.leader != NO_BROKER
-        }
-
-        async def look(some: Sequence[GroupDescription]) -> dict[str, dict[TopicPartition, _Old]]:
-            found = await _each(
-                some, lambda one: self._seen(f"lag of group {one.group_id}", self._old(one, led))
-            )
-            return {one.group_id: old for one, old in zip(some, found, strict=True) if old}
-
-        first = await look(groups)
-        watched = [each for each in groups if each.members and each.group_id in first]
-        if watched:
-            await asyncio.sleep(GROUP_WATCH_S)
-        again = await look(watched)
-        return {
-            name: Backlog(
-                age_ms=_now_ms() - min(each.written_ms for each in old.values()),
-                partitions=tuple(old),
-                unmoved=tuple(each for each in old if again.get(name, {}).get(each) == old[each]),
-                watched_ms=int(GROUP_WATCH_S * 1000) if name in again else 0,
-            )
-            for name, old in first.items()
-        }
-
-    async def _old(
-        self, group: GroupDescription, led: set[TopicPartition]
-    ) -> dict[TopicPartition, _Old]:
-        """Return where the next record of a group is old: in what it reads, or used to read."""
-        committed = await self._admin.group_offsets(group.group_id)
-        assigned = {each for member in group.members for each in member.assignment}
-        offsets = {
-            each: max(0, at.offset) if (at := committed.get(each)) else 0
-            for each in sorted(led.intersection(assigned if group.members else committed))
-        }
-        written = await self._admin.times_written(offsets) if offsets else {}
-        return {
-            each: _Old(offset, at_ms)
-            for each, offset in offsets.items()
-            if (at_ms := written.get(each)) is not None
-            and 0 <= at_ms < _now_ms() - BACKLOG_AGE_MAX_MS
-        }
+        found = {}
+        for name, lag in lags.items():
+            if not isinstance(lag, OttlaError):
+                found[name] = lag.group, self._watch.observe(lag, _now_ms())
+            elif not isinstance(lag, GroupIdNotFoundError):
+                self._unseen.append(f"group {name}: {lag}")
+        return found
 
     async def _transactions(self) -> list[TransactionDescription]:
         listed = await self._seen("transactions", self._admin.list_transactions(states=_OPEN)) or []
@@ -314,7 +266,7 @@ async def why_unreachable(address: Address) -> str:
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
             _, writer = await asyncio.open_connection(address.host, address.port)
     except TimeoutError:
-        return "no answer"
+        return "no response"
     except OSError as error:
         return error.strerror or str(error)
     writer.close()

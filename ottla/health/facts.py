@@ -1,6 +1,6 @@
-"""What the checks go by: answers of brokers, and what this machine has seen of them.
+"""The input of the checks: responses of brokers, and connection attempts from this machine.
 
-Whatever could not be had is empty here, and has a line in :attr:`Facts.unseen`.
+Data that is unavailable stays empty, with the reason in :attr:`Facts.unseen`.
 """
 
 from __future__ import annotations
@@ -47,6 +47,7 @@ class Backlog:
     unmoved: tuple[TopicPartition, ...] = ()
     """Those of them that a member has, and in which it committed nothing while it was watched."""
     watched_ms: int = 0
+    """0: the group has no members, or has not been watched for long enough."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -70,6 +71,8 @@ class Facts:
     quorum: QuorumDescription | None = None
     answers: Mapping[int, Answered] = field(default_factory=dict)
     """By broker id; a broker that did not answer is not here."""
+    hidden_brokers: frozenset[int] = frozenset()
+    """Brokers that responded, but that this user may not describe."""
     endpoints: tuple[Endpoint, ...] = ()
     topic_settings: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     """In force, by topic."""

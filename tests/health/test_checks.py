@@ -5,9 +5,6 @@ from __future__ import annotations
 import shlex
 from uuid import UUID
 
-from ottla.cli.doctor.checks import examine
-from ottla.cli.doctor.facts import Answered, Backlog, Endpoint, Facts
-from ottla.cli.doctor.finding import Finding, Severity
 from ottla.cli.doctor.run import report
 from ottla.client.addresses import Address
 from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
@@ -18,6 +15,9 @@ from ottla.client.admin.values import (
     PartitionDescription,
     TopicDescription,
 )
+from ottla.health.checks import examine
+from ottla.health.facts import Answered, Backlog, Endpoint, Facts
+from ottla.health.finding import Finding, Severity
 from ottla.model.administration import (
     BrokerDescription,
     LogDirectory,
@@ -108,21 +108,20 @@ def test_dead_broker_is_a_finding() -> None:
     found = only(replace(SOUND, cluster=replace(SOUND.cluster, brokers=brokers), answers=answers))
 
     assert found.severity is Severity.ERROR
-    assert "Broker 0 at 10.0.0.1:7092 does not serve" in found.problem
+    assert "Broker 0 at 10.0.0.1:7092 is not serving" in found.problem
 
 
 def test_clock_that_differs() -> None:
     found = only(with_broker(1, now_ms=NOW_MS - 90_000))
 
-    assert found.problem == "The clock of broker 1 is 90 seconds behind this machine's."
+    assert found.problem == "The clock of broker 1 is 1 min 30 s behind this machine's."
 
 
 def test_clock_of_this_machine() -> None:
     answers = {each: answered(each, now_ms=NOW_MS + 5_000) for each in range(3)}
 
     assert (
-        "this machine is 5.0 seconds behind those of all"
-        in only(replace(SOUND, answers=answers)).problem
+        "this machine is 5 s behind those of all" in only(replace(SOUND, answers=answers)).problem
     )
 
 
@@ -141,7 +140,7 @@ def test_disk_that_is_full_soon() -> None:
     found = only(with_broker(2, disk_growth_bytes_per_hour=50 * GB))
 
     assert found.severity is Severity.ERROR
-    assert "500.0 GB (50%) free; it is full in 10 hours" in found.problem
+    assert "500.0 GB (50%) free; it will be full in 10 h" in found.problem
 
 
 def test_disk_that_does_not_grow_is_full_when_little_is_left() -> None:
@@ -194,8 +193,11 @@ def test_offline_and_under_replicated_partitions() -> None:
     offline = replace(SOUND, topics=(topic("web", partition(leader=-1, in_sync=())),))
     lacking = replace(SOUND, topics=(topic("web", partition(in_sync=(0, 1))),))
 
-    assert "1 partition cannot be read or written: web-0" in only(offline).problem
-    assert "1 partition has fewer replicas in sync" in only(lacking).problem
+    assert (
+        "1 partition is offline (no leader) and cannot be read or written: web-0"
+        in only(offline).problem
+    )
+    assert "1 partition is under-replicated" in only(lacking).problem
 
 
 def test_leaders_elsewhere() -> None:
@@ -220,8 +222,7 @@ def test_settings_that_contradict_each_other() -> None:
         in only(replace(SOUND, topic_settings=strict)).problem
     )
     assert (
-        "for 7 days (segment.ms) instead of 60 minutes"
-        in only(replace(SOUND, topic_settings=late)).problem
+        "for 7 d (segment.ms) instead of 1 h" in only(replace(SOUND, topic_settings=late)).problem
     )
 
 
@@ -229,7 +230,7 @@ def test_certificate_that_ends() -> None:
     soon = replace(BROKERS[0], certificate_ends_at_ms=NOW_MS + 3 * 86_400_000)
     cluster = replace(SOUND.cluster, brokers=(soon, *BROKERS[1:]))
 
-    assert "broker 0 ends in 3 days" in only(replace(SOUND, cluster=cluster)).problem
+    assert "broker 0 expires in 3 d" in only(replace(SOUND, cluster=cluster)).problem
 
 
 def test_upgrades_that_are_not_finished() -> None:
@@ -365,3 +366,14 @@ def test_broker_that_accepts_unauthenticated_brokers() -> None:
 
     assert finding.severity is Severity.ERROR
     assert "reaches broker 1 can act as a broker" in finding.problem
+
+
+def test_full_disk_is_not_predicted_from_minutes_of_data() -> None:
+    answer = answered(2, disk_growth_bytes_per_hour=50 * GB)
+    young = replace(answer, broker=replace(answer.broker, started_at_ms=NOW_MS - 13 * 60_000))
+
+    assert examine(replace(SOUND, answers={**SOUND.answers, 2: young})) == []
+
+
+def test_broker_that_the_user_may_not_describe_is_not_reported_as_down() -> None:
+    assert examine(replace(SOUND, answers={}, hidden_brokers=frozenset(range(3)))) == []

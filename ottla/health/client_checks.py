@@ -5,8 +5,9 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterator
 
-from ottla.cli.doctor.facts import Facts
-from ottla.cli.doctor.finding import Finding, Severity, counted, duration, named
+from ottla.health.facts import Facts
+from ottla.health.finding import Finding, Severity
+from ottla.model.wording import counted, duration, named, plural
 
 
 def check_groups(facts: Facts) -> Iterator[Finding]:
@@ -19,8 +20,9 @@ def check_groups(facts: Facts) -> Iterator[Finding]:
                 check="groups",
                 problem=f"Group {group.group_id} has been rebalancing for more than "
                 f"{duration(watched_ms)} ({group.state}) and may read nothing.",
-                remedy="See which member does not answer, and restart it.",
+                remedy="Find the member that does not respond, and restart it.",
                 command=f"ottla group describe {_argument(group.group_id)}",
+                group=group.group_id,
             )
             continue
         idle = [each for each in group.members if not each.assignment and not each.target]
@@ -29,31 +31,34 @@ def check_groups(facts: Facts) -> Iterator[Finding]:
                 severity=Severity.NOTE,
                 check="groups",
                 problem=f"{counted(len(idle), 'member')} of {len(group.members)} in group "
-                f"{group.group_id} {'has' if len(idle) == 1 else 'have'} no partition to read.",
+                f"{group.group_id} {plural(len(idle), 'has', 'have')} no partition to read.",
                 remedy="Start fewer members, or give the topic more partitions.",
                 command=f"ottla group describe {_argument(group.group_id)}",
+                group=group.group_id,
             )
 
 
 def check_backlogs(facts: Facts) -> Iterator[Finding]:
-    """Find groups with old records before them: that hang, catch up, or have no members."""
+    """Find groups with old uncommitted records: stuck, catching up, or without members."""
     active = {group.group_id for group in facts.groups if group.members}
     for name, backlog in facts.backlogs.items():
         if name not in active:
             continue
+        is_progressing = bool(backlog.watched_ms) and not backlog.unmoved
+        problem = f"Group {name} is {duration(backlog.age_ms)} behind"
         if backlog.unmoved:
-            progress = (
-                f"committed nothing in {named(backlog.unmoved)} within "
+            problem += (
+                f", and has committed nothing in {named(backlog.unmoved)} for at least "
                 f"{duration(backlog.watched_ms)}"
             )
-            remedy = "See which member reads there, and whether it hangs or fails at a record."
-        else:
-            progress, remedy = "reads on", "Add members if it does not catch up."
         yield Finding(
-            severity=Severity.WARNING if backlog.unmoved else Severity.NOTE,
+            severity=Severity.NOTE if is_progressing else Severity.WARNING,
             check="groups",
-            problem=f"Group {name} is {duration(backlog.age_ms)} behind, and {progress}.",
-            remedy=remedy,
+            problem=f"{problem}, but is making progress." if is_progressing else f"{problem}.",
+            remedy="Add consumers if it does not catch up."
+            if is_progressing
+            else "Check whether a consumer hangs or keeps failing on one record.",
+            group=name,
             command=f"ottla group lag {_argument(name)}",
         )
     if empty := [name for name in facts.backlogs if name not in active]:
@@ -65,6 +70,7 @@ def check_backlogs(facts: Facts) -> Iterator[Finding]:
             f"{counted(len(empty), 'group')} without members: {named(empty)}.",
             remedy="Start the consumers, or delete a group that is no longer used.",
             command=f"ottla group lag {_argument(empty[0])}",
+            group=empty[0],
         )
 
 
@@ -77,9 +83,9 @@ def check_transactions(facts: Facts) -> Iterator[Finding]:
             severity=Severity.ERROR,
             check="transactions",
             problem=f"Transaction {transaction.transactional_id} has been open for "
-            f"{duration(facts.now_ms - transaction.started_at_ms)}; readers of committed records "
-            f"wait in {named(transaction.partitions) or 'its partitions'}.",
-            remedy="Abort it; its producer has to begin again.",
+            f"{duration(facts.now_ms - transaction.started_at_ms)}; read_committed consumers "
+            f"are blocked in {named(transaction.partitions) or 'its partitions'}.",
+            remedy="Abort it; its producer must then be restarted.",
             command=f"ottla transaction abort {_argument(transaction.transactional_id)}",
         )
 

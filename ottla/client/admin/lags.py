@@ -1,0 +1,182 @@
+"""Consumer lag, for ``ottla group lag``, ``ottla doctor`` and the console.
+
+The lag of a partition is the number of records from the committed offset on, as its leader counts
+them; ``/metrics`` uses the same count. If a member subscribes to a partition and the group has
+never committed there, all its records count, because the group may be stuck at the first one.
+
+A group or a partition that is unavailable affects only its own row.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from typing import Final, NamedTuple
+
+from ottla.client.admin.admin import Admin
+from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
+from ottla.client.admin.logs import Logs
+from ottla.model.ages import age_seconds
+from ottla.model.errors import OttlaError, RequestTimedOutError
+from ottla.model.ids import TopicPartition
+
+GROUPS_AT_ONCE: Final = 16
+
+COORDINATOR_TIMEOUT_S: Final = 5.0
+"""A coordinator that takes longer is unavailable."""
+
+
+class PartitionLag(NamedTuple):
+    """A group's progress in one partition."""
+
+    topic_partition: TopicPartition
+    committed: int | None
+    """``None``: the group has not committed here."""
+    member: GroupMemberDescription | None
+    offsets: range | None = None
+    """From the log start to the high watermark; ``None``: unavailable or deleted."""
+    records: int | None = None
+    """The lag; ``None``: the partition is unavailable or deleted."""
+    is_exact: bool = True
+    oldest_ms: int | None = None
+    """The timestamp of the first record that the group has not committed."""
+    oldest_offset: int | None = None
+    error: OttlaError | None = None
+    """Why the partition is unavailable; ``None`` also if it was deleted."""
+
+    @property
+    def next_offset(self) -> int:
+        """The offset at which the group resumes."""
+        return max(self.committed or 0, 0 if self.offsets is None else self.offsets.start)
+
+    def seconds(self, now_ms: float) -> int | None:
+        """Return how far the group is behind in time; ``None`` if that is unknown."""
+        if self.records is None or (self.records and self.oldest_ms is None):
+            return None
+        return age_seconds(self.oldest_ms, now_ms=now_ms)
+
+
+class GroupLag(NamedTuple):
+    """A group with its progress in every partition that it reads or has committed for."""
+
+    group: GroupDescription
+    partitions: Sequence[PartitionLag]
+
+    @property
+    def records(self) -> int | None:
+        """The lag of the available partitions; ``None`` if all are unavailable."""
+        known = [each.records for each in self.partitions if each.records is not None]
+        return sum(known) if known or not self.unavailable else None
+
+    @property
+    def is_exact(self) -> bool:
+        """Whether no partition's lag is only an upper bound."""
+        return all(each.is_exact for each in self.partitions)
+
+    @property
+    def unavailable(self) -> list[PartitionLag]:
+        """The partitions that exist but could not be measured."""
+        return [each for each in self.partitions if each.error is not None]
+
+    @property
+    def oldest(self) -> PartitionLag | None:
+        """The partition whose next record has waited longest; ``None`` without lag."""
+        waiting = [each for each in self.partitions if each.records]
+        return min(
+            waiting, key=lambda one: (one.oldest_ms is None, one.oldest_ms or 0), default=None
+        )
+
+    def seconds(self, now_ms: float) -> int | None:
+        """Return the age of the oldest uncommitted record; ``None`` if that is unknown."""
+        if (oldest := self.oldest) is not None:
+            return oldest.seconds(now_ms)
+        return None if self.records is None else 0
+
+
+class _Progress(NamedTuple):
+    group: GroupDescription
+    committed: Mapping[TopicPartition, int]
+
+    @property
+    def topics(self) -> set[str]:
+        members = self.group.members
+        assigned = (each for member in members for each in member.assignment)
+        named = {each.topic for each in (*self.committed, *assigned)}
+        return named.union(*(member.topics for member in members))
+
+
+async def lag_of_group(admin: Admin, name: str) -> GroupLag:
+    """Return the lag of one group. Raises :exc:`GroupIdNotFoundError` and other errors of it."""
+    found = (await lags_of_groups(admin, [name], timeout_s=None))[name]
+    if isinstance(found, OttlaError):
+        raise found
+    return found
+
+
+async def lags_of_groups(
+    admin: Admin,
+    names: Sequence[str],
+    *,
+    topic: str | None = None,
+    timeout_s: float | None = COORDINATOR_TIMEOUT_S,
+) -> dict[str, GroupLag | OttlaError]:
+    """Return the lag of each group, or its error. With ``topic``, only its partitions count."""
+    places = asyncio.Semaphore(GROUPS_AT_ONCE)
+
+    async def progress_of(name: str) -> _Progress | OttlaError:
+        try:
+            async with places, asyncio.timeout(timeout_s):
+                group, offsets = await admin.describe_group(name), await admin.group_offsets(name)
+        except TimeoutError:
+            return RequestTimedOutError(f"the coordinator of group {name} does not respond")
+        except OttlaError as error:
+            return error
+        return _Progress(group, {each: at.offset for each, at in offsets.items() if at})
+
+    found = await asyncio.gather(*map(progress_of, names))
+    topics = {each for one in found if isinstance(one, _Progress) for each in one.topics}
+    logs = await Logs.of(admin, topics if topic is None else topics & {topic})
+    bounds = await logs.bounds(each for name in sorted(topics) for each in logs.partitions(name))
+
+    async def measured(progress: _Progress | OttlaError) -> GroupLag | OttlaError:
+        if isinstance(progress, OttlaError):
+            return progress
+        async with places:
+            return await _measure(progress, logs, bounds, topic)
+
+    return dict(zip(names, await asyncio.gather(*map(measured, found)), strict=True))
+
+
+async def _measure(
+    progress: _Progress, logs: Logs, bounds: Mapping[TopicPartition, range], topic: str | None
+) -> GroupLag:
+    group, committed = progress
+    members = {each: member for member in group.members for each in member.assignment}
+    subscribed = {name for member in group.members for name in member.topics}
+    partitions = {*committed, *members}.union(*map(logs.partitions, subscribed))
+    rows = [
+        PartitionLag(each, committed.get(each), members.get(each), bounds.get(each))
+        for each in sorted(partitions)
+        if topic in (None, each.topic)
+    ]
+    counts = await logs.count(
+        {
+            row.topic_partition: range(row.next_offset, row.offsets.stop)
+            for row in rows
+            if row.offsets is not None
+        }
+    )
+    return GroupLag(
+        group,
+        [
+            row._replace(error=logs.errors.get(row.topic_partition))
+            if (count := counts.get(row.topic_partition)) is None
+            else row._replace(
+                records=count.records,
+                is_exact=count.is_exact,
+                oldest_ms=count.first_timestamp_ms,
+                oldest_offset=count.first_offset,
+            )
+            for row in rows
+        ],
+    )

@@ -1,0 +1,309 @@
+"""Offsets and record counts of partitions, for everything that tells users how many records.
+
+Each partition succeeds or fails by itself. One without a leader fails at once and is missing from
+the result; :attr:`Logs.errors` has the reason. While leadership moves, requests are retried for a
+short time.
+
+Leaders do the counting (``ottla.storage.log.counting``). Brokers before 0.3.0 cannot, so the
+number of offsets stands in as an upper bound.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final, NamedTuple, Self
+
+from ottla.client.admin.admin import Admin
+from ottla.client.admin.session import session_of
+from ottla.client.admin.values import TopicDescription
+from ottla.client.errors import PartialFailureError
+from ottla.client.offset_lookup import (
+    EARLIEST,
+    LATEST,
+    FirstFrom,
+    Question,
+    question_message,
+)
+from ottla.client.rpc import call, error_from_message
+from ottla.model.errors import (
+    InvalidRequestError,
+    InvalidTopicError,
+    LeaderNotAvailableError,
+    OttlaError,
+    RequestTimedOutError,
+    TopicAuthorizationError,
+    UnknownTopicOrPartitionError,
+)
+from ottla.model.ids import NO_BROKER, TopicPartition
+from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX, TOPICS_PER_REQUEST_MAX
+from ottla.model.wording import counted
+from ottla.v1 import log_pb2
+
+RETRY_S: Final = 1.0
+"""Enough for an election; a report should not wait longer for one row."""
+
+CHANGE_RETRY_S: Final = 15.0
+"""Before a change, which needs every partition: enough to replace a broker that has died."""
+
+RESPONSE_TIMEOUT_MS: Final = 4_000
+_RETRY_DELAY_S: Final = 0.2
+
+_Request = log_pb2.ListOffsetsRequest.Partition
+_Response = log_pb2.ListOffsetsResponse.Partition
+
+
+class Count(NamedTuple):
+    """The records in a range of offsets."""
+
+    records: int
+    is_exact: bool = True
+    """``False``: an upper bound, because the leader is older or has not finished counting."""
+    first_timestamp_ms: int | None = None
+    """The timestamp of the first record, exact to a second; ``None``: no record, or unknown."""
+    first_offset: int | None = None
+    """The offset of the first record; ``None`` if there is none."""
+
+    def text(self) -> str:
+        """Return the count for a message: ``1 record``, ``up to 1,200 records``."""
+        return ("" if self.is_exact else "up to ") + counted(self.records, "record")
+
+
+def total_of(counts: Iterable[Count]) -> Count:
+    """Return the sum of counts."""
+    listed = list(counts)
+    return Count(sum(each.records for each in listed), all(each.is_exact for each in listed))
+
+
+class Logs:
+    """The partitions of some topics, with their leaders."""
+
+    def __init__(
+        self, admin: Admin, topics: Iterable[TopicDescription] = (), *, retry_s: float = RETRY_S
+    ) -> None:
+        self.errors: dict[TopicPartition, OttlaError] = {}
+        """Why partitions are unavailable. They are not requested again."""
+        self._admin = admin
+        self._retry_s = retry_s
+        self._leaders: dict[str, Sequence[int]] = {}
+        self._learn(topics)
+
+    @classmethod
+    async def of(cls, admin: Admin, topics: Iterable[str], *, retry_s: float = RETRY_S) -> Self:
+        """Look up topics; those that do not exist or that the user may not see are left out."""
+        return cls(admin, await _describe(admin, sorted(set(topics))), retry_s=retry_s)
+
+    def __contains__(self, partition: TopicPartition) -> bool:
+        return partition.partition < len(self._leaders.get(partition.topic, ()))
+
+    def partitions(self, topic: str) -> list[TopicPartition]:
+        """Return the partitions of a topic; none if it is unknown."""
+        return [TopicPartition(topic, each) for each in range(len(self._leaders.get(topic, ())))]
+
+    def check(self) -> None:
+        """Raise the error of the first partition that was unavailable, if any."""
+        if self.errors:
+            raise self.errors[min(self.errors)]
+
+    async def bounds(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, range]:
+        """Return the offsets from the log start to the high watermark."""
+        starts = await self._find(dict.fromkeys(partitions, EARLIEST))
+        ends = await self._find(dict.fromkeys(starts, LATEST))
+        return {each: range(starts[each], max(starts[each], end)) for each, end in ends.items()}
+
+    async def offsets_at(
+        self, bounds: Mapping[TopicPartition, range], timestamp_ms: int
+    ) -> dict[TopicPartition, int]:
+        """Return the offset of the first record at or after a time; the end if there is none."""
+        found = await self._find(dict.fromkeys(bounds, timestamp_ms))
+        return {each: bounds[each].stop if at < 0 else at for each, at in found.items()}
+
+    async def count(
+        self, ranges: Mapping[TopicPartition, range], *, with_aborted: bool = False
+    ) -> dict[TopicPartition, Count]:
+        """Count records. Transaction markers and offsets removed by compaction never count."""
+        deadline_s = time.monotonic() + self._retry_s
+        counts = {each: Count(0) for each, offsets in ranges.items() if not offsets}
+        requests = {
+            each: _count_request(each, offsets, with_aborted=with_aborted)
+            for each, offsets in ranges.items()
+            if offsets
+        }
+        while requests:
+            responses = await self._ask(requests)
+            counts |= {each: _count(found, ranges[each]) for each, found in responses.items()}
+            if time.monotonic() >= deadline_s:
+                break
+            # A leader continues a long count where the last request stopped.
+            requests = {each: requests[each] for each, r in responses.items() if r.is_upper_bound}
+        return counts
+
+    async def last_records(
+        self, bounds: Mapping[TopicPartition, range], count: int, *, with_aborted: bool = False
+    ) -> dict[TopicPartition, int]:
+        """Return the offsets from which each partition has its last ``count`` records.
+
+        One request suffices if every offset has a record. Otherwise the range doubles until it
+        has enough records, and is then bisected.
+        """
+        searches = {each: _Search(offsets, count) for each, offsets in bounds.items()}
+        while trying := {
+            each: range(search.next_offset(), bounds[each].stop)
+            for each, search in searches.items()
+            if search.result is None and each not in self.errors
+        }:
+            for each, found in (await self.count(trying, with_aborted=with_aborted)).items():
+                searches[each].note(trying[each].start, found.records)
+        return {each: one.result for each, one in searches.items() if one.result is not None}
+
+    def _learn(self, topics: Iterable[TopicDescription]) -> None:
+        self._leaders |= {each.name: [part.leader for part in each.partitions] for each in topics}
+
+    async def _find(
+        self, questions: Mapping[TopicPartition, Question]
+    ) -> dict[TopicPartition, int]:
+        requests = {each: question_message(each, asked) for each, asked in questions.items()}
+        return {each: found.offset for each, found in (await self._ask(requests)).items()}
+
+    async def _ask(
+        self, requests: Mapping[TopicPartition, _Request]
+    ) -> dict[TopicPartition, _Response]:
+        deadline_s = time.monotonic() + self._retry_s
+        responses: dict[TopicPartition, _Response] = {}
+        left = [each for each in requests if each not in self.errors]
+        while left:
+            results = await self._ask_once({each: requests[each] for each in left})
+            left = []
+            for each, result in results.items():
+                if not isinstance(result, OttlaError):
+                    responses[each] = result
+                elif result.retriable and time.monotonic() < deadline_s:
+                    left.append(each)
+                else:
+                    self.errors[each] = result
+            if left:
+                await asyncio.sleep(_RETRY_DELAY_S)
+                self._learn(await _describe(self._admin, sorted({each.topic for each in left})))
+        return {each: responses[each] for each in requests if each in responses}
+
+    async def _ask_once(
+        self, requests: Mapping[TopicPartition, _Request]
+    ) -> dict[TopicPartition, _Response | OttlaError]:
+        by_leader: dict[int, list[_Request]] = defaultdict(list)
+        for each, request in requests.items():
+            if each not in self:
+                self.errors[each] = UnknownTopicOrPartitionError(f"{each} does not exist")
+            elif (leader := self._leaders[each.topic][each.partition]) == NO_BROKER:
+                self.errors[each] = LeaderNotAvailableError(
+                    f"{each} has no leader; start a broker that has a replica of it"
+                )
+            else:
+                by_leader[leader].append(request)
+        metadata = session_of(self._admin).metadata
+        if not by_leader.keys() <= metadata.snapshot.brokers.keys():
+            await metadata.renew()
+        results = await asyncio.gather(
+            *(
+                self._ask_leader(leader, its[start : start + PARTITIONS_PER_REQUEST_MAX])
+                for leader, its in by_leader.items()
+                for start in range(0, len(its), PARTITIONS_PER_REQUEST_MAX)
+            )
+        )
+        return {each: result for some in results for each, result in some.items()}
+
+    async def _ask_leader(
+        self, leader: int, requests: Sequence[_Request]
+    ) -> Mapping[TopicPartition, _Response | OttlaError]:
+        session = session_of(self._admin)
+        partitions = [TopicPartition(each.topic, each.partition) for each in requests]
+        address = session.metadata.snapshot.brokers.get(leader)
+        if address is None:
+            return dict.fromkeys(partitions, LeaderNotAvailableError(f"broker {leader} is down"))
+        try:
+            response = await call(
+                session.connections.to(address).log.ListOffsets,
+                log_pb2.ListOffsetsRequest(partitions=requests),
+                address=address,
+                timeout_ms=RESPONSE_TIMEOUT_MS,
+            )
+        except OttlaError as error:
+            if isinstance(error, InvalidRequestError) and requests[0].HasField("count_until"):
+                return dict.fromkeys(partitions, _Response(timestamp_ms=-1))  # a broker of 0.1.0
+            if not isinstance(error, RequestTimedOutError):
+                await session.metadata.renew()  # the broker may have a new address
+            return dict.fromkeys(partitions, error)
+        return {
+            each: error_from_message(found.error) if found.error.code else found
+            for each, found in zip(partitions, response.partitions, strict=True)
+        }
+
+
+async def records_of_topics(
+    admin: Admin, topics: Sequence[TopicDescription]
+) -> dict[str, Count | None]:
+    """Return how many records each topic has; ``None`` if a partition is unavailable."""
+    logs = Logs(admin, topics)
+    partitions = {topic.name: logs.partitions(topic.name) for topic in topics}
+    counts = await logs.count(await logs.bounds(p for its in partitions.values() for p in its))
+    return {
+        name: total_of(counts[each] for each in its) if counts.keys() >= set(its) else None
+        for name, its in partitions.items()
+    }
+
+
+class _Search:
+    """Finds an offset that is followed by exactly ``count`` records, or the log start."""
+
+    def __init__(self, offsets: range, count: int) -> None:
+        self.result: int | None = offsets.stop if not offsets or not count else None
+        self._offsets = offsets
+        self._count = count
+        self._too_early: int | None = None
+        self._too_late = offsets.stop
+
+    def next_offset(self) -> int:
+        if self._too_early is not None:
+            return (self._too_early + self._too_late) // 2
+        length = max(self._count, 2 * (self._offsets.stop - self._too_late))
+        return max(self._offsets.start, self._offsets.stop - length)
+
+    def note(self, offset: int, records: int) -> None:
+        if records == self._count or (records < self._count and offset == self._offsets.start):
+            self.result = offset
+            return
+        if records < self._count:
+            self._too_late = offset
+        else:
+            self._too_early = offset
+        if self._too_early is not None and self._too_late - self._too_early <= 1:
+            self.result = self._too_early  # the counts changed during the search
+
+
+def _count_request(partition: TopicPartition, offsets: range, *, with_aborted: bool) -> _Request:
+    request = question_message(partition, FirstFrom(offsets.start))
+    request.count_until, request.count_aborted = offsets.stop, with_aborted
+    return request
+
+
+def _count(response: _Response, offsets: range) -> Count:
+    timestamp_ms = response.timestamp_ms if response.timestamp_ms >= 0 else None
+    first_offset = max(response.offset, offsets.start)
+    if response.HasField("records") and response.records:
+        return Count(response.records, not response.is_upper_bound, timestamp_ms, first_offset)
+    if response.HasField("records") or response.offset < 0:
+        return Count(0)
+    return Count(len(offsets), False, timestamp_ms, first_offset)  # noqa: FBT003
+
+
+async def _describe(admin: Admin, names: Sequence[str]) -> list[TopicDescription]:
+    found: list[TopicDescription] = []
+    for start in range(0, len(names), TOPICS_PER_REQUEST_MAX):
+        try:
+            found += await admin.describe_topics(names[start : start + TOPICS_PER_REQUEST_MAX])
+        except PartialFailureError as error:
+            found += error.results
+        except (UnknownTopicOrPartitionError, TopicAuthorizationError, InvalidTopicError):
+            continue
+    return found

@@ -1,0 +1,137 @@
+"""Plans a reset of a group's offsets, for ``ottla group reset-offsets`` and the console.
+
+A plan covers every selected partition or fails: a partial reset would be easy to overlook.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Literal, NamedTuple
+
+from ottla.client.admin.admin import Admin
+from ottla.client.admin.logs import CHANGE_RETRY_S, Count, Logs, total_of
+from ottla.model.errors import GroupIdNotFoundError, InvalidRequestError, NonEmptyGroupError
+from ottla.model.ids import TopicPartition
+from ottla.model.wording import counted, named, plural
+
+
+class Target(NamedTuple):
+    """Where a group is to resume."""
+
+    kind: Literal["start", "end", "offset", "time", "shift", "skip"]
+    value: int = 0
+    """The offset, the time in milliseconds since 1970, or the number of offsets to shift by.
+
+    ``skip`` takes none: it passes the next record, and the offsets without records before it.
+    """
+
+
+class OffsetChange(NamedTuple):
+    """The change of one partition."""
+
+    topic_partition: TopicPartition
+    committed: int | None
+    new: int
+
+    @property
+    def difference(self) -> int | None:
+        """The change in offsets; ``None`` if nothing was committed."""
+        return None if self.committed is None else self.new - self.committed
+
+
+class ResetPlan(NamedTuple):
+    """The changes, and their effect in the partitions that have a committed offset."""
+
+    changes: Sequence[OffsetChange]
+    reread: Count
+    skipped: Count
+
+    def effect(self) -> str:
+        """Return the effect in a sentence; empty if no record is skipped or read again."""
+        effects = [
+            effect.format(count.text())
+            for effect, count in (("read {} again", self.reread), ("skip {}", self.skipped))
+            if count.records
+        ]
+        return f"The group will {' and '.join(effects)}." if effects else ""
+
+
+async def check_no_members(admin: Admin, group: str) -> None:
+    """Raise :exc:`NonEmptyGroupError` if the group has members, which would commit over a reset."""
+    try:
+        members = (await admin.describe_group(group)).members
+    except GroupIdNotFoundError:
+        return
+    if members:
+        names = named([f"{m.instance_id or m.client_id} at {m.client_host}" for m in members])
+        raise NonEmptyGroupError(
+            f"group {group} has {counted(len(members), 'active member')} ({names}); stop "
+            f"{plural(len(members), 'it', 'them')} before resetting offsets"
+        )
+
+
+async def plan_reset(
+    admin: Admin, group: str, target: Target, partitions: Sequence[TopicPartition] | None = None
+) -> ResetPlan:
+    """Plan a reset of ``partitions``, or of all existing ones that the group has committed for.
+
+    Offsets outside a log become its start or its end. Raises :exc:`NonEmptyGroupError`,
+    :exc:`InvalidRequestError`, and the error of an unavailable partition.
+    """
+    await check_no_members(admin, group)
+    committed = {each: at.offset for each, at in (await admin.group_offsets(group)).items() if at}
+    selected = sorted(committed if partitions is None else partitions)
+    logs = await Logs.of(admin, (each.topic for each in selected), retry_s=CHANGE_RETRY_S)
+    bounds = await logs.bounds(each for each in selected if each in logs)
+    wanted = await _wanted(logs, bounds, committed, target)
+    logs.check()
+    changes = [
+        OffsetChange(each, committed.get(each), _within(offset, bounds[each]))
+        for each, offset in wanted.items()
+    ]
+    moves = {
+        each.topic_partition: (_within(each.committed, bounds[each.topic_partition]), each.new)
+        for each in changes
+        if each.committed is not None
+    }
+    reread = await logs.count({each: range(new, old) for each, (old, new) in moves.items()})
+    skipped = await logs.count({each: range(old, new) for each, (old, new) in moves.items()})
+    logs.check()
+    return ResetPlan(changes, total_of(reread.values()), total_of(skipped.values()))
+
+
+async def _wanted(
+    logs: Logs,
+    bounds: Mapping[TopicPartition, range],
+    committed: Mapping[TopicPartition, int],
+    target: Target,
+) -> Mapping[TopicPartition, int]:
+    match target.kind:
+        case "start":
+            return {each: offsets.start for each, offsets in bounds.items()}
+        case "end":
+            return {each: offsets.stop for each, offsets in bounds.items()}
+        case "offset":
+            return dict.fromkeys(bounds, target.value)
+        case "time":
+            return await logs.offsets_at(bounds, target.value)
+        case "skip":
+            ahead = {
+                each: range(_within(committed.get(each, 0), offsets), offsets.stop)
+                for each, offsets in bounds.items()
+            }
+            return {
+                each: ahead[each].stop if count.first_offset is None else count.first_offset + 1
+                for each, count in (await logs.count(ahead)).items()
+            }
+        case "shift":
+            if missing := sorted(bounds.keys() - committed.keys()):
+                raise InvalidRequestError(
+                    f"cannot shift {named(missing)}: nothing is committed there; select only "
+                    "partitions with a committed offset"
+                )
+            return {each: committed[each] + target.value for each in bounds}
+
+
+def _within(offset: int, offsets: range) -> int:
+    return min(max(offset, offsets.start), offsets.stop)

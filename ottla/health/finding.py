@@ -1,0 +1,45 @@
+"""The result of a check."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from enum import IntEnum
+from typing import Final
+
+_TOPICS_MAX: Final = 5
+
+
+class Severity(IntEnum):
+    """How serious a finding is; the most serious sorts first."""
+
+    ERROR = 0
+    """Something does not work, or data is in danger."""
+    WARNING = 1
+    """Something will go wrong."""
+    NOTE = 2
+    """It may be intended."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Finding:
+    """One thing that is wrong."""
+
+    severity: Severity
+    check: str
+    """The name of what was checked."""
+    problem: str
+    """One sentence with the number."""
+    remedy: str
+    """What to do: a sentence."""
+    command: str = ""
+    """A command that applies the remedy or shows more; may be empty."""
+    group: str = ""
+    """The consumer group that it is about, if any."""
+    topics: tuple[str, ...] = ()
+    """The first few topics that it is about."""
+
+
+def first_topics(names: Iterable[str]) -> tuple[str, ...]:
+    """Return the value for :attr:`Finding.topics`."""
+    return tuple(sorted(set(names))[:_TOPICS_MAX])

@@ -1,0 +1,96 @@
+"""Tells a stuck group from a slow one, by comparing observations of it.
+
+``ottla doctor`` looks twice, a few seconds apart. The console looks at every page load.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from ottla.client.admin.lags import GroupLag
+from ottla.health.facts import Backlog
+from ottla.model.ids import TopicPartition
+
+WATCH_MS: Final = 6_000
+"""Longer than a healthy rebalance, and than the five seconds between automatic commits."""
+
+BACKLOG_AGE_MAX_MS: Final = 600_000
+"""Twice the time that clients allow an application between two polls."""
+
+GROUPS_MAX: Final = 1_000
+
+REBALANCING: Final = ("PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling")
+
+
+class Observation(NamedTuple):
+    """The problems of one group."""
+
+    backlog: Backlog | None
+    rebalancing_ms: int | None
+    """How long one rebalance has been watched, if that is too long."""
+    needs_second_look: bool
+
+
+class _Seen(NamedTuple):
+    """Since when a group has been seen in its present state."""
+
+    behind_since_ms: int | None = None
+    offsets: Mapping[TopicPartition, tuple[int, int]] = {}
+    """The next offset of each partition with old records, and since when."""
+    rebalance: tuple[int, int] | None = None
+    """The epoch of a rebalance in progress, and since when."""
+
+
+class GroupWatch:
+    """Remembers the groups that were last seen behind or rebalancing."""
+
+    def __init__(self) -> None:
+        self._seen: dict[str, _Seen] = {}
+
+    def observe(self, lag: GroupLag, now_ms: int) -> Observation:
+        """Compare a group with what was seen of it before."""
+        group = lag.group
+        before = self._seen.pop(group.group_id, _Seen())
+        # A topic that the members no longer read is not their backlog.
+        old = {
+            each.topic_partition: (each.next_offset, each.oldest_ms)
+            for each in lag.partitions
+            if (each.member is not None or not group.members)
+            and each.oldest_ms is not None
+            and each.oldest_ms < now_ms - BACKLOG_AGE_MAX_MS
+        }
+        offsets = {
+            each: _since(before.offsets.get(each), offset, now_ms)
+            for each, (offset, _) in old.items()
+            if group.members
+        }
+        since_ms = None if not offsets else before.behind_since_ms or now_ms
+        rebalance = None
+        if group.state in REBALANCING:
+            rebalance = _since(before.rebalance, group.epoch, now_ms)
+        if offsets or rebalance:
+            self._seen[group.group_id] = _Seen(since_ms, offsets, rebalance)
+            if len(self._seen) > GROUPS_MAX:
+                del self._seen[next(iter(self._seen))]
+
+        unmoved = {each: at for each, (_, at) in offsets.items() if now_ms - at >= WATCH_MS}
+        watched_ms = now_ms - max(unmoved.values(), default=since_ms or now_ms)
+        backlog = None
+        if old:
+            backlog = Backlog(
+                age_ms=now_ms - min(written_ms for _, written_ms in old.values()),
+                partitions=tuple(old),
+                unmoved=tuple(unmoved),
+                watched_ms=watched_ms if watched_ms >= WATCH_MS else 0,
+            )
+        rebalancing_ms = 0 if rebalance is None else now_ms - rebalance[1]
+        return Observation(
+            backlog,
+            rebalancing_ms if rebalancing_ms >= WATCH_MS else None,
+            needs_second_look=bool(offsets or rebalance),
+        )
+
+
+def _since(before: tuple[int, int] | None, value: int, now_ms: int) -> tuple[int, int]:
+    return before if before is not None and before[0] == value else (value, now_ms)

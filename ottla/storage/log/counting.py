@@ -1,0 +1,199 @@
+"""Counts the records between two offsets, which can be fewer than the offsets.
+
+Transaction markers, records of aborted transactions and offsets emptied by compaction do not count.
+Batch headers tell all three apart, so only a compacted batch at either end of a range is decoded.
+
+Headers are read in *runs* of a few hundred batches. A segment caches the count of each run below
+the last stable offset, so a repeated count reads only the two ends of its range. When the caller's
+time is up, the offsets that are left count as records, and the result is an upper bound.
+
+Most logs have one record per offset, and must not be scanned. If a log is not compacted and knows
+no transactional producer, a few headers per segment are sampled instead. The sample can miss the
+markers of occasional transactions whose producers have expired.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from ottla.model.ids import Offset
+from ottla.record.batch import BatchHeader, RecordBatch
+from ottla.record.records import iterate_records
+from ottla.storage.compaction.aborted import AbortedTransactions
+from ottla.storage.compaction.rules import Aborted
+from ottla.storage.log.lookups import aborted_transactions, reading_failed
+from ottla.storage.log.state import LogState
+from ottla.storage.segment.batch_scan import read_bytes
+from ottla.storage.segment.reader import SegmentReader, trusting_index_first
+from ottla.storage.segment.segment import CountedRun, Segment
+
+RUN_BATCHES: Final = 256
+"""About a millisecond of reading, and one cache entry."""
+
+SAMPLE_BATCHES: Final = 16
+
+_Batches = Sequence[tuple[int, BatchHeader]]
+"""Headers with their positions in the file."""
+
+
+class RecordCount(NamedTuple):
+    """The records in a range of offsets."""
+
+    records: int
+    first_offset: int | None
+    """The offset of the first one; ``None`` if there is none."""
+    is_exact: bool = True
+    """``False``: ``records`` is an upper bound."""
+
+
+def count_records(
+    state: LogState,
+    offsets: range,
+    *,
+    stable_offset: int,
+    with_aborted: bool,
+    has_time: Callable[[], bool],
+) -> RecordCount:
+    """See :meth:`ottla.storage.log.log.PartitionLog.count_records`."""
+    start, end = max(offsets.start, state.start_offset), min(offsets.stop, state.end_offset)
+    counter = _Counter(state, stable_offset, with_aborted=with_aborted, has_time=has_time)
+    try:
+        total = _joined(
+            [
+                counter.count(segment, max(start, segment.base_offset), stop)
+                for segment in state.segments.from_offset(start)
+                if (stop := min(end, segment.extent.next_offset)) > max(start, segment.base_offset)
+            ],
+            end,
+        )
+    except OSError as error:
+        raise reading_failed(state, error) from error
+    return RecordCount(total.records, total.first_offset, counter.is_exact)
+
+
+class _Counter:
+    """One count."""
+
+    def __init__(
+        self,
+        state: LogState,
+        stable_offset: int,
+        *,
+        with_aborted: bool,
+        has_time: Callable[[], bool],
+    ) -> None:
+        self.is_exact = True
+        self._state = state
+        self._stable_offset = stable_offset
+        self._with_aborted = with_aborted
+        self._has_time = has_time
+        self._has_read = False
+        self._cuts = state.cuts
+        self._expects_gaps = state.config.compaction is not None or state.producers.has_markers
+
+    def count(self, segment: Segment, start: int, end: int) -> CountedRun:
+        """Count within one segment."""
+        total = _joined(list(self._runs(segment, start, end)), end)
+        is_whole = (start, end) == (segment.base_offset, segment.extent.next_offset)
+        if is_whole and self.is_exact and segment is not self._state.segments.active:
+            self._cache(segment, start, total)
+        return total
+
+    def _runs(self, segment: Segment, start: int, end: int) -> Iterator[CountedRun]:
+        position, follows_cached = start, False
+        needs_sample = not self._expects_gaps and not segment.transactions.exists
+        while position < end:
+            run = segment.counted.get(self._key(position))
+            if run is not None and run.end_offset <= end:
+                follows_cached = True
+            elif self._has_read and not self._has_time():
+                self.is_exact = False
+                run = CountedRun(end, end - position, position)
+            elif needs_sample:
+                needs_sample = False
+                sample = self._headers(segment, position, end, SAMPLE_BATCHES)
+                if not all(
+                    _is_dense(header) and not header.is_transactional for _, header in sample
+                ):
+                    self._has_read = False  # the run that the sample began is read in any case
+                    continue
+                run = CountedRun(end, end - position, position)
+            else:
+                batches = self._headers(segment, position, end, RUN_BATCHES)
+                run = self._counted(segment, batches, position, end)
+                fills_gap = follows_cached and self._key(run.end_offset) in segment.counted
+                if len(batches) == RUN_BATCHES or fills_gap:
+                    self._cache(segment, position, run)
+                follows_cached = False
+            yield run
+            position = run.end_offset
+
+    def _key(self, offset: int) -> tuple[int, bool, int]:
+        return self._cuts, self._with_aborted, offset
+
+    def _cache(self, segment: Segment, start: int, run: CountedRun) -> None:
+        if run.end_offset <= self._stable_offset:  # an open transaction may still abort
+            segment.counted[self._key(start)] = run
+
+    def _headers(self, segment: Segment, start: int, end: int, count_max: int) -> _Batches:
+        """Return the batches from ``start`` up to ``end``, a cached run, or ``count_max``."""
+
+        def read(reader: SegmentReader) -> _Batches:
+            batches: list[tuple[int, BatchHeader]] = []
+            for position, header in reader.headers_from(start):
+                if header.next_offset <= start:
+                    continue
+                if batches and self._key(header.base_offset) in segment.counted:
+                    break
+                batches.append((position, header))
+                if header.next_offset >= end or len(batches) == count_max:
+                    break
+            return batches
+
+        self._has_read = True
+        is_closed = segment is not self._state.segments.active
+        return trusting_index_first(segment, read, closed=is_closed)
+
+    def _counted(self, segment: Segment, batches: _Batches, start: int, end: int) -> CountedRun:
+        if batches:
+            end = min(end, batches[-1][1].next_offset)
+        aborted = AbortedTransactions(self._aborted(batches, start, end))
+        records, first_offset = 0, None
+        for position, header in batches:
+            if header.is_control or not header.record_count or aborted.has(header):
+                continue
+            offsets: Sequence[int] = range(
+                max(start, header.base_offset), min(end, header.next_offset)
+            )
+            count = len(offsets) if _is_dense(header) else header.record_count
+            if not _is_dense(header) and len(offsets) <= header.last_offset_delta:
+                content = memoryview(read_bytes(segment.log, position, header.size_bytes))
+                kept = iterate_records(RecordBatch(header, content))
+                offsets = [record.offset for record in kept if start <= record.offset < end]
+                count = len(offsets)
+            records += count
+            if first_offset is None and count:
+                first_offset = offsets[0]
+        return CountedRun(end, records, first_offset)
+
+    def _aborted(self, batches: _Batches, start: int, end: int) -> Iterator[Aborted]:
+        if self._with_aborted or not any(header.is_transactional for _, header in batches):
+            return
+        for each in aborted_transactions(
+            self._state, start_offset=Offset(start), end_offset=Offset(end)
+        ):
+            yield Aborted(
+                producer_id=each.producer_id,
+                first_offset=each.first_offset,
+                last_offset=each.last_offset,
+            )
+
+
+def _is_dense(header: BatchHeader) -> bool:
+    return header.record_count == header.last_offset_delta + 1
+
+
+def _joined(runs: Sequence[CountedRun], end: int) -> CountedRun:
+    first_offset = next((run.first_offset for run in runs if run.records), None)
+    return CountedRun(end, sum(run.records for run in runs), first_offset)
