@@ -6,6 +6,7 @@ producers write faster than it reads. Partitions that have reached it are paused
 
 from __future__ import annotations
 
+import asyncio
 import select
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -19,6 +20,7 @@ from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.group.run import partitions_text
 from ottla.cli.output import say, write_output
+from ottla.cli.records.printed import PrintedRecords
 from ottla.cli.status_line import Progress
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import CHANGE_RETRY_S, Logs
@@ -70,7 +72,8 @@ class _Reader:
         self._reading = reading
         self._progress = Progress("read")
         self._ends: dict[TopicPartition, int] = {}
-        """Of the partitions that have not been read to their end; empty when following."""
+        """End offsets of the partitions that are still being read; empty when following."""
+        self._printed = PrintedRecords(_is_reader_gone)
 
     async def run(self, connection: Connection) -> int:
         reading = self._reading
@@ -90,13 +93,11 @@ class _Reader:
             **connection.options(),
         )
         if reading.group is not None:
+            consumer.delivered_records = self._printed
             consumer.subscribe(reading.topic, listener=_Membership(reading.group))
         async with consumer:
             if reading.group is not None:
-                # What was written is done with when the next is asked for, also if Ctrl-C ends
-                # that: it is committed when the consumer stops.
-                with nullcontext() if sys.stdout.isatty() else self._progress:
-                    await self._copy(consumer)
+                await self._copy_as_member(consumer)
                 return 0
             if reading.partition is not None:
                 await _check_partition(consumer, reading.topic, reading.partition)
@@ -107,6 +108,15 @@ class _Reader:
             with nullcontext() if sys.stdout.isatty() else self._progress:
                 await self._copy(consumer)
         return 0
+
+    async def _copy_as_member(self, consumer: Consumer) -> None:
+        try:
+            with nullcontext() if sys.stdout.isatty() else self._progress:
+                await self._copy(consumer)
+        except asyncio.CancelledError:
+            self._printed.finish()
+            raise
+        self._printed.finish()
 
     async def _go_to_start(self, consumer: Consumer, connection: Connection) -> None:
         partitions = consumer.assignment()
@@ -167,9 +177,10 @@ class _Reader:
                 if reading.wanted:
                     wanted = [record for record in wanted if reading.wanted.matches(record)][:left]
                 self._write(wanted)
+                self._printed.printed(wanted, of_fetched=records)
                 left = None if left is None else left - len(wanted)
-            if not taken:
-                _check_reader()
+            if (reading.wanted or not taken) and left != 0 and _is_reader_gone():
+                raise BrokenPipeError
             for partition in taken or tuple(self._ends):
                 await self._stop_at_end(consumer, partition)
 
@@ -232,16 +243,15 @@ async def _check_partition(consumer: Consumer, topic: str, partition: int) -> No
         )
 
 
-def _check_reader() -> None:
-    """Raise :exc:`BrokenPipeError` if standard output has lost its reader.
+def _is_reader_gone() -> bool:
+    """Return whether standard output is a pipe whose reader has exited.
 
-    A write would show it, but while nothing is read nothing is written: ``consume --follow | head
-    -1`` would stay for ever.
+    A write would reveal that, but no write happens while no record arrives or matches:
+    ``consume --follow | head -1`` would never exit.
     """
     look = select.poll()
     look.register(sys.stdout.fileno(), 0)  # errors are always reported
-    if any(event & select.POLLERR for _, event in look.poll(0)):
-        raise BrokenPipeError
+    return any(event & select.POLLERR for _, event in look.poll(0))
 
 
 def _offset(start: AtOffset, partition: TopicPartition, begin: int, end: int) -> int:
