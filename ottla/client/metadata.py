@@ -91,6 +91,8 @@ class MetadataCache:
         self._on_update = on_update
         self._bootstrap = parse_addresses(settings.bootstrap_servers)
         self._topics: set[str] = set()
+        self._to_create: set[str] = set()
+        """See :meth:`create_if_missing`."""
         self._turn = 0
         self._runs = False
         self._requested = asyncio.Event()
@@ -188,10 +190,19 @@ class MetadataCache:
             self._watch.topics_changed()
             self._requested.set()
 
+    def create_if_missing(self, topics: Iterable[str]) -> None:
+        """Ask brokers to create these topics when they are first used, but not after a deletion.
+
+        For a cache without ``create_topics``. Call it before :meth:`want` or :meth:`topic`; it has
+        no effect on topics that are already in use.
+        """
+        self._to_create |= set(topics) - self._topics
+
     def forget(self, topics: Iterable[str]) -> None:
         """Ask for these topics no more; asking for one that was deleted may create it again."""
         if not self._topics.isdisjoint(gone := set(topics)):
             self._topics -= gone
+            self._to_create -= gone
             self._watch.topics_changed()
 
     def request_refresh(self) -> None:
@@ -239,6 +250,7 @@ class MetadataCache:
             if self._is_settled(error, waited_ms) or waited_ms + delay_ms >= timeout_ms:
                 if is_new:
                     self._topics.discard(name)
+                    self._to_create.discard(name)
                 raise _about_topic(name, error)
             await asyncio.sleep(delay_ms / 1000)
 
@@ -305,6 +317,16 @@ class MetadataCache:
                 timeout_ms=timeout_ms,
             )
             return self.snapshot.with_cluster(described)
+        if new := sorted(self._to_create & self._topics):
+            # The flag applies to every topic of a request, so these need a request of their own.
+            started_ms = monotonic_ms()
+            await call(
+                cluster.GetMetadata,
+                cluster_pb2.GetMetadataRequest(topics=new, allow_auto_creation=True),
+                address=address,
+                timeout_ms=timeout_ms,
+            )
+            timeout_ms = max(1.0, timeout_ms - (monotonic_ms() - started_ms))
         answer = await call(
             cluster.GetMetadata,
             cluster_pb2.GetMetadataRequest(topics=topics, allow_auto_creation=self._create_topics),
@@ -322,6 +344,8 @@ class MetadataCache:
 
     def _take(self, snapshot: ClusterMetadata) -> None:
         self.snapshot = snapshot
+        if self._to_create:
+            self._to_create -= {name for name, each in snapshot.topics.items() if not each.error}
         self._updated.set()
         self._on_update()
 

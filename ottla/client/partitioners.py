@@ -1,9 +1,9 @@
 """Which partition a record goes to.
 
 Records with a key go where the Java client sends them: murmur2 of the key's bytes, the sign bit
-cleared, modulo the number of partitions. Clients in every language agree on this, so that records
-with one key meet in one partition whichever producer sent them -- as long as the number of
-partitions does not change.
+cleared, modulo the number of partitions. Records with the same key therefore share a partition as
+long as the number of partitions does not change. librdkafka and the clients built on it hash with
+CRC-32 by default; :func:`crc32_partitioner` does the same, for topics that they write too.
 
 Records without a key stick to one partition until its batch is full, then move on
 (KIP-480): spreading them one by one would fill many small batches slowly instead of few
@@ -13,6 +13,7 @@ large ones quickly.
 from __future__ import annotations
 
 import random
+import zlib
 from collections.abc import Callable, Sequence
 from functools import lru_cache
 from struct import Struct
@@ -61,9 +62,22 @@ _murmur2_remembered = lru_cache(maxsize=KEYS_REMEMBERED)(murmur2)
 
 
 def partition_for_key(key: bytes, partition_count: int) -> int:
-    """Return the partition that every client's default partitioner gives ``key``."""
+    """Return the partition that the Java client's default partitioner gives ``key``."""
     hashed = _murmur2_remembered(key) if len(key) <= KEY_BYTES_REMEMBERED_MAX else murmur2(key)
     return (hashed & 0x7FFFFFFF) % partition_count
+
+
+def crc32_partitioner(
+    key: bytes | None, all_partitions: Sequence[int], available_partitions: Sequence[int]
+) -> int:
+    """Choose a partition like librdkafka's default partitioner, ``consistent_random``.
+
+    A key maps to its CRC-32 modulo the number of partitions. A record with an empty key or none
+    goes to a random partition, preferably one with a leader.
+    """
+    if not key:
+        return random.choice(available_partitions or all_partitions)  # noqa: S311
+    return all_partitions[zlib.crc32(key) % len(all_partitions)]
 
 
 def next_sticky_partition(

@@ -274,8 +274,8 @@ class ProducerSettings(ConnectionSettings):
     the brokers' ``transaction.max.timeout.ms``."""
 
     partitioner: Partitioner | None = None
-    """Chooses partitions instead of the built-in partitioner, which agrees with the Java
-    client's."""
+    """A function that chooses each record's partition. By default keys are hashed with murmur2, as
+    in the Java client; ``ottla.client.crc32_partitioner`` matches librdkafka's default."""
 
     key_serializer: Serializer | None = None
     """Turns keys into bytes; ``None``: keys are bytes already."""
@@ -431,7 +431,8 @@ class ConsumerSettings(ConnectionSettings):
     """Turns the bytes of values into what the application wants; ``None``: leave them."""
 
     allow_auto_create_topics: bool = True
-    """Ask for a topic that does not exist to be created, where brokers allow that."""
+    """Ask brokers to create a topic that the application names and that does not exist. A topic
+    that is deleted while the consumer reads it is not created again."""
 
     @property
     def reads_committed(self) -> bool:

@@ -10,7 +10,12 @@ from aiokafka.partitioner import murmur2 as murmur2_of_aiokafka
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ottla.client.partitioners import murmur2, next_sticky_partition, partition_for_key
+from ottla.client.partitioners import (
+    crc32_partitioner,
+    murmur2,
+    next_sticky_partition,
+    partition_for_key,
+)
 
 # From Kafka's own UtilsTest.testMurmur2, as the signed integers that Java prints.
 KNOWN_HASHES = {
@@ -70,3 +75,14 @@ def test_only_partition_stays() -> None:
 
 def test_without_any_leader_records_wait_at_any_partition() -> None:
     assert next_sticky_partition(-1, [], range(3), random.Random(1)) in range(3)
+
+
+def test_crc32_partitioner_takes_the_checksum_modulo_all_partitions() -> None:
+    check_value = 0xCBF43926  # of "123456789", by the definition of CRC-32
+
+    assert crc32_partitioner(b"123456789", range(1000), [7]) == check_value % 1000
+
+
+@pytest.mark.parametrize("key", [None, b""])
+def test_crc32_partitioner_sends_keyless_records_to_a_partition_with_a_leader(key) -> None:
+    assert crc32_partitioner(key, range(1000), [7]) == 7

@@ -424,6 +424,7 @@ class Consumer:
             if partition.partition < 0:
                 raise InvalidRequestError(f"{partition} does not exist; partitions begin at 0")
         assert self._session is not None
+        self._session.allow_creation(partition.topic for partition in wanted)
         self._session.metadata.want(partition.topic for partition in wanted)
         gone = set(fetcher.readers) - set(wanted)
         for partition in gone:
@@ -579,6 +580,7 @@ class Consumer:
         self._usable()
         assert self._session is not None
         check_topic_name(topic)
+        self._session.allow_creation([topic])
         leaders = await self._session.metadata.topic(
             topic, timeout_ms=self._settings.request_timeout_ms
         )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 from ottla.client.connections import Connections
 from ottla.client.consumer.delivered import DeliveredRecords
@@ -38,7 +38,7 @@ class ConsumerSession:
         self.metadata = MetadataCache(
             self._connections,
             settings,
-            create_topics=settings.allow_auto_create_topics,
+            create_topics=False,
             on_update=self._metadata_updated,
         )
         self.lookup = OffsetLookup(
@@ -60,6 +60,7 @@ class ConsumerSession:
         """Read all of some topics."""
         await self.metadata.connect()
         self._topics = topics
+        self.allow_creation(topics)
         for topic in topics:
             await self.metadata.topic(topic, timeout_ms=self._settings.request_timeout_ms)
         self._add_partitions(begin=None)
@@ -70,6 +71,7 @@ class ConsumerSession:
     ) -> None:
         """Read what the group's coordinator assigns; without a subscription, what is assigned."""
         await self.metadata.connect()
+        self.allow_creation(subscription.topics)
         for topic in subscription.topics:
             await self.metadata.topic(topic, timeout_ms=self._settings.request_timeout_ms)
         self._run()
@@ -86,12 +88,21 @@ class ConsumerSession:
                 "this consumer reads partitions that were assigned to it; assign none before it "
                 "subscribes, or make another"
             )
+        self.allow_creation(subscription.topics)
         self.metadata.want(subscription.topics)
         if self.group is not None:
             self.group.subscribe(subscription, listener)
         else:
             group = self._join(subscription, listener)
             group.start_in_background()
+
+    def allow_creation(self, topics: Iterable[str]) -> None:
+        """Let brokers create topics that the application has just named, if the settings allow it.
+
+        No other topic is created: neither one that a pattern matched, nor one that was deleted.
+        """
+        if self._settings.allow_auto_create_topics:
+            self.metadata.create_if_missing(topics)
 
     def coordinator_for(self, purpose: str) -> GroupCoordinator:
         """Return the group's coordinator; raise :exc:`InvalidRequestError` without a group."""
