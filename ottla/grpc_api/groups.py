@@ -16,6 +16,8 @@ from ottla.coordinator.requests import (
     DeleteGroup,
     DeleteOffsets,
     FetchOffsets,
+    LeaveGroup,
+    LeavingMember,
     ListGroups,
     OffsetToCommit,
 )
@@ -44,6 +46,9 @@ if TYPE_CHECKING:
     from ottla.grpc_common.errors import Context
 
 _TOPIC_ID_BYTES = 16
+
+MEMBERS_PER_REQUEST_MAX = 10_000
+"""Bounds how long one request occupies the coordinator."""
 
 
 class GroupsServicer(groups_pb2_grpc.GroupsServicer):
@@ -195,6 +200,28 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
         async with self._calls.call("DeleteGroup", context):
             await self._groups.submit(DeleteGroup(group_id=request.group_id))
             return groups_pb2.DeleteGroupResponse()
+
+    async def RemoveMembers(
+        self, request: groups_pb2.RemoveMembersRequest, context: Context
+    ) -> groups_pb2.RemoveMembersResponse:
+        async with self._calls.call("RemoveMembers", context):
+            if len(request.instance_ids) > MEMBERS_PER_REQUEST_MAX:
+                raise InvalidRequestError(
+                    f"the request names {len(request.instance_ids):,} members; remove at most "
+                    f"{MEMBERS_PER_REQUEST_MAX:,} at a time"
+                )
+            members = [
+                LeavingMember(member_id="", group_instance_id=each) for each in request.instance_ids
+            ]
+            errors = await self._groups.submit(
+                LeaveGroup(group_id=request.group_id, members=members)
+            )
+            response = groups_pb2.RemoveMembersResponse()
+            for instance_id, error in zip(request.instance_ids, errors, strict=True):
+                member = response.members.add(instance_id=instance_id)
+                if error is not None:
+                    member.error.CopyFrom(to_message(error))
+            return response
 
     async def _heartbeat(
         self, request: groups_pb2.GroupHeartbeatRequest, host: str, call: Call

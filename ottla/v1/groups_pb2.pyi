@@ -298,3 +298,24 @@ class DeleteGroupRequest(_message.Message):
 class DeleteGroupResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
+
+class RemoveMembersRequest(_message.Message):
+    __slots__ = ("group_id", "instance_ids")
+    GROUP_ID_FIELD_NUMBER: _ClassVar[int]
+    INSTANCE_IDS_FIELD_NUMBER: _ClassVar[int]
+    group_id: str
+    instance_ids: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, group_id: _Optional[str] = ..., instance_ids: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class RemoveMembersResponse(_message.Message):
+    __slots__ = ("members",)
+    class Member(_message.Message):
+        __slots__ = ("instance_id", "error")
+        INSTANCE_ID_FIELD_NUMBER: _ClassVar[int]
+        ERROR_FIELD_NUMBER: _ClassVar[int]
+        instance_id: str
+        error: _types_pb2.Error
+        def __init__(self, instance_id: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ...) -> None: ...
+    MEMBERS_FIELD_NUMBER: _ClassVar[int]
+    members: _containers.RepeatedCompositeFieldContainer[RemoveMembersResponse.Member]
+    def __init__(self, members: _Optional[_Iterable[_Union[RemoveMembersResponse.Member, _Mapping]]] = ...) -> None: ...

@@ -61,6 +61,11 @@ class GroupsStub:
                 request_serializer=ottla_dot_v1_dot_groups__pb2.DeleteGroupRequest.SerializeToString,
                 response_deserializer=ottla_dot_v1_dot_groups__pb2.DeleteGroupResponse.FromString,
                 _registered_method=True)
+        self.RemoveMembers = channel.unary_unary(
+                '/ottla.v1.Groups/RemoveMembers',
+                request_serializer=ottla_dot_v1_dot_groups__pb2.RemoveMembersRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_groups__pb2.RemoveMembersResponse.FromString,
+                _registered_method=True)
 
 
 class GroupsServicer:
@@ -125,6 +130,14 @@ class GroupsServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def RemoveMembers(self, request, context):
+        """Remove static members at once, instead of waiting for their sessions to expire. Like Kafka's
+        LeaveGroup, it needs the right to read the group.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_GroupsServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -167,6 +180,11 @@ def add_GroupsServicer_to_server(servicer, server):
                     servicer.DeleteGroup,
                     request_deserializer=ottla_dot_v1_dot_groups__pb2.DeleteGroupRequest.FromString,
                     response_serializer=ottla_dot_v1_dot_groups__pb2.DeleteGroupResponse.SerializeToString,
+            ),
+            'RemoveMembers': grpc.unary_unary_rpc_method_handler(
+                    servicer.RemoveMembers,
+                    request_deserializer=ottla_dot_v1_dot_groups__pb2.RemoveMembersRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_groups__pb2.RemoveMembersResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -391,6 +409,33 @@ class Groups:
             '/ottla.v1.Groups/DeleteGroup',
             ottla_dot_v1_dot_groups__pb2.DeleteGroupRequest.SerializeToString,
             ottla_dot_v1_dot_groups__pb2.DeleteGroupResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RemoveMembers(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/ottla.v1.Groups/RemoveMembers',
+            ottla_dot_v1_dot_groups__pb2.RemoveMembersRequest.SerializeToString,
+            ottla_dot_v1_dot_groups__pb2.RemoveMembersResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -52,6 +52,10 @@ class GroupsStub:
     DescribeGroup: _grpc.UnaryUnaryMultiCallable[_groups_pb2.DescribeGroupRequest, _groups_pb2.DescribeGroupResponse]
     DeleteGroup: _grpc.UnaryUnaryMultiCallable[_groups_pb2.DeleteGroupRequest, _groups_pb2.DeleteGroupResponse]
     """Forget a group without members (else NON_EMPTY_GROUP), with its offsets."""
+    RemoveMembers: _grpc.UnaryUnaryMultiCallable[_groups_pb2.RemoveMembersRequest, _groups_pb2.RemoveMembersResponse]
+    """Remove static members at once, instead of waiting for their sessions to expire. Like Kafka's
+    LeaveGroup, it needs the right to read the group.
+    """
 
 @_typing.type_check_only
 class GroupsAsyncStub(GroupsStub):
@@ -77,6 +81,10 @@ class GroupsAsyncStub(GroupsStub):
     DescribeGroup: _aio.UnaryUnaryMultiCallable[_groups_pb2.DescribeGroupRequest, _groups_pb2.DescribeGroupResponse]  # type: ignore[assignment]
     DeleteGroup: _aio.UnaryUnaryMultiCallable[_groups_pb2.DeleteGroupRequest, _groups_pb2.DeleteGroupResponse]  # type: ignore[assignment]
     """Forget a group without members (else NON_EMPTY_GROUP), with its offsets."""
+    RemoveMembers: _aio.UnaryUnaryMultiCallable[_groups_pb2.RemoveMembersRequest, _groups_pb2.RemoveMembersResponse]  # type: ignore[assignment]
+    """Remove static members at once, instead of waiting for their sessions to expire. Like Kafka's
+    LeaveGroup, it needs the right to read the group.
+    """
 
 class GroupsServicer(metaclass=_abc_1.ABCMeta):
     """The same groups that Kafka's clients see on the other port, in the form of KIP-848: the coordinator
@@ -147,5 +155,15 @@ class GroupsServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_groups_pb2.DeleteGroupResponse, _abc.Awaitable[_groups_pb2.DeleteGroupResponse]]:
         """Forget a group without members (else NON_EMPTY_GROUP), with its offsets."""
+
+    @_abc_1.abstractmethod
+    def RemoveMembers(
+        self,
+        request: _groups_pb2.RemoveMembersRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_groups_pb2.RemoveMembersResponse, _abc.Awaitable[_groups_pb2.RemoveMembersResponse]]:
+        """Remove static members at once, instead of waiting for their sessions to expire. Like Kafka's
+        LeaveGroup, it needs the right to read the group.
+        """
 
 def add_GroupsServicer_to_server(servicer: GroupsServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

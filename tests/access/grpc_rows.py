@@ -192,6 +192,7 @@ GRPC_ROWS = [
     row("Groups.DescribeGroup", "describe group and describe topic", "with an assignment",
         group_id=ACTIVE_GROUP, before=SecuredBroker.join_active_group),
     row("Groups.DeleteGroup", "delete group", group_id=MISSING_GROUP),
+    row("Groups.RemoveMembers", "read group", group_id=GROUP, instance_ids=["gone"]),
 
     row("Topics.CreateTopics", CREATE, topics=[{"name": MISSING_TOPIC}], validate_only=True),
     row("Topics.DeleteTopics", "delete topic", names=[DOOMED_TOPIC],

@@ -439,3 +439,15 @@ async def test_group_is_deleted_when_its_members_are_gone(groups: GroupsAsyncStu
     await groups.DeleteGroup(deletion)
 
     assert not (await groups.ListGroups(groups_pb2.ListGroupsRequest())).groups
+
+
+async def test_static_member_is_removed_by_its_instance_id(groups: GroupsAsyncStub) -> None:
+    await Member(groups).join(instance_id="host-1")
+    request = groups_pb2.RemoveMembersRequest(group_id="mine", instance_ids=["host-1", "other"])
+
+    removed, unknown = (await groups.RemoveMembers(request)).members
+
+    assert not removed.HasField("error")
+    assert unknown.error.code == UnknownMemberIdError.code
+    described = await groups.DescribeGroup(groups_pb2.DescribeGroupRequest(group_id="mine"))
+    assert not described.members

@@ -88,6 +88,19 @@ def test_consume_as_a_member_goes_on_where_the_group_was(shell: Shell) -> None:
     assert (row["partitions"], row["lag"]) == (4, 0)
 
 
+def test_offsets_of_one_topic_are_deleted_and_the_others_stay(shell: Shell) -> None:
+    for topic in ("kept", "left"):
+        fill(shell, topic, 4)
+        shell.output("group", "reset-offsets", "moved", "--topic", topic, "--to-earliest", "--yes")
+
+    shell.output("group", "delete-offsets", "moved", "--topic", "left")
+
+    lags = json.loads(shell.output("group", "lag", "moved", "--json"))
+    assert {each["topic"] for each in lags} == {"kept"}
+    again = shell.run("group", "delete-offsets", "moved", "--topic", "left")
+    assert (again.returncode, b"its topics are: kept" in again.stderr) == (1, True)
+
+
 def test_example_sees_every_order(shell: Shell) -> None:
     topic_is_new = subprocess.run(
         [sys.executable, str(EXAMPLE), shell.broker.grpc_address],

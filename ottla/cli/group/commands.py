@@ -140,3 +140,40 @@ def delete(names: Sequence[str], *, if_exists: bool, connection: Connection) -> 
     from ottla.cli.group import run as group_work  # noqa: PLC0415 -- brings gRPC along
 
     group_work.delete(connection, names, if_exists=if_exists)
+
+
+@group.command
+@click.argument("name")
+@click.option(
+    "--topic",
+    "topics",
+    multiple=True,
+    required=True,
+    metavar="TOPIC",
+    help="Topic whose offsets to delete; can be repeated.",
+)
+@connection_options
+def delete_offsets(name: str, *, topics: Sequence[str], connection: Connection) -> None:
+    """Delete a group's offsets for topics it no longer reads.
+
+    The group's lag then no longer includes those topics. The group can keep running, but no member
+    may subscribe to them.
+    """
+    from ottla.cli.group import run as group_work  # noqa: PLC0415 -- brings gRPC along
+
+    group_work.delete_offsets(connection, name, topics)
+
+
+@group.command
+@click.argument("name")
+@click.argument("instance_ids", metavar="INSTANCE_ID...", nargs=-1, required=True)
+@connection_options
+def remove_members(name: str, instance_ids: Sequence[str], *, connection: Connection) -> None:
+    """Remove static members that have stopped.
+
+    A static member (one with a group.instance.id) keeps its partitions until its session expires.
+    Removing it rebalances the group at once. A member that is still running joins again.
+    """
+    from ottla.cli.group import run as group_work  # noqa: PLC0415 -- brings gRPC along
+
+    group_work.remove_members(connection, name, instance_ids)

@@ -8,11 +8,15 @@ from dataclasses import asdict
 
 from ottla.cli.admin_call import with_admin
 from ottla.cli.connection import Connection
+from ottla.cli.failure import CommandError
 from ottla.cli.output import print_facts, print_json, print_table, say
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
-from ottla.model.errors import GroupIdNotFoundError
+from ottla.client.admin.resets import static_member_advice
+from ottla.client.errors import PartialFailureError
+from ottla.model.errors import GroupIdNotFoundError, NonEmptyGroupError
 from ottla.model.ids import TopicPartition
+from ottla.model.wording import counted, plural
 
 
 def list_(
@@ -62,11 +66,67 @@ def delete(connection: Connection, names: Sequence[str], *, if_exists: bool) -> 
             except GroupIdNotFoundError:
                 if not if_exists:
                     raise
-                say(f"there is no group {name}")
+                say(f"group {name} does not exist")
+            except NonEmptyGroupError:
+                members = (await admin.describe_group(name)).members
+                raise CommandError(
+                    f"group {name} has {counted(len(members), 'active member')}; stop "
+                    f"{plural(len(members), 'it', 'them')} before deleting the group"
+                    f"{static_member_advice(name, members)}"
+                ) from None
             else:
                 print(f"deleted group {name}")
 
     with_admin(connection, call)
+
+
+def delete_offsets(connection: Connection, name: str, topics: Sequence[str]) -> None:
+    """Delete a group's committed offsets for some topics."""
+
+    async def call(admin: Admin) -> None:
+        await admin.describe_group(name)  # fails if the group does not exist
+        committed: dict[str, list[TopicPartition]] = defaultdict(list)
+        for partition in await admin.group_offsets(name):
+            committed[partition.topic].append(partition)
+        if missing := [topic for topic in topics if topic not in committed]:
+            raise CommandError(
+                f"group {name} has no committed offsets for topic {missing[0]} (nothing was "
+                f"deleted); its topics are: {', '.join(sorted(committed)) or 'none'}"
+            )
+        for topic in dict.fromkeys(topics):
+            await _delete_offsets_of_topic(admin, name, committed[topic])
+            print(f"deleted {counted(len(committed[topic]), 'offset')} of group {name} for {topic}")
+
+    with_admin(connection, call)
+
+
+async def _delete_offsets_of_topic(
+    admin: Admin, name: str, partitions: Sequence[TopicPartition]
+) -> None:
+    try:
+        await admin.delete_group_offsets(name, partitions)
+    except PartialFailureError as error:
+        # The reasons concern the topic, so every partition repeats the first one.
+        raise next(iter(error.errors.values())) from None
+
+
+def remove_members(connection: Connection, name: str, instance_ids: Sequence[str]) -> None:
+    """Remove static members from a group."""
+    wanted = list(dict.fromkeys(instance_ids))
+
+    async def call(admin: Admin) -> None:
+        members = (await admin.describe_group(name)).members
+        static = sorted(member.instance_id for member in members if member.instance_id)
+        if missing := [each for each in wanted if each not in static]:
+            raise CommandError(
+                f"group {name} has no static member {missing[0]!r} (nothing was removed); its "
+                f"static members are: {', '.join(static) or 'none'}"
+            )
+        await admin.remove_group_members(name, wanted)
+
+    with_admin(connection, call)
+    for instance_id in wanted:
+        print(f"removed member {instance_id} from group {name}")
 
 
 def partitions_text(partitions: Iterable[TopicPartition]) -> str:

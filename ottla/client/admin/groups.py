@@ -15,6 +15,7 @@ from ottla.client.group_offsets import (
     delete_offsets,
     offsets_to_commit,
 )
+from ottla.client.rpc import error_from_message
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.v1 import groups_pb2
@@ -140,6 +141,25 @@ class GroupAdmin(SessionOwner):
             str(each): error for each, error in outcomes.items()
         }
         results_of(list(answers), answers)
+
+    async def remove_group_members(self, group_id: str, instance_ids: Iterable[str]) -> None:
+        """Remove static members by ``group_instance_id``, so that the group rebalances at once.
+
+        Raises UnknownMemberIdError if the group has no such member; with several ids,
+        PartialFailureError.
+        """
+        names = (
+            [instance_ids] if isinstance(instance_ids, str) else list(dict.fromkeys(instance_ids))
+        )
+        response = await _coordinator(self._usable(), group_id).call(
+            lambda connection: connection.groups.RemoveMembers,
+            groups_pb2.RemoveMembersRequest(group_id=group_id, instance_ids=names),
+        )
+        errors: dict[str, OttlaError | None] = {
+            each.instance_id: error_from_message(each.error) if each.HasField("error") else None
+            for each in response.members
+        }
+        results_of(names, errors)
 
 
 def _coordinator(session: AdminSession, group_id: str) -> GroupCoordinator:

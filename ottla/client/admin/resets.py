@@ -5,10 +5,12 @@ A plan covers every selected partition or fails: a partial reset would be easy t
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Mapping, Sequence
 from typing import Literal, NamedTuple
 
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.groups import GroupMemberDescription
 from ottla.client.admin.logs import CHANGE_RETRY_S, Count, Logs, total_of
 from ottla.model.errors import GroupIdNotFoundError, InvalidRequestError, NonEmptyGroupError
 from ottla.model.ids import TopicPartition
@@ -67,7 +69,19 @@ async def check_no_members(admin: Admin, group: str) -> None:
         raise NonEmptyGroupError(
             f"group {group} has {counted(len(members), 'active member')} ({names}); stop "
             f"{plural(len(members), 'it', 'them')} before resetting offsets"
+            f"{static_member_advice(group, members)}"
         )
+
+
+def static_member_advice(group: str, members: Sequence[GroupMemberDescription]) -> str:
+    """Return a sentence to append where static members keep a group from being empty."""
+    static = [member.instance_id for member in members if member.instance_id]
+    if not static:
+        return ""
+    return (
+        ". A static member stays in the group until its session expires; once it has stopped, "
+        f"remove it with 'ottla group remove-members {shlex.join([group, *static])}'"
+    )
 
 
 async def plan_reset(

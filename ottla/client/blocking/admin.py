@@ -291,3 +291,7 @@ class Admin(BlockingClient):
     def delete_group_offsets(self, group_id: str, partitions: Iterable[TopicPartition]) -> None:
         """Forget what a group has committed."""
         self._call(self._admin.delete_group_offsets, group_id, partitions)
+
+    def remove_group_members(self, group_id: str, instance_ids: Iterable[str]) -> None:
+        """Remove static members by ``group_instance_id``, so that the group rebalances at once."""
+        self._call(self._admin.remove_group_members, group_id, instance_ids)
