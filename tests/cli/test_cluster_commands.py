@@ -72,7 +72,7 @@ def test_nothing_is_done_without_a_terminal(served: ServedCluster, capsys: Captu
 
     assert "offers" not in said
     assert "6e6577" in said  # the directory that it comes with
-    assert "nothing was changed: without a terminal, it needs --yes" in said
+    assert "nothing was changed: there is no terminal to confirm at; add --yes" in said
     assert not served.do(lambda cluster: [c for c in cluster.changes if c[0] == "readmitted"])
 
 

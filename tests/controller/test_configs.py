@@ -369,3 +369,36 @@ def test_list_of_all_brokers_is_added_to_where_a_topic_has_none() -> None:
     metadata.alter("web", change("cleanup.policy", "delete", SUBTRACT))
 
     assert metadata.topic("web").configs == {"cleanup.policy": ""}
+
+
+MIN_LAG, MAX_LAG = "min.compaction.lag.ms", "max.compaction.lag.ms"
+
+
+def test_topic_with_a_minimum_compaction_lag_above_the_maximum_is_not_created() -> None:
+    result = Metadata(brokers=1).create("web", configs={MIN_LAG: "6", MAX_LAG: "5"})
+
+    assert codes([result]) == ["INVALID_CONFIG"]
+
+
+@pytest.mark.parametrize(
+    ("changes", "code"),
+    [
+        ({MIN_LAG: "6"}, "INVALID_CONFIG"),
+        ({MAX_LAG: "2"}, "INVALID_CONFIG"),
+        ({MIN_LAG: "5"}, "NONE"),
+        ({MIN_LAG: "8", MAX_LAG: "9"}, "NONE"),
+    ],
+)
+def test_minimum_compaction_lag_cannot_be_altered_to_exceed_the_maximum(changes, code) -> None:
+    metadata = with_topic({MIN_LAG: "3", MAX_LAG: "5"})
+
+    assert codes([metadata.alter("web", *(change(*each) for each in changes.items()))]) == [code]
+
+
+def test_compaction_lag_is_checked_against_the_default_of_the_brokers() -> None:
+    metadata = with_topic({})
+    assert alter_brokers(metadata, "", change(f"log.cleaner.{MAX_LAG}", "5")) == ["NONE"]
+
+    assert alter_brokers(metadata, "", change(f"log.cleaner.{MIN_LAG}", "6")) == ["INVALID_CONFIG"]
+    assert codes([metadata.alter("web", change(MIN_LAG, "6"))]) == ["INVALID_CONFIG"]
+    assert codes([metadata.create("new", configs={MIN_LAG: "6"})]) == ["INVALID_CONFIG"]

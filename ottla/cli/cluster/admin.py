@@ -9,10 +9,11 @@ from typing import Final
 
 from ottla.cli.admin_call import with_admin
 from ottla.cli.cluster.reassignment import PartitionsSnapshot, snapshot_of
-from ottla.cli.cluster.reassignment_run import confirm
+from ottla.cli.confirmation import confirm, warn
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, print_table, say
+from ottla.cli.topic import consequences
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.values import ClusterDescription, ReportedLog
 from ottla.client.errors import PartialFailureError
@@ -296,8 +297,15 @@ def list_configs(
     )
 
 
-def set_configs(connection: Connection, broker_id: int | None, configs: Mapping[str, str]) -> None:
-    """Change settings of a broker, or the default of all."""
+def set_configs(
+    connection: Connection, broker_id: int | None, configs: Mapping[str, str], *, yes: bool
+) -> None:
+    """Change settings of one broker, or the defaults of all brokers."""
+    if (policy := configs.get(consequences.DEFAULT_POLICY)) is not None:
+        warnings = with_admin(
+            connection, lambda admin: consequences.of_default_policy(admin, policy)
+        )
+        warn(warnings, yes=yes)
     _alter(connection, broker_id, [ConfigChange(key, value) for key, value in configs.items()])
 
 

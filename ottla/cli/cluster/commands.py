@@ -283,12 +283,15 @@ def list_configs(
 @config.command(name="set")
 @click.argument("texts", metavar="KEY=VALUE...", nargs=-1, required=True)
 @_of_broker_option
+@_yes_option
 @connection_options
-def set_configs(texts: Sequence[str], *, broker_id: int | None, connection: Connection) -> None:
+def set_configs(
+    texts: Sequence[str], *, broker_id: int | None, yes: bool, connection: Connection
+) -> None:
     """Change settings. If one is refused, none is changed."""
     from ottla.cli.cluster import admin as cluster_admin  # noqa: PLC0415 -- brings gRPC along
 
-    cluster_admin.set_configs(connection, broker_id, parse_configs(texts))
+    cluster_admin.set_configs(connection, broker_id, parse_configs(texts), yes=yes)
 
 
 @config.command(name="unset")

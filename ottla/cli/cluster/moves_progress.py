@@ -29,10 +29,12 @@ class MovesProgress(StatusLine):
         self._moving = moving
         self._total = total
         self._copied: tuple[int, int] | None = None
+        self._down = ""
         self._said_at_s = time.monotonic()
 
-    def copied(self, size_bytes: int, *, of_bytes: int) -> None:
-        """Take how much is there of what the moves under way copy."""
+    def copied(self, size_bytes: int, *, of_bytes: int, down: str = "") -> None:
+        """Update the bytes copied so far; ``down`` names receiving brokers that are down."""
+        self._down = down
         self._copied = size_bytes, of_bytes
         self.show()
 
@@ -62,4 +64,4 @@ class MovesProgress(StatusLine):
         if names and self._copied is not None:
             copied, total = self._copied
             text += f", {as_size(copied)} of {as_size(total)}"
-        return text
+        return f"{text}; waiting because {self._down}" if self._down else text

@@ -19,9 +19,10 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from ottla.client.admin.values import PartitionDescription, TopicDescription
+from ottla.client.admin.values import ClusterDescription, PartitionDescription, TopicDescription
 from ottla.model.administration import PlannedMove
 from ottla.model.ids import TopicPartition
+from ottla.model.wording import plural
 
 PartitionsSnapshot = Mapping[TopicPartition, PartitionDescription]
 """The partitions of some topics, or of all."""
@@ -55,6 +56,18 @@ def brings(move: PlannedMove) -> tuple[int, ...]:
 def takes(move: PlannedMove) -> tuple[int, ...]:
     """Return the brokers that lose theirs."""
     return tuple(b for b in move.replicas_before if b not in move.replicas)
+
+
+def down_brokers(cluster: ClusterDescription, moves: Iterable[PlannedMove]) -> str:
+    """Return ``broker 3 is down`` if a move needs a fenced broker; otherwise an empty string."""
+    receiving = {broker_id for move in moves for broker_id in brings(move)}
+    down = sorted(b.broker_id for b in cluster.brokers if b.is_fenced and b.broker_id in receiving)
+    if not down:
+        return ""
+    count = len(down)
+    return (
+        f"{plural(count, 'broker')} {', '.join(map(str, down))} {plural(count, 'is', 'are')} down"
+    )
 
 
 def only_of(moves: Iterable[PlannedMove], brokers: Iterable[int]) -> list[PlannedMove]:

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from ottla.cli.admin_call import with_admin
 from ottla.cli.arguments import AtTime, Beginning, End
-from ottla.cli.cluster.reassignment_run import confirm
+from ottla.cli.confirmation import confirm
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, print_table, say

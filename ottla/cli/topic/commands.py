@@ -130,6 +130,7 @@ def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> 
     multiple=True,
     help="Set back to the default; may be repeated.",
 )
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 @connection_options
 def alter(
     name: str,
@@ -137,11 +138,14 @@ def alter(
     partitions: int | None,
     configs: Mapping[str, str],
     deleted_configs: Sequence[str],
+    yes: bool,
     connection: Connection,
 ) -> None:
     """Add partitions to a topic, or change its settings.
 
-    If one change is refused, none is made.
+    If one change is rejected, none is made. A new cleanup.policy deletes records, and more
+    partitions separate the old and new values of keys in a compacted topic: for those changes the
+    command prints a warning and, at a terminal, asks first.
     """
     if not (partitions or configs or deleted_configs):
         raise click.UsageError("nothing to alter; give --partitions, --config or --delete-config")
@@ -151,7 +155,12 @@ def alter(
     from ottla.cli.topic import run as topic_work  # noqa: PLC0415 -- brings gRPC along
 
     topic_work.alter(
-        connection, name, partitions=partitions, configs=configs, deleted_configs=deleted_configs
+        connection,
+        name,
+        partitions=partitions,
+        configs=configs,
+        deleted_configs=deleted_configs,
+        yes=yes,
     )
 
 

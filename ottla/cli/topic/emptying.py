@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from ottla.cli.admin_call import with_admin
 from ottla.cli.arguments import AtTime
-from ottla.cli.cluster.reassignment_run import confirm
+from ottla.cli.confirmation import confirm
 from ottla.cli.connection import Connection
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.emptying import Emptying, plan_emptying

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from ottla.cli.admin_call import with_admin
-from ottla.cli.cluster.reassignment import snapshot_of, under_way
+from ottla.cli.cluster.reassignment import down_brokers, snapshot_of, under_way
 from ottla.cli.cluster.reassignment_run import cancel_all, carry_out
 from ottla.cli.cluster.reassignment_run import reassign as begin_moves
 from ottla.cli.cluster.rebalance import report, report_cancelled
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
-from ottla.cli.output import print_json
+from ottla.cli.output import print_json, say
 from ottla.client.admin.admin import Admin
 from ottla.model.administration import PlannedMove
 from ottla.model.ids import TopicPartition
@@ -37,6 +37,14 @@ def reassign(
             moves.append(
                 PlannedMove(topic_partition=name, replicas_before=before, replicas=tuple(replicas))
             )
+        down = down_brokers(await admin.describe_cluster(), moves)
+        if down and wait:
+            raise CommandError(
+                f"{down}, so the reassignment could not finish (nothing was changed); restart it, "
+                "choose other --replicas, or add --no-wait to copy the data once it is back"
+            )
+        if down:
+            say(f"warning: {down}; the reassignment finishes only once it is back")
         errors = await begin_moves(admin, moves)
         return moves, {name: str(error) for name, error in errors.items()}
 

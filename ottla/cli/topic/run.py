@@ -7,8 +7,10 @@ from datetime import UTC, datetime
 from typing import Final, TypeAlias
 
 from ottla.cli.admin_call import with_admin
+from ottla.cli.confirmation import warn
 from ottla.cli.connection import Connection
 from ottla.cli.output import ByteCount, print_facts, print_json, print_table, say
+from ottla.cli.topic import consequences
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import Count, records_of_topics
 from ottla.client.admin.sizes import compaction_of, with_sizes
@@ -145,21 +147,28 @@ def alter(
     partitions: int | None,
     configs: Mapping[str, str],
     deleted_configs: Sequence[str],
+    yes: bool,
 ) -> None:
-    """Change a topic; everything is checked before anything is done."""
+    """Validate all changes, warn about their consequences, then apply them."""
     changes = [ConfigChange(key, value) for key, value in configs.items()]
     changes += [ConfigChange(key, operation=ConfigOperation.DELETE) for key in deleted_configs]
 
-    async def call(admin: Admin) -> None:
-        for validate_only in (True, False):
-            if partitions is not None:
-                await admin.create_partitions({name: partitions}, validate_only=validate_only)
-            if changes:
-                await admin.alter_configs(
-                    {ConfigResource.topic(name): changes}, validate_only=validate_only
-                )
+    async def apply(admin: Admin, *, validate_only: bool = False) -> None:
+        if partitions is not None:
+            await admin.create_partitions({name: partitions}, validate_only=validate_only)
+        if changes:
+            await admin.alter_configs(
+                {ConfigResource.topic(name): changes}, validate_only=validate_only
+            )
 
-    with_admin(connection, call)
+    async def check(admin: Admin) -> list[str]:
+        await apply(admin, validate_only=True)
+        return await consequences.of_altering(
+            admin, name, partitions=partitions, configs=configs, deleted_configs=deleted_configs
+        )
+
+    warn(with_admin(connection, check), yes=yes)
+    with_admin(connection, apply)
     print(f"altered topic {name}")
 
 

@@ -1,0 +1,109 @@
+"""Warnings about topic changes that lose records or separate the records of a key.
+
+A user may have the right to alter a topic without the right to describe it or its settings. The
+change is then made without a warning.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from ottla.client.admin.admin import Admin
+from ottla.client.admin.sizes import with_sizes
+from ottla.client.admin.values import TopicDescription
+from ottla.config.topic_settings import split_list
+from ottla.model.administration import ConfigEntry, ConfigResource, ConfigSource
+from ottla.model.errors import OttlaError
+from ottla.model.wording import counted
+
+POLICY: Final = "cleanup.policy"
+DEFAULT_POLICY: Final = "log.cleanup.policy"
+"""The broker setting for topics that have no policy of their own."""
+
+NAMED_MAX: Final = 5
+
+
+async def of_altering(
+    admin: Admin,
+    name: str,
+    *,
+    partitions: int | None,
+    configs: Mapping[str, str],
+    deleted_configs: Sequence[str],
+) -> list[str]:
+    """Return the warnings for ``ottla topic alter``."""
+    if partitions is None and POLICY not in (*configs, *deleted_configs):
+        return []
+    warnings = []
+    for topic, policy in await _policies_of_topics_with_records(admin, [name]):
+        after = configs.get(POLICY, policy.value)
+        if POLICY in deleted_configs:
+            after = await _default_policy(admin, topic) or policy.default_value
+        warnings += _of_policy(f"topic {name}", policy.value, after)
+        if partitions is not None and "compact" in split_list(after):
+            warnings.append(
+                f"topic {name} is compacted, and with {partitions} partitions instead of "
+                f"{len(topic.partitions)} most keys map to another partition. Their old values "
+                "stay where they are: no later value or tombstone replaces them. To avoid that, "
+                "copy the records to a new topic."
+            )
+    return warnings
+
+
+async def of_default_policy(admin: Admin, after: str) -> list[str]:
+    """Return the warnings for a new ``log.cleanup.policy``."""
+    names_by_policy: dict[str, list[str]] = {}
+    for topic, policy in await _policies_of_topics_with_records(admin, None):
+        if policy.source is not ConfigSource.DYNAMIC_TOPIC_CONFIG:
+            names_by_policy.setdefault(policy.value, []).append(topic.name)
+    warnings = []
+    for before, names in names_by_policy.items():
+        shown = ", ".join(names[:NAMED_MAX]) + (", ..." if len(names) > NAMED_MAX else "")
+        warnings += _of_policy(f"{counted(len(names), 'topic')} ({shown})", before, after)
+    return warnings
+
+
+async def _default_policy(admin: Admin, topic: TopicDescription) -> str | None:
+    broker = ConfigResource.broker(topic.partitions[0].replicas[0])
+    try:
+        (entry,) = (await admin.describe_configs([broker], keys=[DEFAULT_POLICY]))[broker]
+    except OttlaError:
+        return None
+    return entry.value
+
+
+def _of_policy(subject: str, before: str, after: str) -> list[str]:
+    added = set(split_list(after)) - set(split_list(before))
+    warnings = []
+    if "compact" in added:
+        warnings.append(
+            f"compacting {subject} permanently deletes every record without a key, and all but the "
+            "latest record of each key. New records without a key are rejected."
+        )
+    if "delete" in added:
+        warnings.append(
+            f"retention.ms and retention.bytes will apply to {subject}: old records are "
+            "permanently deleted, even the latest record of a key."
+        )
+    return warnings
+
+
+async def _policies_of_topics_with_records(
+    admin: Admin, names: Sequence[str] | None
+) -> list[tuple[TopicDescription, ConfigEntry]]:
+    try:
+        described = await with_sizes(admin, await admin.describe_topics(names))
+        topics = {ConfigResource.topic(each.name): each for each in described if _has_records(each)}
+        configs = await admin.describe_configs(list(topics), keys=[POLICY]) if topics else {}
+    except OttlaError:
+        return []
+    return [(topics[resource], entry) for resource, found in configs.items() for entry in found]
+
+
+def _has_records(topic: TopicDescription) -> bool:
+    """Return whether a topic has records, or may have: an offline partition reports no offsets."""
+    return any(
+        each.high_watermark < 0 or each.high_watermark > each.log_start_offset
+        for each in topic.partitions
+    )
