@@ -188,6 +188,18 @@ def _has_field(value: bytes | None, wanted: str) -> bool:
     return any(not equals or _as_text(each) == text for each in found)
 
 
+def field_texts(value: bytes, path: str) -> list[str | None]:
+    """Return the texts at a path of a JSON value; ``None`` for null, an object or a list.
+
+    Numbers keep their spelling. Raises :exc:`ValueError` if ``value`` is not JSON.
+    """
+    try:
+        parsed = json.loads(value, parse_int=str, parse_float=str)
+    except RecursionError:
+        raise ValueError("nested too deeply") from None
+    return [None if each is None else _as_text(each) for each in _at(parsed, path.split("."))]
+
+
 def _at(parsed: object, path: Sequence[str]) -> Iterable[object]:
     """Return what is at a path; more than one thing if there are lists on the way."""
     if not path:

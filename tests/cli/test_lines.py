@@ -97,8 +97,15 @@ def test_text_of_powershell_becomes_utf_8() -> None:
     assert "UTF-16" in left_out
 
 
-def test_return_is_kept_where_the_first_line_ends_without() -> None:
-    assert as_text(b"a\nb\r\n") == ([b"a", b"b\r"], "")
+@given(st.lists(st.text("a\r\n", min_size=1, max_size=4)))
+def test_cr_lf_and_crlf_end_lines_wherever_the_chunks_end(chunks: list[str]) -> None:
+    lines, _ = as_text(*(chunk.encode() for chunk in chunks))
+
+    assert lines == "".join(chunks).encode().splitlines()
+
+
+def test_return_is_data_in_binary_input() -> None:
+    assert as_text(b"\0a\rb\n", b"c\r\n") == ([b"\0a\rb", b"c\r"], "")
 
 
 async def test_file_is_read_to_its_end(tmp_path: Path) -> None:

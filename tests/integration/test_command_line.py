@@ -15,6 +15,7 @@ import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+import confluent_kafka
 import pytest
 
 from ottla.testing.broker_process import BrokerDidNotStartError, BrokerProcess, free_port
@@ -257,7 +258,7 @@ def test_line_that_is_no_record_is_named_and_nothing_that_came_with_it_is_sent(
 def test_topic_that_sending_creates_is_named(shell: Shell) -> None:
     first, second = (shell.run("produce", "mistyped", stdin=b"x\n") for _ in range(2))
 
-    assert b"Created topic mistyped, which was not there, with 1 partition.\n" in first.stderr
+    assert b"Created topic mistyped with 1 partition.\n" in first.stderr
     assert b"Created" not in second.stderr
 
 
@@ -282,7 +283,7 @@ def test_what_came_before_a_line_that_is_no_record_is_said_to_be_sent(shell: She
     watcher.communicate()
     assert producer.returncode == 1
     assert b"line 2 is not a JSON object" in err
-    assert b"what comes before line 2 was sent; go on with 'tail -n +2'" in err
+    assert b"the lines before line 2 were sent; continue with 'tail -n +2'" in err
 
 
 def produce_file(shell: Shell, content: bytes, *arguments: str) -> tuple[int, str]:
@@ -360,7 +361,7 @@ def test_long_line_is_named_with_what_helps_where_the_topic_does_not_take_it(
     status, said = produce_file(shell, b"before\n" + b"x" * 2_000_000 + b"\nafter\n", "short")
 
     assert status == 1
-    assert "line 2 has a record of 2,000,000 bytes, and topic 'short' takes 1,048,588" in said
+    assert "line 2 has a record of 2,000,000 bytes, but topic 'short' accepts 1,048,588" in said
     assert "ottla topic alter short --config max.message.bytes=" in said
     assert shell.output("consume", "short", "--from-beginning") == b""
 
@@ -380,11 +381,91 @@ def test_partition_that_only_a_later_line_wants_is_refused_before_the_first(shel
 
     status, said = produce_file(shell, lines, "two", "--json")
 
-    assert (status, "line 2 wants partition 2: topic 'two' has no" in said) == (1, True)
+    assert (status, "line 2 cannot be sent: topic 'two' has no" in said) == (1, True)
     assert shell.output("consume", "two", "--from-beginning") == b""
 
 
+def test_files_are_sent_in_order_each_in_its_own_format(shell: Shell, tmp_path: Path) -> None:
+    table, lines = tmp_path / "a.csv", tmp_path / "b.jsonl"
+    table.write_bytes("Prices\r\nid;price\r\nä;1,5\r\nb;2\r\n".encode("cp1252"))
+    lines.write_text('{"id": "c"}\r{"id": "d"}\r')
+
+    done = shell.run(
+        "produce", "files", str(table), "-", str(lines), "--key-field", "id", stdin=b'{"id": 1}'
+    )
+
+    assert b"as CSV in Windows-1252, delimiter ';', header in line 2" in done.stderr
+    keys = shell.output("consume", "files", "--from-beginning", "--format", "%k")
+    assert keys.decode().split() == ["ä", "b", "1", "c", "d"]
+
+
+def test_error_in_the_second_file_keeps_the_first_from_being_sent(
+    shell: Shell, tmp_path: Path
+) -> None:
+    good, bad = tmp_path / "good.csv", tmp_path / "bad.csv"
+    good.write_text("a,b\nx,y\n")
+    bad.write_text("a,b\nx,y\nz\n")
+
+    done = shell.run("produce", "neither", str(good), str(bad))
+
+    assert f"{bad}: line 3 has 1 field instead of 2".encode() in done.stderr
+    assert b"neither" not in shell.output("topic", "list")
+
+
+@pytest.mark.parametrize("partitioner", ["consistent_random", "murmur2_random"])
+def test_tombstone_goes_to_the_partition_where_librdkafka_put_its_key(
+    shell: Shell, partitioner: str
+) -> None:
+    shell.output("topic", "create", partitioner, "--partitions", "6")
+    keys = [b"user-%d" % number for number in range(12)]
+    producer = confluent_kafka.Producer(
+        {"bootstrap.servers": shell.broker.kafka_address, "partitioner": partitioner}
+    )
+    for key in keys:
+        producer.produce(partitioner, b"value", key=key)
+    assert producer.flush(30) == 0
+
+    shell.output("produce", partitioner, "--delete-keys", stdin=b"\n".join(keys))
+
+    shown = shell.output("consume", partitioner, "--from-beginning", "--json")
+    records = [json.loads(line) for line in shown.splitlines()]
+    assert sum(record["value"] is None for record in records) == len(keys)
+    assert len({(record["key"], record["partition"]) for record in records}) == len(keys)
+
+
 # --- Topics ---------------------------------------------------------------------------
+
+
+def test_changes_that_lose_records_or_move_keys_come_with_a_warning(shell: Shell) -> None:
+    def warning(*change: str) -> bytes:
+        done = shell.run("topic", "alter", "table", *change)
+        assert done.returncode == 0, done.stderr
+        return done.stderr
+
+    shell.output("topic", "create", "table")
+    assert warning("--config", "cleanup.policy=compact") == b""  # it has no records to lose
+    shell.output("produce", "table", "--key-separator", ":", stdin=b"k:v")
+
+    assert b"most keys map to another partition" in warning("--partitions", "2")
+    assert b"even the latest record of a key" in warning("--delete-config", "cleanup.policy")
+    assert warning("--partitions", "3") == b""
+    assert b"every record without a key" in warning("--config", "cleanup.policy=compact")
+
+
+def test_change_to_compaction_that_is_declined_at_a_terminal_is_not_made(shell: Shell) -> None:
+    shell.output("produce", "declined", stdin=b"no key")
+    keyboard, terminal = os.openpty()
+    os.write(keyboard, b"n\n")
+    command = [*OTTLA, "cluster", "config", "set", "log.cleanup.policy=compact"]
+
+    done = subprocess.run(
+        command, check=False, stdin=terminal, capture_output=True, env=shell.environment, timeout=60
+    )
+
+    os.close(keyboard)
+    os.close(terminal)
+    assert (done.returncode, b"every record without a key" in done.stderr) == (1, True)
+    assert b"compact" not in shell.output("topic", "describe", "declined")
 
 
 def test_topic_is_created_altered_and_deleted(shell: Shell) -> None:
@@ -450,7 +531,10 @@ def test_emptied_topic_goes_on_where_it_was(shell: Shell) -> None:
     shell.output("topic", "create", "full", "--partitions", "1")
     shell.output("produce", "full", stdin=b"a\nb\n")
 
-    assert b"without a terminal, it needs --yes" in shell.run("topic", "empty", "full").stderr
+    assert (
+        b"there is no terminal to confirm at; add --yes"
+        in shell.run("topic", "empty", "full").stderr
+    )
     emptied = shell.output("topic", "empty", "full", "--yes")
 
     shell.output("produce", "full", stdin=b"c\n")

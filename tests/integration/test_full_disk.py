@@ -189,7 +189,7 @@ def test_produce_says_what_it_waits_for_while_it_waits(
         first = producing.stderr.readline()
         producing.kill()
 
-    assert first.startswith("Trying again, because of KAFKA_STORAGE_ERROR: ")
+    assert first.startswith("Retrying after KAFKA_STORAGE_ERROR: ")
     assert "is full; free some space" in first
 
 

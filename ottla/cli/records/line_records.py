@@ -1,7 +1,7 @@
-"""From lines to records: all lines that came together are good, or none of them is sent.
+"""Turns lines into records. If one line of a chunk is invalid, none of the chunk is sent.
 
-Along the way it notes what the lines demand of the topic, so that a whole file can be compared with
-the topic before its first record is sent.
+The largest record and the highest partition are tracked, so that a whole file can be checked
+against the topic before its first record is sent.
 """
 
 from __future__ import annotations
@@ -10,13 +10,15 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from ottla.cli.records.record_json import InputRecord
+from ottla.record.filters import field_texts
 
 Parse = Callable[[bytes], InputRecord | None]
-"""From a line to a record, or to nothing if it is blank; :exc:`ValueError` with a sentence."""
+"""Returns a line's record, or ``None`` for a blank line. The message of a :exc:`ValueError`
+continues the words "line N"."""
 
 
 class BadLineError(Exception):
-    """A line that cannot be sent; the message goes on after its number."""
+    """A line that cannot be sent; the message continues the words "line N"."""
 
     def __init__(self, line: int, reason: str) -> None:
         super().__init__(reason)
@@ -24,25 +26,40 @@ class BadLineError(Exception):
 
 
 class Demand(NamedTuple):
-    """The most that was asked for, and the first line that asks for it."""
+    """The highest value so far, and the first line that has it."""
 
     amount: int
     line: int
 
 
 class LineRecords:
-    """Counts lines, and makes records of them."""
+    """Counts the lines of one input, and parses them."""
 
     def __init__(self, parse: Parse | None) -> None:
-        """Without ``parse``, a line is the value of a record."""
+        """Without ``parse``, each line is the value of a record."""
         self._parse = parse
         self.lines_read = 0
         self.size_bytes = Demand(0, 0)
-        """Of key and value of one record."""
+        """Key and value of the largest record."""
         self.partition = Demand(-1, 0)
 
+    @property
+    def are_values(self) -> bool:
+        """Whether to call :meth:`values` instead of :meth:`records`."""
+        return self._parse is None
+
+    @property
+    def lines_done(self) -> int:
+        """The number of lines whose records have been returned."""
+        return self.lines_read
+
+    @property
+    def description(self) -> str:
+        """The detected format, for the user to check; empty if nothing was detected."""
+        return ""
+
     def values(self, lines: Sequence[bytes]) -> Sequence[bytes]:
-        """Take lines that are values."""
+        """Count lines that are sent unchanged."""
         longest = max(map(len, lines), default=0)
         if longest > self.size_bytes.amount:
             number = next(n for n, line in enumerate(lines, start=1) if len(line) == longest)
@@ -51,7 +68,7 @@ class LineRecords:
         return lines
 
     def records(self, lines: Sequence[bytes]) -> list[InputRecord]:
-        """Take lines and return their records; raises :exc:`BadLineError`."""
+        """Return the records that these lines complete; raises :exc:`BadLineError`."""
         assert self._parse is not None
         records = []
         for number, line in enumerate(lines, start=self.lines_read + 1):
@@ -59,24 +76,26 @@ class LineRecords:
                 record = self._parse(line)
             except ValueError as error:
                 raise BadLineError(number, str(error)) from None
-            if record is None:
-                continue
-            size_bytes = len(record.value or b"") + len(record.key or b"")
-            if size_bytes > self.size_bytes.amount:
-                self.size_bytes = Demand(size_bytes, number)
-            if record.partition is not None and record.partition > self.partition.amount:
-                self.partition = Demand(record.partition, number)
-            records.append(record)
+            if record is not None:
+                self._note(record, number)
+                records.append(record)
         self.lines_read += len(lines)
         return records
 
+    def end(self) -> list[InputRecord]:
+        """Return the records that were held back until the end; raises :exc:`BadLineError`."""
+        return []
 
-def key_parser(separator: bytes | None) -> Callable[[bytes], InputRecord | None] | None:
-    """Return what splits a line at the first ``separator``; ``None`` if there is none to split at.
+    def _note(self, record: InputRecord, number: int) -> None:
+        size_bytes = len(record.value or b"") + len(record.key or b"")
+        if size_bytes > self.size_bytes.amount:
+            self.size_bytes = Demand(size_bytes, number)
+        if record.partition is not None and record.partition > self.partition.amount:
+            self.partition = Demand(record.partition, number)
 
-    What is returned makes nothing of a blank line, and raises :exc:`ValueError`, with a sentence,
-    for any other that has no separator.
-    """
+
+def key_parser(separator: bytes | None, *, empty_is_tombstone: bool = False) -> Parse | None:
+    """Return a parser that splits a line at the first ``separator``, if there is one."""
     if separator is None:
         return None
 
@@ -87,8 +106,57 @@ def key_parser(separator: bytes | None) -> Callable[[bytes], InputRecord | None]
                 return None
             raise ValueError(
                 f"has no key separator {separator.decode(errors='replace')!r}; put a key before "
-                "each value, or leave out --key-separator"
+                "each value, or omit --key-separator"
             )
-        return InputRecord(value=value, key=key, headers=(), partition=None, timestamp_ms=None)
+        return InputRecord(None if empty_is_tombstone and not value else value, key, (), None, None)
 
     return parse
+
+
+def parse_value(line: bytes) -> InputRecord | None:
+    """Return a record whose value is the line."""
+    return InputRecord(line, None, (), None, None) if line.strip() else None
+
+
+def parse_key(line: bytes) -> InputRecord | None:
+    """Return a tombstone whose key is the line."""
+    return InputRecord(None, line, (), None, None) if line.strip() else None
+
+
+def with_key_from(path: str, parse: Parse) -> Parse:
+    """Return a parser that takes each record's key from a field of its JSON value."""
+
+    def parse_with_key(line: bytes) -> InputRecord | None:
+        record = parse(line)
+        if record is None or (record.value is None and record.key is not None):
+            return record  # a tombstone has no field to take a key from
+        try:
+            found = field_texts(record.value or b"", path)
+        except ValueError:
+            raise ValueError(
+                "is not valid JSON, which --key-field needs; write one JSON object per line "
+                "(jq -c '.[]' converts an array), or add --csv"
+            ) from None
+        if len(found) != 1 or not found[0]:
+            raise ValueError(
+                f"has no single string or number in the field {path!r}; correct the line, or "
+                "specify another --key-field"
+            )
+        try:
+            return record._replace(key=found[0].encode())
+        except UnicodeEncodeError:
+            raise ValueError(f"has an unpaired surrogate in the field {path!r}") from None
+
+    return parse_with_key
+
+
+def as_tombstones(parse: Parse) -> Parse:
+    """Return a parser that keeps only the key of each record."""
+
+    def parse_tombstone(line: bytes) -> InputRecord | None:
+        record = parse(line)
+        if record is not None and record.key is None:
+            raise ValueError('has no "key" to delete; add one, or specify --key-field')
+        return None if record is None else record._replace(value=None)
+
+    return parse_tombstone

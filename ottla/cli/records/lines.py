@@ -1,22 +1,24 @@
-r"""Standard input as lines, whatever is at its other end.
+r"""Splits a file, pipe or terminal into lines.
 
-A line ends with ``\n`` and may hold any other byte; the last one may lack its end. Lines come in
-chunks, as many as one read returned, so that a file passes at the speed of ``bytes.split``.
+Lines come in chunks, as many as one read returned, so that a file passes at the speed of
+``bytes.split``. The last line need not be terminated.
 
-Text is converted by its marks. What begins with a byte order mark is turned into UTF-8 without it,
-and where the first line ends with ``\r\n``, so may all others. :class:`RawLines` changes nothing.
+:class:`RawLines` splits at ``\n`` and changes nothing. :class:`TextLines` also ends lines at
+``\r\n`` and ``\r``, and converts text with a byte order mark to UTF-8 without the mark. If the
+first line has control characters that text does not use, the input is binary and ``\r`` is data.
 
-Reading happens in a thread of its own, because it may have to wait: for a person, a pipe, a disk.
-An event loop could wait for the first two, but would make them non-blocking for that, and with them
-the terminal of the calling shell. When the input is not wanted any more the thread is left where it
-is; it holds nothing, and does not keep the process from ending.
+A separate thread reads, because a read can block. The event loop could wait for a terminal or a
+pipe, but only by making it non-blocking, which would affect the calling shell. When the input is no
+longer needed the thread is abandoned; it does not keep the process from exiting.
 """
 
 from __future__ import annotations
 
 import asyncio
+import codecs
 import contextlib
 import os
+import re
 import threading
 from collections.abc import AsyncIterator
 from typing import Final
@@ -25,13 +27,22 @@ from ottla.config.text import Utf8Stream
 from ottla.model.limits import BATCH_BYTES_MAX, MIB
 
 READ_BYTES: Final = 256 * 1024
-"""Some thousand lines: what a turn of the event loop costs is spread over them."""
+"""A few thousand lines, which share the cost of one turn of the event loop."""
 
 CHUNKS_AHEAD: Final = 2
-"""One is cut into lines while the next is read."""
+"""One chunk is split into lines while the next is read."""
 
 LINE_BYTES_MAX: Final = BATCH_BYTES_MAX // 3 * 4 + MIB
 """The largest record as JSON in base64; input without line ends must not fill the memory."""
+
+_LINE_END_OR_CONTROL: Final = re.compile(rb"[\r\n\x00-\x08\x0e-\x1a]")
+"""Text can contain tabs, form feeds, escape sequences and field separators, but not these."""
+
+_UNMARKED_UTF16: Final[dict[tuple[bool, ...], str]] = {
+    (False, True, False, True): "utf-16-le",
+    (True, False, True, False): "utf-16-be",
+}
+"""By which of the first four bytes are zero."""
 
 
 class LineTooLongError(Exception):
@@ -39,7 +50,7 @@ class LineTooLongError(Exception):
 
 
 class RawLines:
-    """Cuts chunks of bytes into lines, and leaves every byte of them as it is."""
+    """Splits chunks of bytes into lines without changing them."""
 
     left_out = ""
 
@@ -72,43 +83,67 @@ class RawLines:
 
 
 class TextLines:
-    """Cuts chunks of text into lines of UTF-8; raises what :class:`RawLines` raises.
+    """Splits chunks of text into lines of UTF-8.
 
-    Raises :exc:`UnicodeDecodeError` for text that is not in the encoding of its mark.
+    Raises :exc:`LineTooLongError`, and :exc:`UnicodeError` for text that is not in its encoding.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, encoding: str | None = None, *, is_always_text: bool = False) -> None:
+        """``is_always_text``: the input cannot be binary, so zero bytes indicate UTF-16."""
+        self._decoder = None if encoding is None else codecs.getincrementaldecoder(encoding)()
+        self._may_be_utf16 = is_always_text and encoding is None
         self._text = Utf8Stream()
         self._lines = RawLines()
-        self._has_returns: bool | None = None
-        """Whether lines end with ``\\r\\n``; ``None``: no line has ended yet."""
+        self._is_binary: bool | None = False if is_always_text else None
+        """``None`` until the first line has ended or has shown a control character."""
+        self._has_returns = False
+        self._ended_with_return = False
 
     @property
     def left_out(self) -> str:
-        """What is not in the lines though it was in the text, for people; empty: nothing."""
+        """The bytes that were removed, in words; empty if none."""
         mark = self._text.mark
         found = [] if mark is None else [f"the byte order mark of {mark.name}"]
-        return " and ".join(found + [r"the \r of line ends"] * bool(self._has_returns))
+        return " and ".join(found + [r"the \r of line ends"] * self._has_returns)
 
     def split(self, chunk: bytes) -> list[bytes]:
         """Return the lines that ``chunk`` completes."""
-        return self._trimmed(self._lines.split(self._text.feed(chunk)))
+        if self._may_be_utf16:
+            self._may_be_utf16 = False
+            if encoding := _UNMARKED_UTF16.get(tuple(byte == 0 for byte in chunk[:4])):
+                self._decoder = codecs.getincrementaldecoder(encoding)()
+        if self._decoder is not None:
+            chunk = self._decoder.decode(chunk).encode()
+        return self._split(self._text.feed(chunk))
 
     def end(self) -> list[bytes]:
-        """Return what is left at the end."""
-        return self._trimmed(self._lines.split(self._text.end())) + self._lines.end()
+        """Return the remaining lines."""
+        rest = b"" if self._decoder is None else self._decoder.decode(b"", final=True).encode()
+        return self._split(self._text.feed(rest) + self._text.end()) + self._lines.end()
 
-    def _trimmed(self, lines: list[bytes]) -> list[bytes]:
-        if self._has_returns is None and lines:
-            self._has_returns = lines[0].endswith(b"\r")
-        return [line.removesuffix(b"\r") for line in lines] if self._has_returns else lines
+    def _split(self, text: bytes) -> list[bytes]:
+        if self._is_binary is None and (first := _LINE_END_OR_CONTROL.search(text)):
+            self._is_binary = first[0] not in b"\r\n"
+        if text and not self._is_binary:
+            completes_line_end = self._ended_with_return and text.startswith(b"\n")
+            self._ended_with_return = text.endswith(b"\r")
+            if completes_line_end:
+                text = text[1:]
+            if b"\r" in text:
+                self._has_returns = True
+                text = text.replace(b"\r\n", b"\n").replace(b"\r", b"\n")
+        return self._lines.split(text)
 
 
 class LineReader:
     """Reads the lines of a descriptor until its end, or until :meth:`stop`."""
 
-    def __init__(self, descriptor: int, splitter: RawLines | TextLines) -> None:
+    def __init__(
+        self, descriptor: int, splitter: RawLines | TextLines, *, closes: bool = False
+    ) -> None:
+        """``closes``: the thread closes the descriptor when it has read all of it."""
         self._descriptor = descriptor
+        self._closes = closes
         self._splitter = splitter
         self._loop = asyncio.get_running_loop()
         self._chunks: asyncio.Queue[bytes | OSError | None] = asyncio.Queue()
@@ -121,7 +156,7 @@ class LineReader:
 
     @property
     def left_out(self) -> str:
-        """What is not in the lines though it was in the text, for people; empty: nothing."""
+        """The bytes that were removed, in words; empty if none."""
         return self._splitter.left_out
 
     async def chunks(self) -> AsyncIterator[list[bytes]]:
@@ -150,3 +185,5 @@ class LineReader:
                 except OSError as error:
                     chunk = error
                 self._loop.call_soon_threadsafe(self._chunks.put_nowait, chunk)
+        if self._closes:
+            os.close(self._descriptor)

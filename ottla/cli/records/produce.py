@@ -1,23 +1,51 @@
-"""``ottla produce``: a record for each line of standard input.
-
-Only what the command takes; the work is in :mod:`ottla.cli.records.produce_run`, which brings gRPC
-along and is imported when there is work to do.
-"""
+"""Options of ``ottla produce``; :mod:`ottla.cli.records.produce_run` sends the records."""
 
 from __future__ import annotations
 
+import codecs
 from collections.abc import Sequence
-from typing import Final
+from typing import Any, Final
 
 import click
 
 from ottla.cli.arguments import unescape
 from ottla.cli.connection import Connection, connection_options
-from ottla.cli.records.line_records import key_parser
-from ottla.cli.records.record_json import decode_record
+from ottla.cli.records.csv_layout import CsvOptions
+from ottla.cli.records.inputs import STANDARD_INPUT, InputFormat
 from ottla.record.builder import Headers
 
 COMPRESSIONS: Final = ("none", "gzip", "snappy", "lz4", "zstd")
+
+_CONFLICTS: Final = (
+    ("--json", "--key-separator"),
+    ("--json", "--raw"),
+    ("--json", "--csv"),
+    ("--json", "--empty-as-tombstone"),
+    ("--csv", "--key-separator"),
+    ("--csv", "--raw"),
+    ("--raw", "--encoding"),
+    ("--key-field", "--key-separator"),
+)
+
+_HELP: Final = """Send each line of the FILEs, or of standard input, to TOPIC as a record.
+
+\b
+ottla produce web access.log
+ottla produce orders orders.csv --key-field id
+ottla produce users users.jsonl --key-field user.id
+echo alice | ottla produce users --delete-keys
+
+Files named *.csv or *.tsv are read as CSV. Each row becomes a JSON object with the header's names
+and string values. The delimiter and the header are detected from the first 100 lines, and titles
+above the header and blank rows are skipped. CSV can be UTF-8, UTF-16 or Windows-1252.
+
+Lines end with LF, CRLF or CR. Text with a byte order mark is sent as UTF-8 without the mark. For
+binary data, use --raw.
+
+Files are checked completely before anything is sent. A missing topic is created if the broker
+allows it (auto.create.topics.enable). At the end of the input or on Ctrl-C, the command waits until
+every record that it has read is acknowledged.
+"""
 
 
 def _parse_header(
@@ -38,17 +66,75 @@ def _parse_separator(
 ) -> bytes | None:
     del context, parameter
     if text == "":
-        raise click.BadParameter("it takes at least one character")
+        raise click.BadParameter("it must have at least one character")
     return None if text is None else unescape(text)
 
 
-@click.command
+def _parse_delimiter(
+    context: click.Context, parameter: click.Parameter, text: str | None
+) -> str | None:
+    del context, parameter
+    if text is None:
+        return None
+    delimiter = "\t" if text == "tab" else unescape(text).decode(errors="replace")
+    if len(delimiter) != 1 or delimiter in '"\r\n\0':
+        raise click.BadParameter(
+            rf"{text!r} cannot separate fields; use one character, such as ';' or '\t'"
+        )
+    return delimiter
+
+
+def _parse_columns(
+    context: click.Context, parameter: click.Parameter, text: str | None
+) -> tuple[str, ...]:
+    del context, parameter
+    names = () if text is None else tuple(name.strip() for name in text.split(","))
+    if not all(name and name.isprintable() for name in names) or len(set(names)) < len(names):
+        raise click.BadParameter(f"{text!r} is not a list of distinct names, such as id,name,price")
+    return names
+
+
+def _parse_encoding(
+    context: click.Context, parameter: click.Parameter, text: str | None
+) -> str | None:
+    del context, parameter
+    if text is None:
+        return None
+    try:
+        "a".encode(text)  # rejects codecs that are not text encodings, such as base64
+        return codecs.lookup(text).name
+    except (LookupError, ValueError):
+        raise click.BadParameter(
+            f"unknown encoding {text!r}; use a name such as cp1252, latin-1 or utf-16-le"
+        ) from None
+
+
+@click.command(help=_HELP)
 @click.argument("topic")
+@click.argument("files", metavar="[FILE]...", nargs=-1)
 @click.option(
     "--key-separator",
     metavar="TEXT",
     callback=_parse_separator,
-    help=r"What stands between key and value in each line, e.g. ':' or '\t'.  [default: no keys]",
+    help=r"Split each line into key and value at this text, e.g. ':' or '\t'.  [default: no keys]",
+)
+@click.option(
+    "--key-field",
+    metavar="NAME",
+    help="Take the key from this CSV column, or from this field of a JSON line, e.g. customer.id.",
+)
+@click.option(
+    "--empty-as-tombstone",
+    "empty_is_tombstone",
+    is_flag=True,
+    help="Send a tombstone (a null value, which deletes the key from a compacted topic) for a line "
+    "such as 'key:', or a CSV row with only its key.  [default: send the empty value]",
+)
+@click.option(
+    "--delete-keys",
+    "deletes",
+    is_flag=True,
+    help="Send a tombstone for every key. Each line is a key, unless another option selects it.",
 )
 @click.option(
     "--header",
@@ -56,72 +142,142 @@ def _parse_separator(
     metavar="NAME=VALUE",
     multiple=True,
     callback=_parse_header,
-    help="Header of every record; may be repeated.",
+    help="Add this header to every record; can be repeated.",
 )
 @click.option(
     "--partition",
     type=click.IntRange(min=0),
     metavar="N",
-    help="Partition for every record.  [default: by key; without one, spread evenly]",
+    help="Send every record to this partition.  [default: by key; without a key, spread evenly]",
+)
+@click.option(
+    "--partitioner",
+    type=click.Choice(["murmur2", "crc32"]),
+    help="Hash keys like Java clients (murmur2) or like librdkafka (crc32).  [default: the one "
+    "that matches the topic's latest records, otherwise murmur2]",
 )
 @click.option(
     "--acks",
     type=click.Choice(["all", "1", "0"]),
     default="all",
     show_default=True,
-    help="all: committed and synced to disk; 1: appended by the leader; 0: no promise.",
+    help="all: wait until records are committed and synced to disk; 1: until the leader has "
+    "appended them; 0: do not wait.",
 )
-@click.option("--compression", type=click.Choice(COMPRESSIONS), default="none", show_default=True)
+@click.option(
+    "--compression",
+    type=click.Choice(COMPRESSIONS),
+    default="none",
+    show_default=True,
+    help="Compress record batches.",
+)
+@click.option(
+    "--csv/--no-csv",
+    "is_csv",
+    default=None,
+    help="Read the input as CSV, or as plain lines.  [default: by file name]",
+)
+@click.option(
+    "--delimiter",
+    metavar="CHAR",
+    callback=_parse_delimiter,
+    help=r"CSV: the character between fields.  [default: detect , ; \t or |]",
+)
+@click.option(
+    "--header-line",
+    type=click.IntRange(min=1, max=1_000_000),
+    metavar="N",
+    help="CSV: the number of the line with the column names.  [default: detect]",
+)
+@click.option(
+    "--columns",
+    metavar="NAME,...",
+    callback=_parse_columns,
+    help="CSV: column names for input without a header; with --header-line, they replace its "
+    "names.",
+)
+@click.option(
+    "--encoding",
+    metavar="NAME",
+    callback=_parse_encoding,
+    help="Convert the input from this encoding to UTF-8, e.g. cp1251.",
+)
 @click.option(
     "--json",
-    "as_json",
+    "is_json",
     is_flag=True,
-    help="Each line is a record as `consume --json` writes it; the final count is JSON, too, on "
-    "standard output.",
+    help="Read whole records (key, value, headers) in the format of 'consume --json', and print "
+    "the final count as JSON. Not needed for lines that are JSON values.",
 )
 @click.option(
     "--raw",
     "is_raw",
     is_flag=True,
-    help=r"Send every byte of each line, also a byte order mark and the \r of Windows' line ends.",
+    help="Split only at LF and send all other bytes unchanged, including CR and a byte order mark.",
 )
 @connection_options
 def produce(
     topic: str,
+    files: Sequence[str],
     *,
-    key_separator: bytes | None,
     headers: Headers,
     partition: int | None,
+    partitioner: str | None,
     acks: str,
     compression: str,
-    as_json: bool,
-    is_raw: bool,
+    delimiter: str | None,
+    header_line: int | None,
+    columns: tuple[str, ...],
     connection: Connection,
+    **format_options: Any,  # noqa: ANN401 -- the fields of InputFormat, typed there
 ) -> int:
-    """Send each line of standard input to TOPIC as one record.
-
-    Lines may hold any bytes. Text that begins with a byte order mark is sent as UTF-8 without it,
-    and if the first line ends as on Windows, what ends lines there is left out; --raw changes
-    neither.
-
-    A file is looked through before any of it is sent. A topic that does not exist is created if the
-    broker allows it (auto.create.topics.enable). The end of the input or Ctrl-C ends the work, when
-    everything read so far has been acknowledged.
-    """
-    if as_json and key_separator is not None:
-        raise click.UsageError("--json and --key-separator exclude each other")
-    if as_json and is_raw:
-        raise click.UsageError("--json and --raw exclude each other: JSON is text")
-    from ottla.cli.records.produce_run import Sending, run_sending  # noqa: PLC0415 -- see above
+    """Send records."""
+    csv = CsvOptions(delimiter=delimiter, header_line=header_line, columns=columns)
+    if csv != CsvOptions():
+        if format_options["is_csv"] is False:
+            raise click.UsageError("--no-csv excludes --delimiter, --header-line and --columns")
+        format_options["is_csv"] = True
+    input_format = InputFormat(csv=csv, **format_options)
+    names = files or (STANDARD_INPUT,)
+    _check(input_format, names)
+    from ottla.cli.records.produce_run import Sending, run_sending  # noqa: PLC0415 -- imports gRPC
 
     sending = Sending(
         topic=topic,
+        names=names,
+        input_format=input_format,
         partition=partition,
+        partitioner=partitioner,
         headers=headers,
         acks=acks,
         compression=compression,
-        parse=decode_record if as_json else key_parser(key_separator),
-        reports_json=as_json,
-        is_raw=is_raw,
     )
     return run_sending(sending, connection)
+
+
+def _check(options: InputFormat, names: Sequence[str]) -> None:
+    given = {
+        "--json": options.is_json,
+        "--raw": options.is_raw,
+        "--csv": options.is_csv,
+        "--encoding": options.encoding,
+        "--key-separator": options.key_separator,
+        "--key-field": options.key_field,
+        "--empty-as-tombstone": options.empty_is_tombstone,
+    }
+    for first, second in _CONFLICTS:
+        if given[first] and given[second]:
+            raise click.UsageError(f"{first} and {second} cannot be combined")
+    if names.count(STANDARD_INPUT) > 1:
+        raise click.UsageError("standard input (-) can be read only once")
+    if options.key_field == "":
+        raise click.UsageError("--key-field needs the name of a field")
+    for is_csv in {options.reads_csv(name) for name in names}:
+        if is_csv and options.deletes and not options.key_field:
+            raise click.UsageError("--delete-keys with CSV needs --key-field")
+        if options.empty_is_tombstone and not (
+            options.key_field if is_csv else options.key_separator
+        ):
+            raise click.UsageError(
+                "--empty-as-tombstone needs --key-separator, or CSV with --key-field"
+            )

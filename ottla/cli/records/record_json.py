@@ -1,18 +1,17 @@
-"""A record as one JSON object on one line, the same for ``produce --json`` and ``consume --json``.
+"""The JSON format of ``produce --json`` and ``consume --json``: one record per line.
 
 ::
 
     {"topic": "web", "partition": 0, "offset": 7, "timestamp_ms": 1767225600000,
      "key": "alice", "value": "login", "headers": [{"key": "source", "value": "tour"}]}
 
-Bytes that are not UTF-8 stand under ``key_base64`` and ``value_base64`` instead, so that nothing is
-lost on the way from one topic to another. ``null`` is null, which is not the empty string.
+Bytes that are not UTF-8 are written as ``key_base64`` and ``value_base64``, so copying a topic
+loses nothing. ``null`` is distinct from the empty string.
 
-In the other direction ``value`` or ``value_base64`` must be there, everything else may be missing.
-``topic`` and ``offset`` are accepted and ignored: ``consume --json`` writes them.
+On input only ``value`` or ``value_base64`` is required. ``topic`` and ``offset`` are ignored.
 
-Many people have JSON of their own, which is no record but the value of one. Whatever is wrong with
-a line, the sentence says how to send it as it is.
+Users often pass ``--json`` for lines that are JSON values rather than records, so the errors
+explain how to send those unchanged.
 """
 
 from __future__ import annotations
@@ -35,7 +34,7 @@ _FIELDS: Final = frozenset({
     "headers",
 })  # fmt: skip
 _HEADER_FIELDS: Final = frozenset({"key", "value", "value_base64"})
-_AS_IT_IS: Final = "leave out --json to send each line as it is"
+_AS_IT_IS: Final = "omit --json to send each line as a value"
 
 
 class InputRecord(NamedTuple):
@@ -81,14 +80,14 @@ def encode_fields(key: bytes | None, value: bytes | None, headers: Headers) -> d
 def decode_record(line: bytes) -> InputRecord | None:
     """Return the record to send, nothing for a blank line.
 
-    Raises :exc:`ValueError` with a sentence if ``line`` is no record.
+    Raises :exc:`ValueError` if ``line`` is not a record.
     """
     if not line.strip():
         return None
     document = _document(line)
     _check_fields(document, _FIELDS)
     if "value" not in document and "value_base64" not in document:
-        raise ValueError(f'has no "value"; give one, or null, or {_AS_IT_IS}')
+        raise ValueError(f'has no "value"; add one (null for a tombstone), or {_AS_IT_IS}')
     headers = document.get("headers", [])
     if not isinstance(headers, list) or not all(isinstance(item, dict) for item in headers):
         raise ValueError('has "headers" that are not a list of {"key": ..., "value": ...}')
@@ -109,13 +108,11 @@ def _document(line: bytes) -> dict[str, object]:
         text = line.removeprefix(codecs.BOM_UTF8).decode()
     except UnicodeDecodeError as error:
         raise ValueError(
-            f"is not UTF-8 at its byte {error.start + 1}, as JSON is; convert it first, e.g. with "
-            "iconv -f WINDOWS-1252 -t UTF-8"
+            f"is not valid UTF-8 at byte {error.start + 1}; specify its encoding, such as "
+            "--encoding cp1252"
         ) from None
     if "\0" in text:
-        raise ValueError(
-            "has zero bytes, as UTF-16 has; convert it first, with iconv -f UTF-16LE -t UTF-8"
-        )
+        raise ValueError("contains zero bytes; if it is UTF-16, specify --encoding utf-16-le")
     try:
         document = json.loads(text)
     except (ValueError, RecursionError):
@@ -145,7 +142,7 @@ def _check_fields(document: Mapping[str, object], known: frozenset[str]) -> None
     unknown = sorted(document.keys() - known)
     if unknown:
         raise ValueError(
-            f'has a field "{unknown[0]}", and a record has only '
+            f'has the unknown field "{unknown[0]}"; the fields are '
             f"{', '.join(sorted(known))}; {_AS_IT_IS}"
         )
 
@@ -153,7 +150,7 @@ def _check_fields(document: Mapping[str, object], known: frozenset[str]) -> None
 def _take(document: Mapping[str, object], name: str) -> bytes | None:
     encoded_name = f"{name}_base64"
     if name in document and encoded_name in document:
-        raise ValueError(f'has both "{name}" and "{encoded_name}"; give one')
+        raise ValueError(f'has both "{name}" and "{encoded_name}"; remove one')
     if encoded_name in document:
         encoded = document[encoded_name]
         try:
@@ -170,7 +167,7 @@ def _take(document: Mapping[str, object], name: str) -> bytes | None:
     try:
         return content.encode()
     except UnicodeEncodeError:
-        raise ValueError(f'has a "{name}" with half a surrogate pair') from None
+        raise ValueError(f'has a "{name}" with an unpaired surrogate') from None
 
 
 def _take_header(document: Mapping[str, object]) -> tuple[str, bytes | None]:

@@ -1,0 +1,208 @@
+"""``ottla produce`` reads files as people save them, and stops where one is ambiguous."""
+
+import json
+
+import pytest
+from click.testing import CliRunner
+
+from ottla.cli.failure import CommandError
+from ottla.cli.records.csv_layout import CsvOptions
+from ottla.cli.records.inputs import Input, InputFormat
+from ottla.cli.records.key_placement import partitioner_of
+from ottla.cli.records.line_records import BadLineError
+from ottla.cli.records.produce import produce
+from ottla.client.partitioners import crc32_partitioner, partition_for_key
+
+TABLE = 'id,name,note\n007,Jürgen,"a, b"\n2,Zoë,"two\nlines"\n'
+ROWS = [
+    {"id": "007", "name": "Jürgen", "note": "a, b"},
+    {"id": "2", "name": "Zoë", "note": "two\nlines"},
+]
+SEMICOLONS = 'id;name;note\n007;Jürgen;a, b\n2;Zoë;"two\nlines"\n'
+
+
+@pytest.fixture
+def read(tmp_path):
+    async def read(content, name="table.csv", **options):
+        path = tmp_path / name
+        path.write_bytes(content.encode() if isinstance(content, str) else content)
+        source = Input(str(path), InputFormat(**options))
+        parser = source.parser()
+        records = [each async for lines in source.lines(parser) for each in parser.records(lines)]
+        return [(each.key, each.value) for each in records + parser.end()]
+
+    return read
+
+
+def rows(records):
+    return [json.loads(value) for _, value in records]
+
+
+SPELLINGS = {
+    "plain": TABLE,
+    "semicolons": SEMICOLONS,
+    "tabs": SEMICOLONS.replace(";", "\t"),
+    "bars": SEMICOLONS.replace(";", "|"),
+    "crlf": TABLE.replace("\n", "\r\n"),
+    "cr": TABLE.replace("\n", "\r"),
+    "title": "Customers, 2026\n\n" + SEMICOLONS,
+    "padded title": "Customers;;\nExported:;2026-01-31;\n;;\n" + SEMICOLONS,
+    "comment": "# one, two\n" + TABLE,
+    "declared delimiter": "sep=:\n" + SEMICOLONS.replace(";", ":"),
+    "utf-8 with mark": TABLE.encode("utf-8-sig"),
+    "utf-16": TABLE.encode("utf-16"),
+    "utf-16 without mark": TABLE.encode("utf-16-be"),
+    "windows-1252": TABLE.encode("cp1252"),
+    "blank rows": TABLE + ",,\n\n\x1a",
+    "trailing delimiters": 'id,name,note,\n007,Jürgen,"a, b",\n2,Zoë,"two\nlines",',
+    "spaces": 'id, name, note\n007, Jürgen, "a, b"\n2, Zoë, "two\nlines"\n',
+    "concatenated": TABLE.replace("\n2,", "\n\ufeffid,name,note\n2,"),
+}
+
+
+@pytest.mark.parametrize("content", SPELLINGS.values(), ids=SPELLINGS)
+async def test_every_spelling_of_a_table_gives_the_same_records(read, content):
+    assert rows(await read(content)) == ROWS
+
+
+async def test_decimal_commas_are_not_delimiters(read):
+    assert rows(await read("a;b\n1,5;2\n2,5;3\n"))[0] == {"a": "1,5", "b": "2"}
+
+
+async def test_spaces_are_data_unless_the_header_is_padded(read):
+    assert await read("a,b\nk , y \n", key_field="a") == [(b"k", b'{"a": "k ", "b": " y "}')]
+
+
+def test_last_row_that_looks_like_a_total_is_pointed_out():
+    parser = InputFormat().parser("a.csv")
+    parser.records([b"item,price", b"tea,3", b"Total,3"])
+    parser.end()
+
+    assert "line 3 looks like a total" in parser.description
+
+
+async def test_unnamed_index_column_is_kept(read):
+    assert rows(await read(",a,b\n0,x,y\n1,x,z\n"))[0] == {"column 1": "0", "a": "x", "b": "y"}
+
+
+def test_row_whose_lines_arrive_separately_is_one_record():
+    parser = InputFormat(csv=CsvOptions(delimiter=",", header_line=1)).parser("a.csv")
+
+    counts = [len(parser.records([line])) for line in TABLE.encode().splitlines()]
+
+    assert counts == [0, 1, 0, 1]
+
+
+@pytest.mark.parametrize(
+    ("content", "line", "remedy", "options"),
+    [
+        ("a,b;c\nd,e;f\n", 1, "--delimiter", {"csv": CsvOptions(delimiter=";")}),
+        ("1,x\n2,y\n", 1, "--columns", {"csv": CsvOptions(columns=("id", "name"))}),
+        ("land,2025\nx,1\n", 1, "--header-line", {"csv": CsvOptions(header_line=1)}),
+        ("a,,c\nx,y,z\nu,v,w\n", 1, "--header-line", {"csv": CsvOptions(header_line=1)}),
+        ("a,a\nx,y\n", 1, "--columns", {"csv": CsvOptions(header_line=1, columns=("a", "b"))}),
+        ("a,b\nx,Москва\n".encode("cp1251"), 2, "--encoding", {"encoding": "cp1251"}),
+        ("a,b\nx,ü\n".encode() + b"y,\xfc\n", 3, "--encoding", {"encoding": "latin-1"}),
+    ],
+)
+async def test_ambiguous_table_is_rejected_with_the_option_that_decides(
+    read, content, line, remedy, options
+):
+    with pytest.raises(BadLineError, match=remedy) as rejected:
+        await read(content)
+
+    assert rejected.value.line == line
+    assert await read(content, **options)
+
+
+@pytest.mark.parametrize(
+    ("last", "problem"),
+    [
+        ("Total\n", "has 1 field instead of 3"),
+        ("3,a,b,c\n", "has 4 fields instead of 3"),
+        ('3,a,"open\n4,b,c\n', "quoted field"),
+        (",a,b\n", "has no key"),
+    ],
+)
+async def test_broken_row_is_named_by_its_line(read, last, problem):
+    with pytest.raises(BadLineError, match=problem) as rejected:
+        await read(TABLE + last, key_field="id")
+
+    assert rejected.value.line == 5
+
+
+async def test_key_comes_from_a_column(read):
+    assert [key for key, _ in await read(TABLE, key_field="ID")] == [b"007", b"2"]
+
+
+async def test_unknown_column_is_rejected_with_the_known_ones(read):
+    with pytest.raises(BadLineError, match="one of id, name, note"):
+        await read(TABLE, key_field="nme")
+
+
+async def test_key_comes_from_a_field_of_a_json_line(read):
+    line = b'{"user": {"id": 1.50}}'
+
+    assert await read(line + b"\n\n", "a.jsonl", key_field="user.id") == [(b"1.50", line)]
+
+
+@pytest.mark.parametrize("line", ["text", "{}", '{"id": null}', '{"id": {}}', '{"id": ""}'])
+async def test_json_line_without_a_usable_key_is_rejected(read, line):
+    with pytest.raises(BadLineError, match="--key-field"):
+        await read(line, "a.jsonl", key_field="id")
+
+
+@pytest.mark.parametrize(
+    ("content", "name", "options"),
+    [
+        ("k:\n", "a.txt", {"key_separator": b":", "empty_is_tombstone": True}),
+        ("id,v\nk,\n", "a.csv", {"key_field": "id", "empty_is_tombstone": True}),
+        ("k\n\n", "a.txt", {"deletes": True}),
+        ("id,v\nk,x\n", "a.csv", {"key_field": "id", "deletes": True}),
+        ('{"id": "k"}', "a.jsonl", {"key_field": "id", "deletes": True}),
+        ('{"key": "k", "value": "v"}', "a.jsonl", {"is_json": True, "deletes": True}),
+    ],
+)
+async def test_tombstone_has_a_key_and_no_value(read, content, name, options):
+    assert await read(content, name, **options) == [(b"k", None)]
+
+
+async def test_value_that_is_not_empty_is_no_tombstone(read):
+    assert await read("k:v", key_separator=b":", empty_is_tombstone=True) == [(b"k", b"v")]
+
+
+async def test_spreadsheet_is_not_sent_as_lines(read):
+    with pytest.raises(CommandError, match="save it as CSV"):
+        await read(b"PK\x03\x04", "a.xlsx")
+
+
+@pytest.mark.parametrize("name", ["missing.csv", "."])
+def test_file_that_cannot_be_read_is_named(tmp_path, name):
+    with pytest.raises(CommandError, match=f"cannot read {tmp_path / name}"):
+        Input(str(tmp_path / name), InputFormat())
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        "--csv --json",
+        "--no-csv --delimiter ;",
+        "--delimiter ab",
+        "--columns a,a",
+        "--encoding base64",
+        "--empty-as-tombstone",
+        "a.csv --delete-keys",
+        "- -",
+    ],
+)
+def test_options_that_make_no_sense_are_rejected(options):
+    assert CliRunner().invoke(produce, ["web", *options.split()]).exit_code == 2
+
+
+def test_partitioner_is_recognised_by_where_keys_are():
+    keys = [b"key %d" % number for number in range(9)]
+    murmur2 = {key: partition_for_key(key, 6) for key in keys}
+    crc32 = {key: crc32_partitioner(key, range(6), ()) for key in keys}
+    samples = ({}, murmur2, crc32, dict.fromkeys(keys, 0))
+
+    assert [partitioner_of(each, 6) for each in samples] == ["murmur2", "murmur2", "crc32", None]
