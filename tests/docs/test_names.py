@@ -58,13 +58,21 @@ def test_every_file_of_tests_that_a_page_names_exists() -> None:
 def test_the_guide_to_the_grpc_api_names_every_method() -> None:
     contract = ROOT / "proto" / "ottla" / "v1"
     page = (DOCS / "grpc-api.md").read_text()
-    for name in ("log", "topics", "configs", "cluster", "groups"):
-        methods = re.findall(
-            r"^  rpc (\w+)", (contract / f"{name}.proto").read_text(), re.MULTILINE
-        )
+    between_brokers = {"controller", "lags", "quorum", "replication", "transaction_markers"}
+    methods = {
+        (path.name, method)
+        for path in contract.glob("*.proto")
+        if path.stem not in between_brokers
+        for method in re.findall(r"^  rpc (\w+)", path.read_text(), re.MULTILINE)
+    }
+    listed = {
+        (file, method)
+        for file, cell in re.findall(r"/(\w+\.proto)\) \| (.*)", page)
+        for method in re.findall(r"`(\w+)`", cell)
+    }
 
-        assert methods
-        assert [method for method in methods if f"`{method}`" not in page] == []
+    assert methods
+    assert listed == methods
 
 
 def test_every_file_and_folder_of_the_project_that_a_page_names_exists() -> None:

@@ -1,4 +1,4 @@
-"""The page on closing a cluster is followed, step by step, while applications write and read.
+"""The steps for securing a cluster are followed while applications write and read.
 
 What it has each broker set, and the commands that it shows, are taken from the page; hosts and
 ports are those of this machine. Nothing is refused, and nothing lost.
@@ -234,7 +234,7 @@ def test_cluster_is_closed_while_applications_go_on(tmp_path: Path) -> None:
         with ottla.client.blocking.Admin(cluster.bootstrap) as admin:
             admin.create_topics([ottla.client.NewTopic("orders", partitions=3)])
         with shop.writing(closing.kafka("9092")), billing.reading(closing.kafka("9092")):
-            for command in commands_under("Make certificates"):
+            for command in commands_under("Create certificates"):
                 closing.run(command)
             create_secret_file(closing.certificates / "secret")
             closing.restart_one_after_another(secret, lambda: closing.is_in_sync("7092"))
