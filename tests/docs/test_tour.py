@@ -11,6 +11,7 @@ import re
 import signal
 import socket
 import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -49,8 +50,8 @@ EXPECTED = {
 README_COMMANDS = 4
 """``make test`` types these; ``make slow`` types the whole tour."""
 
-INSTALL = "pip install ."
-"""Is not typed here: it would ask the registry."""
+INSTALL = ("python3 -m venv ~/ottla-env && . ~/ottla-env/bin/activate", "pip install .")
+"""These are not typed here, because they would download packages."""
 
 WITHOUT_END = ("ottla up", "--follow", "--watch", "--group readers")
 """What ends with Ctrl-C only."""
@@ -65,7 +66,7 @@ def commands() -> list[str]:
         for block in re.findall(r"```sh\n(.*?)```", page.read_text(), re.DOTALL)
     ]
     shown = [line.partition("  #")[0].rstrip() for block in blocks for line in block.splitlines()]
-    return [command for command in dict.fromkeys(shown) if command != INSTALL]
+    return [command for command in dict.fromkeys(shown) if command not in INSTALL]
 
 
 def free_row() -> int:
@@ -151,6 +152,23 @@ def newcomer(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Newcomer]:
 
 def test_the_tour_has_the_commands_that_are_tried() -> None:
     assert commands() == list(EXPECTED)
+
+
+def test_program_of_the_readme_prints_the_record_that_it_sent(newcomer: Newcomer) -> None:
+    (program,) = re.findall(r"```python\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)
+    newcomer.type_up_to("ottla up")
+    program = program.replace("127.0.0.1:7092", newcomer.environment["OTTLA_BOOTSTRAP"])
+
+    done = subprocess.run(
+        [sys.executable, "-c", program],
+        check=False,
+        capture_output=True,
+        text=True,
+        env=newcomer.environment,
+        timeout=60,
+    )
+
+    assert (done.returncode, done.stdout, done.stderr) == (0, "b'3 apples'\n", "")
 
 
 @pytest.mark.parametrize(
