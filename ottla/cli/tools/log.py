@@ -1,4 +1,4 @@
-"""``ottla log``: what its subcommands take; the work is in ``log_work`` and ``log_verify``."""
+"""``ottla log``: arguments of its subcommands, which ``log_dump`` and ``log_verify`` implement."""
 
 from __future__ import annotations
 
