@@ -8,7 +8,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A broker does not answer Prometheus."
+          summary: "A broker does not respond to Prometheus."
           description: "Read its log, and start it; if it runs, check `http.listen`."
       - alert: OttlaBrokerNotReady
         expr: '1 - ottla_broker_is_ready{job=~"ottla.*"} > 0'
@@ -16,8 +16,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A broker runs, and clients should not be sent to it."
-          description: "Its `/readyz` says why."
+          summary: "A broker is running but not ready for clients."
+          description: "Its `/readyz` gives the reason."
       - alert: OttlaNoController
         expr: '1 - max by (job) (ottla_broker_is_controller{job=~"ottla.*"}) > 0'
         for: 1m
@@ -40,7 +40,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Partitions refuse writes with `acks=all`: too few replicas are in sync."
+          summary: "Partitions reject writes with `acks=all`: too few replicas are in sync."
           description: "Start the missing brokers; `ottla cluster status` names them."
       - alert: OttlaPartitionsUnderReplicated
         expr: 'sum by (job) (ottla_partitions_under_replicated{job=~"ottla.*"}) > 0'
@@ -48,7 +48,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Replicas are missing, or do not catch up."
+          summary: "Partitions are under-replicated: replicas are down or not catching up."
           description: "Check brokers, disks and throttles (docs/operations.md#limiting-replication)."
       - alert: OttlaReplicasOffline
         expr: 'ottla_offline_partitions{job=~"ottla.*"} > 0'
@@ -72,7 +72,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A write or a sync failed; the broker writes nothing more."
+          summary: "A disk write or sync failed; the broker rejects all writes."
           description: "Replace the disk (docs/operations.md#replacing-a-disk), or restart the broker."
       - alert: OttlaDiskStalled
         expr: 'ottla_directory_is_stalled{job=~"ottla.*"} > 0'
@@ -80,7 +80,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A disk operation does not return; the broker takes no records."
+          summary: "A disk operation hangs; the broker rejects records."
           description: "Check the disk and its connection (docs/operations.md#a-stalled-disk)."
       - alert: OttlaDiskFull
         expr: 'ottla_directory_is_full{job=~"ottla.*"} > 0'
@@ -88,15 +88,15 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A disk has no room for records."
-          description: "Make room (docs/operations.md#a-full-disk)."
+          summary: "A disk is full; the broker rejects records."
+          description: "Free some space (docs/operations.md#a-full-disk)."
       - alert: OttlaCompactionFailing
         expr: 'ottla_compaction_failed_logs{job=~"ottla.*"} > 0'
         for: 30m
         labels:
           severity: warning
         annotations:
-          summary: "A log cannot be compacted, and grows."
+          summary: "A log cannot be compacted, and keeps growing."
           description: "Read the event `compaction.failed` in the broker's log."
       - alert: OttlaTransactionHanging
         expr: 'sum by (job) (ottla_transactions_overdue{job=~"ottla.*"}) > 0'
@@ -104,8 +104,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A transaction outlives its time-out; readers of committed records wait."
-          description: "`ottla doctor` names its partitions; it ends when all take writes again."
+          summary: "A transaction is open beyond its timeout and blocks `read_committed` consumers."
+          description: "`ottla doctor` names its partitions; it completes when all of them are writable again."
       - alert: OttlaWritesSlow
         expr: 'histogram_quantile(0.99, sum by (job, instance, le) (rate(ottla_request_seconds_bucket{job=~"ottla.*", method=~"Produce|ProduceStream.Request|kafka.Produce"}[5m]))) > 1'
         for: 10m
@@ -113,14 +113,14 @@ groups:
           severity: warning
         annotations:
           summary: "More than 1 % of the writes to a broker take over a second."
-          description: "Compare disk syncs and processors of all brokers: a write waits for the slowest."
+          description: "Compare disk sync times and CPU use of all brokers: a write waits for the slowest replica."
       - alert: OttlaGroupBehind
         expr: 'max by (job, group, topic) (ottla_group_lag_seconds{job=~"ottla.*"}) > 600'
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "A group has not committed records that are over ten minutes old."
+          summary: "A group lags by more than ten minutes."
           description: "See `ottla group lag GROUP`; restart or add members, or delete an unused group."
       - alert: OttlaGroupRebalancing
         expr: 'max by (job, group) (ottla_group_state{job=~"ottla.*", state=~"PreparingRebalance|CompletingRebalance|Assigning|Reconciling"}) > 0'
@@ -128,7 +128,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A group does not come out of rebalancing."
+          summary: "A group is stuck rebalancing."
           description: "Find the member that hangs or keeps restarting: `ottla group describe GROUP`."
       - alert: OttlaDiskAlmostFull
         expr: 'ottla_directory_usable_bytes{job=~"ottla.*"} / ottla_directory_total_bytes{job=~"ottla.*"} < 0.1'
@@ -137,14 +137,14 @@ groups:
           severity: warning
         annotations:
           summary: "Less than 10 % of a disk is free."
-          description: "Enlarge it, or keep less (docs/operations.md#a-full-disk)."
+          description: "Enlarge it, or reduce retention (docs/operations.md#a-full-disk)."
       - alert: OttlaDiskFillingUp
         expr: 'clamp_min(predict_linear(ottla_directory_usable_bytes{job=~"ottla.*"}[6h], 86400), 0) < 1'
         for: 1h
         labels:
           severity: warning
         annotations:
-          summary: "At the rate of the last six hours, a disk is full within a day."
+          summary: "At the rate of the last six hours, a disk will be full within a day."
           description: "Enlarge it, or shorten the retention of the topic that grows."
       - alert: OttlaConnectionsRefused
         expr: 'sum by (job, instance) (rate(ottla_kafka_refused_connections_total{job=~"ottla.*"}[5m])) > 0'
@@ -152,7 +152,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A broker refuses Kafka clients: it has too many connections."
+          summary: "A broker rejects Kafka clients: it has too many connections."
           description: "Close unused ones, or raise `max.connections`, `max.connections.per.ip` or the limit of open files (docs/operations.md#open-files)."
       - alert: OttlaCertificateEnding
         expr: '(ottla_certificate_end_timestamp_seconds{job=~"ottla.*"} - time()) / 86400 < 30'
@@ -160,7 +160,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A certificate ends within thirty days; then no client can connect."
+          summary: "A certificate expires within thirty days; after that no client can connect."
           description: "Renew it (docs/networking.md#when-certificates-end)."
       - alert: OttlaBrokersNotAuthenticated
         expr: 'ottla_accepts_unauthenticated_brokers{job=~"ottla.*"} > 0'

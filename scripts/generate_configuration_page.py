@@ -5,6 +5,7 @@ They are made of ``ottla/config/settings.py`` and ``ottla/config/topic_settings.
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Iterator
 
@@ -13,13 +14,13 @@ from page_tables import DOCS, run, table
 from ottla.config.broker_setting import BrokerSetting, Section
 from ottla.config.settings import SETTINGS, UNIT_ROWS
 from ottla.config.sources import environment_variable
-from ottla.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS, SettingType, TopicSetting
+from ottla.config.topic_settings import INERT_SETTINGS, INT32_MAX, INT64_MAX, TOPIC_SETTINGS
 
 ABOUT_SECTION = {
-    Section.TOPIC_DEFAULTS: "What a topic gets that does not set the topic setting itself; "
-    "[the settings of topics](#settings-of-topics) say what each does.",
-    Section.INERT: "Taken, so that a configuration and tools for Kafka work as they are, and shown "
-    "with the value that was set. They change nothing, for the reason given.",
+    Section.TOPIC_DEFAULTS: "Defaults for topics that do not override them; [the settings of "
+    "topics](#settings-of-topics) describe each one.",
+    Section.INERT: "Accepted so that Kafka configurations and tools work unchanged, and shown with "
+    "the value that was set. They have no effect, for the reason given.",
 }
 
 
@@ -28,7 +29,7 @@ def _generated() -> Iterator[str]:
     yield "## Settings of brokers"
     yield ""
     yield (
-        "Read when a broker starts, but for those that can be changed while brokers run "
+        "Settings are read at startup, except those that can be changed while brokers run "
         "([how](operations.md#settings-while-brokers-run)): the "
         f"[defaults of topic settings](#defaults-of-topic-settings){_dynamic_of_its_own()}."
     )
@@ -42,20 +43,26 @@ def _generated() -> Iterator[str]:
             yield ""
         if section is Section.TOPIC_DEFAULTS:
             yield from table(
-                ("setting", "environment", "of the topic setting"),
+                ("setting", "environment", "topic setting"),
                 ((_code(r.key), _code(environment_variable(r.key)), _topic_key(r)) for r in rows),
             )
             yield ""
-            yield "In coarser units, as in Kafka; of several, the finest counts:"
+            yield (
+                "As in Kafka, some also exist in coarser units. If several are set, the finest "
+                "unit applies:"
+            )
             yield ""
             yield from table(
                 ("setting", "the same as", "takes"),
-                ((_code(u.key), _code(u.means), u.kind.takes) for u in UNIT_ROWS.values()),
+                ((_code(u.key), _code(u.means), _takes(u.kind.takes)) for u in UNIT_ROWS.values()),
             )
         else:
             yield from table(
                 ("setting", "default", "takes", "what it does"),
-                ((_code(r.key), _code(r.default), r.kind.takes, r.documentation) for r in rows),
+                (
+                    (_code(r.key), _code(r.default), _takes(r.kind.takes), r.documentation)
+                    for r in rows
+                ),
             )
     yield ""
     yield "## Settings of topics"
@@ -63,7 +70,7 @@ def _generated() -> Iterator[str]:
     yield from table(
         ("setting", "type", "default", "takes", "what it does"),
         (
-            (_code(r.key), r.type.value, _code(r.default), _takes(r), r.documentation)
+            (_code(r.key), r.type.value, _code(r.default), _takes(r.takes), r.documentation)
             for r in TOPIC_SETTINGS.values()
         ),
     )
@@ -71,15 +78,15 @@ def _generated() -> Iterator[str]:
     yield "### Without effect"
     yield ""
     yield (
-        "Tools for Kafka expect these settings of topics. Their values are stored and shown, and "
-        "change nothing. So are `message.format.version`, `message.downconversion.enable`, "
+        "Kafka tools expect these topic settings. Their values are stored and shown, but have no "
+        "effect. The same applies to `message.format.version`, `message.downconversion.enable`, "
         "`remote.copy.lag.*`, `confluent.*` and `redpanda.*`, which are listed only if set."
     )
     yield ""
     yield from table(
-        ("setting", "type", "default", "takes", "what it is in Kafka"),
+        ("setting", "type", "default", "takes", "meaning in Kafka"),
         (
-            (_code(r.key), r.type.value, _code(r.default), _takes(r), r.documentation)
+            (_code(r.key), r.type.value, _code(r.default), _takes(r.takes), r.documentation)
             for r in INERT_SETTINGS.values()
         ),
     )
@@ -99,9 +106,21 @@ def _topic_key(row: BrokerSetting) -> str:
     return _code(next(each.key for each in TOPIC_SETTINGS.values() if each.synonym == row.key))
 
 
-def _takes(row: TopicSetting) -> str:
-    is_number = row.type in {SettingType.INT, SettingType.LONG}
-    return row.takes.removeprefix("a whole number ") if is_number else row.takes
+def _takes(takes: str) -> str:
+    """Shorten a range of whole numbers, and omit a maximum that is only that of its type."""
+    found = re.fullmatch(r"a whole number from (-?\d+) to (\d+)(?:, in ([\w ]+?))?( \(.*)?", takes)
+    if found is None:
+        return takes
+    minimum, maximum, unit, note = found.groups("")
+    # In minutes or hours, the maximum is INT64_MAX milliseconds.
+    if int(maximum) not in {
+        INT32_MAX,
+        INT64_MAX,
+        *(INT64_MAX // u.kind.unit_ms for u in UNIT_ROWS.values()),
+    }:
+        return f"{minimum} to {maximum} {unit}".strip() + note
+    at_least = "" if minimum == "0" else f", at least {minimum}"
+    return f"{unit or 'a whole number'}{at_least}{note}"
 
 
 if __name__ == "__main__":

@@ -73,8 +73,8 @@ class BrokerAuthentication:
         if self._config.lacks_broker_credentials and not self._is_sole_voter:
             raise InvalidConfigError(
                 "brokers must authenticate to each other, because clients are restricted or "
-                f"{REQUIRED} is set, but the listener between brokers asks for no certificate and "
-                "there is no secret; write one to a file (openssl rand -hex 32), and set "
+                f"{REQUIRED} is set, but the inter-broker listener requires no certificate and no "
+                "secret is configured; write a secret to a file (openssl rand -hex 32), and set "
                 f"{SECRET_LOCATION} to a copy of that file on every broker"
             )
         await self._mark()

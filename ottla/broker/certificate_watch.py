@@ -99,7 +99,7 @@ class CertificateWatch:
         now_ms = self._clock.wall_ms()
         return [each.sentence(now_ms) for each in found if each.has_ended(now_ms)] + [
             f"The certificate in {own.file} is not valid before {day(own.begins_ms)}; check the "
-            "clocks of this machine and of the authority."
+            "clocks of this machine and of the certificate authority."
             for own in found[:1]
             if now_ms < own.begins_ms
         ]

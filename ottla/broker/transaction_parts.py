@@ -83,7 +83,7 @@ def wire_transactions(
     def address_by_id(wanted: BrokerId) -> Address:
         broker = metadata.image.brokers.get(wanted)
         if broker is None:
-            raise BrokerNotAvailableError(f"broker {wanted} is not known here")
+            raise BrokerNotAvailableError(f"broker {wanted} is not in this broker's metadata")
         return address_of(broker)
 
     coordinators = BrokerTransactionCoordinators(

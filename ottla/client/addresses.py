@@ -37,7 +37,7 @@ def parse_addresses(bootstrap_servers: str | Iterable[str]) -> tuple[Address, ..
     addresses = tuple(_parse_address(part.strip()) for part in parts if part.strip())
     if not addresses:
         raise InvalidConfigError(
-            "bootstrap_servers is empty; name at least one broker, e.g. '127.0.0.1:7092'"
+            "bootstrap_servers is empty; specify at least one broker, e.g. '127.0.0.1:7092'"
         )
     return addresses
 

@@ -96,7 +96,7 @@ class TokenAuthorization:
                 token = await asyncio.to_thread(self._supply)
         except TimeoutError:
             raise AuthenticationError(
-                f"no token came within {SUPPLY_TIME_MAX_S} s from what gives this client tokens"
+                f"the token provider returned no token within {SUPPLY_TIME_MAX_S} s"
             ) from None
         token = token.strip()
         if not (token.isascii() and token.isprintable()):
@@ -114,7 +114,9 @@ class TokenAuthorization:
             (renewed,) = await asyncio.gather(self._renew(), return_exceptions=True)
             if isinstance(renewed, BaseException):
                 # Its name and no more: the message of an HTTP library may have a secret.
-                _log.warning("no new token, the old one is used: %s", type(renewed).__name__)
+                _log.warning(
+                    "cannot refresh the token, still using the old one: %s", type(renewed).__name__
+                )
                 until_next_s = backoff.next_delay_ms() / 1000
             else:
                 until_next_s = renewed

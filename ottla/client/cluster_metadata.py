@@ -89,8 +89,8 @@ class ClusterMetadata:
             return topic.error
         if topic is not None and topic_partition.partition >= len(topic.partitions):
             return UnknownTopicOrPartitionError(
-                f"topic {topic_partition.topic!r} has no partition {topic_partition.partition}: "
-                f"it has {len(topic.partitions)}, from 0 on"
+                f"topic {topic_partition.topic!r} has no partition {topic_partition.partition}: it "
+                f"has {len(topic.partitions)}, numbered from 0"
             )
         reason = ""
         if topic is not None and topic_partition.partition < len(topic.offline_reasons):

@@ -91,9 +91,9 @@ def _in_child() -> None:
     LoopThread.forget()
     if _connected:
         _state.refusal = ClientClosedError(
-            "this process was forked while a client of Ottla was connected, and gRPC does not "
-            "survive that; stop the client before the fork, or make clients in the new process "
-            "and not before it (gunicorn: post_fork, Celery: worker_process_init)"
+            "this process was forked while an Ottla client was connected, and gRPC does not "
+            "survive that; stop the client before the fork, or create clients only in the child "
+            "process (gunicorn: post_fork, Celery: worker_process_init)"
         )
     for client in list(started):
         client._after_fork(_state.refusal)  # noqa: SLF001

@@ -23,7 +23,7 @@ UNSTABLE_BACKOFF_MS: Final = 100
 
 
 _NO_OFFSETS: Final = (
-    "offsets are {}; give a dictionary from TopicPartition(topic, partition) to the offset of the "
+    "offsets are {}; pass a dictionary from TopicPartition(topic, partition) to the offset of the "
     "next record to read"
 )
 

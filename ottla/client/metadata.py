@@ -364,18 +364,18 @@ class MetadataCache:
     def _no_brokers(self, error: OttlaError, timeout_ms: int) -> NoBrokersAvailableError:
         tried = ", ".join(str(address) for address in self._bootstrap)
         return NoBrokersAvailableError(
-            f"no broker answered at {tried} within {timeout_ms / 1000:g} s ({error}); check that "
-            "one is running there ('ottla up' starts one), that bootstrap_servers names its gRPC "
-            f"port, and that both sides use TLS or neither does{self._about_certificates()}"
-            f"{self._about_proxies()}"
+            f"no broker responded at {tried} within {timeout_ms / 1000:g} s ({error}); check that "
+            "one is running there ('ottla up' starts one), that bootstrap_servers has its gRPC "
+            "port, and that both sides use TLS or neither "
+            f"does{self._about_certificates()}{self._about_proxies()}"
         )
 
     def _about_proxies(self) -> str:
         for address in self._bootstrap:
             if variable := self._connections.proxy_to(address):
                 return (
-                    f"; {variable} has {address} reached through a proxy: name the host in "
-                    "NO_PROXY if it can be reached directly"
+                    f"; {variable} routes {address} through a proxy: add the host to NO_PROXY if "
+                    "it can be reached directly"
                 )
         return ""
 
@@ -383,7 +383,7 @@ class MetadataCache:
         """A failed handshake looks like a broker that is away; only the broker knows better."""
         if not self._settings.uses_tls:
             return ""
-        text = "; with TLS, ssl_ca_location must hold the authority of the broker's certificate"
+        text = "; with TLS, ssl_ca_location must contain the CA of the broker's certificate"
         if self._settings.ssl_certificate_location is None:
             text += (
                 ", and the broker may require a client certificate (ssl_certificate_location and "
@@ -399,8 +399,8 @@ class MetadataCache:
         now_ms = int(time.time() * 1000)
         ended = (each for each in found if each.has_ended(now_ms))
         return "".join(
-            f"; the certificate in {each.file} ended on {day(each.ends_ms)}: get a new one (ottla "
-            "certs renew)"
+            f"; the certificate in {each.file} expired on {day(each.ends_ms)}: get a new one "
+            "(ottla certs renew)"
             for each in ended
         )
 

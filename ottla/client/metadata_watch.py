@@ -33,8 +33,8 @@ METADATA_WATCH_ENDED: Final = "metadata_watch_ended"
 FIRST_ANSWER_MS: Final = 1_000
 """A broker that has not even sent the present state by then is not worth waiting for."""
 
-_CHANGED: Final = OttlaError("other topics are to be watched")
-_MOVED: Final = OttlaError("another broker knows more")
+_CHANGED: Final = OttlaError("the set of watched topics has changed")
+_MOVED: Final = OttlaError("another broker has newer metadata")
 
 
 class MetadataWatch:

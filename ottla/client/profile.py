@@ -97,8 +97,8 @@ class Profile:
         values = self.values
         if "kafka_bootstrap_servers" not in values:
             raise InvalidConfigError(
-                "the profile has no kafka_bootstrap_servers: clients of Kafka's protocol use other "
-                "ports than those of ottla; add them, such as '127.0.0.1:9092'"
+                "the profile has no kafka_bootstrap_servers, and Kafka clients cannot use the gRPC "
+                "ports; add the Kafka addresses, such as '127.0.0.1:9092'"
             )
         has_token = "token" in values or "token_location" in values
         has_sasl = has_token or "username" in values
@@ -216,7 +216,9 @@ def _token_in(file: Path) -> str:
     try:
         return file.read_text(encoding="ascii").strip()
     except (OSError, UnicodeDecodeError) as error:
-        reason = error.strerror if isinstance(error, OSError) else "it has more than ASCII"
+        reason = (
+            error.strerror if isinstance(error, OSError) else "it contains non-ASCII characters"
+        )
         raise InvalidConfigError(f"cannot read the token in {file}: {reason}") from None
 
 
@@ -258,10 +260,11 @@ def _read(file: Path) -> dict[str, Any]:
     for name, value in values.items():
         if name not in _KEYS:
             raise InvalidConfigError(
-                f"{name!r} in the profile {file} is no setting; there are {', '.join(_KEYS)}"
+                f"{name!r} in the profile {file} is not a setting; the settings are "
+                f"{', '.join(_KEYS)}"
             )
         if not isinstance(value, str):
-            raise InvalidConfigError(f"{name} in the profile {file} takes text in quotes")
+            raise InvalidConfigError(f"{name} in the profile {file} must be a quoted string")
     if any(name in values for name in _SECRETS):
         _check_private(file, status)
     for name in _FILES:
@@ -285,6 +288,6 @@ def _check_private(file: Path, status: os.stat_result) -> None:
         others |= stat.S_IRWXG
     if status.st_mode & others:
         raise InvalidConfigError(
-            f"the profile {file} has a secret, and other users can read it; make it yours alone: "
+            f"the profile {file} contains a secret, and other users can read it; restrict it with: "
             f"chmod 600 {file}"
         )

@@ -71,8 +71,8 @@ def error_from_status(error: grpc.aio.AioRpcError, address: Address) -> OttlaErr
         return described
     if error.code() is grpc.StatusCode.DEADLINE_EXCEEDED:
         return RequestTimedOutError(
-            f"{address} did not answer in time, and may still do what it was asked; "
-            "it hangs, or waits for a broker that does"
+            f"{address} did not respond in time, and may still carry out the request; it hangs, or "
+            "waits for a broker that hangs"
         )
     if _METADATA_TOO_LARGE in (error.details() or ""):
         return AuthenticationError(

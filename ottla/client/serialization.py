@@ -47,14 +47,14 @@ def checked_headers(headers: object) -> Headers:
     if isinstance(headers, Mapping):
         headers = headers.items()
     if not isinstance(headers, Iterable) or isinstance(headers, str | bytes):
-        raise TypeError(f"headers are {type(headers).__name__}; give pairs of a name and bytes")
+        raise TypeError(f"headers are {type(headers).__name__}; pass pairs of a name and bytes")
     checked = []
     for pair in headers:
         name, content = pair
         if not isinstance(name, str) or not isinstance(content, bytes | None):
             raise TypeError(
-                f"header {name!r} is {type(content).__name__}; a name is str, what it holds is "
-                "bytes or None"
+                f"header {name!r} is {type(content).__name__}; a header's name must be str, and "
+                "its value bytes or None"
             )
         checked.append((name, content))
     return checked
@@ -64,7 +64,7 @@ def check_timestamp(timestamp_ms: object) -> None:
     """Raise :exc:`TypeError` unless this is an integer."""
     if type(timestamp_ms) is not int:
         raise TypeError(
-            f"timestamp_ms is {type(timestamp_ms).__name__}; give whole milliseconds since 1970"
+            f"timestamp_ms is {type(timestamp_ms).__name__}; pass an int of milliseconds since 1970"
         )
 
 
@@ -90,7 +90,7 @@ class DeserializationPlace:
         if isinstance(error, Exception) and not isinstance(error, OttlaError):
             raise DeserializationError(
                 f"a deserializer failed on the record of {self._topic_partition} at offset "
-                f"{self.offset}: {error!r}; seek to {self.offset + 1} to leave it out",
+                f"{self.offset}: {error!r}; seek to {self.offset + 1} to skip it",
                 topic_partition=self._topic_partition,
                 offset=self.offset,
             ) from error

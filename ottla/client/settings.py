@@ -213,14 +213,14 @@ class ConnectionSettings:
         _check_text("password", self.password, GRPC_METADATA_BYTES_MAX)
         if (self.ssl_certificate_location is None) != (self.ssl_key_location is None):
             raise InvalidConfigError(
-                "ssl_certificate_location and ssl_key_location go together; give both or neither"
+                "ssl_certificate_location and ssl_key_location go together; specify both or neither"
             )
         if (self.username is None) != (self.password is None):
-            raise InvalidConfigError("username and password go together; give both or neither")
+            raise InvalidConfigError("username and password go together; specify both or neither")
         proofs = (self.username, self.token, self.token_location)
         if sum(each is not None for each in proofs) > 1:
             raise InvalidConfigError(
-                "username, token and token_location each say who the client is; give one of them"
+                "username, token and token_location are mutually exclusive; specify only one"
             )
 
 
@@ -330,30 +330,30 @@ class ProducerSettings(ConnectionSettings):
         if self.batch_size > self.record_bytes_max:
             raise InvalidConfigError(
                 f"batch_size is {self.batch_size}, more than max_request_size "
-                f"({self.max_request_size}): a batch must fit a request; lower one or raise the "
-                "other"
+                f"({self.max_request_size}): a batch must fit in a request; lower batch_size or "
+                "raise max_request_size"
             )
         if self.enable_idempotence and self.required_acks != -1:
             raise InvalidConfigError(
-                f"enable_idempotence needs acks='all', and acks is {self.acks!r}: only what is "
-                "committed is certain to be recognised; leave one of the two out"
+                f"enable_idempotence needs acks='all', but acks is {self.acks!r}: duplicates can "
+                "be detected reliably only for committed records; omit one of the two settings"
             )
         if self.delivery_timeout_ms < self.linger_ms + self.request_timeout_ms:
             raise InvalidConfigError(
-                f"delivery_timeout_ms is {self.delivery_timeout_ms}, less than linger_ms "
-                f"({self.linger_ms}) and request_timeout_ms ({self.request_timeout_ms}) together: "
-                "a first attempt would not fit; raise it or lower them"
+                f"delivery_timeout_ms is {self.delivery_timeout_ms}, less than the sum of "
+                f"linger_ms ({self.linger_ms}) and request_timeout_ms ({self.request_timeout_ms}), "
+                "so it could expire during the first attempt; raise it or lower them"
             )
 
     def _validate_transactional_id(self, transactional_id: str) -> None:
         if not transactional_id or not isinstance(transactional_id, str):
             raise InvalidConfigError(
-                f"transactional_id is {transactional_id!r}; give a name, or leave it out"
+                f"transactional_id is {transactional_id!r}; specify a name, or omit it"
             )
         if not self.is_idempotent:
             raise InvalidConfigError(
-                "transactional_id needs acks='all' and enable_idempotence: a transaction counts as "
-                "a whole, so every record of it has to arrive once; leave these two out"
+                "transactional_id needs acks='all' and enable_idempotence, because every record of "
+                "a transaction must be written exactly once; omit these two settings"
             )
 
 
@@ -443,9 +443,9 @@ class ConsumerSettings(ConnectionSettings):
         """Raise :exc:`InvalidConfigError` on the first invalid value."""
         ConnectionSettings.validate(self)
         if self.group_id is not None and not self.group_id:
-            raise InvalidConfigError("group_id is empty; give the group a name, or leave it out")
+            raise InvalidConfigError("group_id is empty; specify a name, or omit it")
         if self.group_instance_id is not None and not self.group_instance_id:
-            raise InvalidConfigError("group_instance_id is empty; give a name, or leave it out")
+            raise InvalidConfigError("group_instance_id is empty; specify a name, or omit it")
         _check_member("group_assignor", self.group_assignor, (None, "uniform", "range"))
         _check_range("auto_commit_interval_ms", self.auto_commit_interval_ms, 1, DAY_MS)
         _check_range("max_poll_interval_ms", self.max_poll_interval_ms, 1, DAY_MS)

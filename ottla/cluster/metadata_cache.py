@@ -62,7 +62,7 @@ class MetadataCache:
                 return await future
         except TimeoutError:
             raise RequestTimedOutError(
-                f"{what} did not happen within {timeout_ms} ms; this broker's metadata is at "
+                f"timed out after {timeout_ms} ms waiting for {what}; this broker's metadata is at "
                 f"offset {self._image.metadata_offset}"
             ) from None
         finally:

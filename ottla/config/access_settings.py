@@ -18,88 +18,91 @@ ACCESS_ROWS: Final = (
         section=Section.ACCESS,
         kind=Flag(),
         default="false",
-        documentation="Whether clients may do only what [rules](access-control.md) allow. false: "
-        "every client that reaches a port may do everything.",
+        documentation="Enables authorization: clients may do only what [ACL "
+        "rules](access-control.md) allow. If false, every client that can reach a port may do "
+        "everything.",
     ),
     BrokerSetting(
         key="super.users",
         section=Section.ACCESS,
         kind=Principals(),
         default="",
-        documentation="Who may do everything, whatever the rules say: `User:admin;User:CN=ops`. "
-        "Name one before you turn rules on, or no one can add any.",
+        documentation="Principals that may do everything regardless of ACLs: "
+        "`User:admin;User:CN=ops`. Set at least one before you enable the authorizer, or no one "
+        "can add ACLs.",
     ),
     BrokerSetting(
         key="allow.everyone.if.no.acl.found",
         section=Section.ACCESS,
         kind=Flag(),
         default="false",
-        documentation="Whether everybody may use what no rule speaks of: on while a cluster is on "
-        "its way to rules, off afterwards.",
+        documentation="Whether everyone may use a resource that has no ACL. Enable it while you "
+        "introduce ACLs, and disable it afterwards.",
     ),
     BrokerSetting(
         key="sasl.enabled.mechanisms",
         section=Section.ACCESS,
         kind=Choices(MECHANISMS),
         default=",".join(MECHANISMS),
-        documentation="How clients may prove a password, on listeners of the protocols "
-        "SASL_PLAINTEXT and SASL_SSL. PLAIN sends it as it is: use it over TLS only. OAUTHBEARER "
-        "needs the settings below.",
+        documentation="SASL mechanisms offered on SASL_PLAINTEXT and SASL_SSL listeners. PLAIN "
+        "sends the password unencrypted, so use it over TLS only. OAUTHBEARER needs the "
+        "`sasl.oauthbearer.*` settings.",
     ),
     BrokerSetting(
         key="sasl.oauthbearer.jwks.endpoint.url",
         section=Section.ACCESS,
         kind=Text(),
         default="",
-        documentation="Where your OpenID Connect provider publishes its keys: its `jwks_uri`. "
-        "Clients then log in with its tokens, by OAUTHBEARER or, by gRPC, with `authorization: "
-        "Bearer`.",
+        documentation="URL of your OpenID Connect provider's key set (its `jwks_uri`). Clients can "
+        "then log in with the provider's tokens: with OAUTHBEARER, or with `authorization: Bearer` "
+        "in gRPC.",
     ),
     BrokerSetting(
         key="sasl.oauthbearer.expected.issuer",
         section=Section.ACCESS,
         kind=Text(),
         default="",
-        documentation="The `iss` that a token must have. Not set: any.",
+        documentation="Issuer (`iss` claim) that a token must have. If not set, any issuer is "
+        "accepted.",
     ),
     BrokerSetting(
         key="sasl.oauthbearer.expected.audience",
         section=Section.ACCESS,
         kind=Text(),
         default="",
-        documentation="The `aud` that a token must have, or several with commas. Not set: any; "
-        "then a token that was made for another service is good here, too.",
+        documentation="Audience (`aud` claim) that a token must have, or a comma-separated list of "
+        "audiences. If not set, tokens issued for other services are accepted, too.",
     ),
     BrokerSetting(
         key="sasl.oauthbearer.sub.claim.name",
         section=Section.ACCESS,
         kind=Text(),
         default="sub",
-        documentation="What in a token is the user's name.",
+        documentation="The token claim that contains the user name.",
     ),
     BrokerSetting(
         key="sasl.oauthbearer.clock.skew.seconds",
         section=Section.ACCESS,
         kind=Number(maximum=3_600, unit="s"),
         default="30",
-        documentation="How far the clocks of the provider and the brokers may differ.",
+        documentation="Allowed clock difference between the token provider and the brokers.",
     ),
     BrokerSetting(
         key="connections.max.reauth.ms",
         section=Section.ACCESS,
         kind=Number(maximum=2**63 - 1, unit="ms"),
         default="0",
-        documentation="How long a proof by password or token counts: a client has to give it again "
-        "within this time, which clients do by themselves, on the same connection. 0: until the "
-        "connection ends, or the token does.",
+        documentation="How long a login by password or token is valid. Clients re-authenticate "
+        "automatically within this time, on the same connection. 0: until the connection closes or "
+        "the token expires.",
     ),
     BrokerSetting(
         key="grpc.authentication.required",
         section=Section.ACCESS,
         kind=Flag(),
         default="false",
-        documentation="Whether gRPC clients must show a user with its password, or a certificate. "
-        "false: those that show nothing are `User:ANONYMOUS`.",
+        documentation="Whether gRPC clients must authenticate with a user name and password, or "
+        "with a certificate. If false, clients without credentials are `User:ANONYMOUS`.",
     ),
     BrokerSetting(
         key="http.metrics.authentication.required",
@@ -115,8 +118,9 @@ ACCESS_ROWS: Final = (
         section=Section.ACCESS,
         kind=Flag(),
         default="false",
-        documentation="Whether `/metrics` names topics and groups although "
-        "`authorizer.enable` is true. false: it has [totals](monitoring.md#access-control).",
+        documentation="Whether `/metrics` includes topic and group names even when "
+        "`authorizer.enable` is true. If false, it shows only "
+        "[totals](monitoring.md#access-control).",
     ),
 )
 

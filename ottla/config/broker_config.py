@@ -269,7 +269,7 @@ def broker_config(
     # A setting that was refused counts as not set below, so that it is reported once.
     reader = _Reader(canonical)
     if default_log_dir is None and not reader.text("log.dir"):
-        problems.append("log.dir is not set: it takes the directory that the broker keeps data in")
+        problems.append("log.dir is not set: set it to the broker's data directory")
     config = _assemble(reader, default_log_dir or Path())
     problems.extend(
         f"{problem.sentence}{_found(problem.key, origins)}"
@@ -490,15 +490,15 @@ def _contradictions(config: BrokerConfig, reader: _Reader) -> Iterator[Problem]:
     if len(config.quorum.voters) not in _VOTERS:
         yield Problem(
             "controller.quorum.voters",
-            f"controller.quorum.voters cannot have {len(config.quorum.voters)} voters: 1, 3 or 5 "
-            "can agree best, and more brokers than that belong to the cluster without voting",
+            f"controller.quorum.voters cannot have {len(config.quorum.voters)} voters: specify 1, "
+            "3 or 5; further brokers join the cluster without voting",
         )
     replicas, needed = config.topics.replication_factor, reader.number("min.insync.replicas")
     if needed > replicas:
         yield Problem(
             "min.insync.replicas",
             f"min.insync.replicas cannot be '{needed}' while default.replication.factor is "
-            f"{replicas}: every write with acks=all would be refused",
+            f"{replicas}: every write with acks=all would be rejected",
         )
 
 
@@ -519,7 +519,7 @@ def _tls_contradictions(tls: TlsConfig) -> Iterator[Problem]:
         yield Problem(
             "ssl.ca.location",
             "ssl.ca.location is set and ssl.certificate.location is not: without a certificate and "
-            "its key the broker would serve in plain text",
+            "its key the broker would serve in plaintext",
         )
     elif tls.client_certificate_required and not (tls.enabled and tls.ca is not None):
         yield Problem(
@@ -537,15 +537,15 @@ def _listener_contradictions(config: BrokerConfig, reader: _Reader) -> Iterator[
         if listener.name not in protocols:
             yield Problem(
                 "listeners",
-                f"listeners has '{listener.name}', and listener.security.protocol.map does "
-                f"not say what it speaks: add {listener.name}:PLAINTEXT or another of "
-                f"{', '.join(SECURITY_PROTOCOLS)}",
+                f"listeners has '{listener.name}', which has no protocol in "
+                f"listener.security.protocol.map: add {listener.name}:PLAINTEXT, or use another "
+                f"of {', '.join(SECURITY_PROTOCOLS)}",
             )
         if listener.is_encrypted and not config.tls.enabled:
             yield Problem(
                 "listeners",
-                f"listeners has '{listener}', which speaks SSL: that needs "
-                "ssl.certificate.location and ssl.key.location",
+                f"listeners has '{listener}', which uses SSL: that needs ssl.certificate.location "
+                "and ssl.key.location",
             )
         if listener.listen.port and listener.listen in taken:
             yield Problem(
@@ -559,14 +559,14 @@ def _listener_contradictions(config: BrokerConfig, reader: _Reader) -> Iterator[
         if name not in names:
             yield Problem(
                 "advertised.listeners",
-                f"advertised.listeners has '{name}', which is none of listeners "
-                f"({', '.join(sorted(names)) or 'which has none'})",
+                f"advertised.listeners has '{name}', which is not in listeners "
+                f"({', '.join(sorted(names)) or 'which is empty'})",
             )
         if address.is_wildcard or not address.port:
             yield Problem(
                 "advertised.listeners",
-                f"advertised.listeners cannot have '{address}': it takes addresses that clients "
-                "can connect to, not every address and not port 0",
+                f"advertised.listeners cannot have '{address}': clients cannot connect to a "
+                "wildcard address or to port 0; specify an address that they can reach",
             )
 
 

@@ -26,7 +26,8 @@ class Section(Enum):
 
     NODE = "This broker"
     LISTENERS = "Addresses"
-    CONNECTIONS = "Connections of Kafka's protocol"
+    CONNECTIONS = "Kafka connections"
+    LIMITS = "Limits for both protocols"
     TLS = "TLS"
     ACCESS = "Access control"
     TOPICS = "New topics"
@@ -34,7 +35,7 @@ class Section(Enum):
     TRANSACTIONS = "Transactions"
     TOPIC_DEFAULTS = "Defaults of topic settings"
     REPLICATION = "Replication"
-    STORAGE = "Housekeeping"
+    STORAGE = "Storage"
     DIAGNOSTICS = "Diagnostics"
     INERT = "Settings of Kafka without effect"
 

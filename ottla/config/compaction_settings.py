@@ -17,15 +17,15 @@ COMPACTION_ROWS: Final = (
         section=Section.STORAGE,
         kind=Flag(),
         default="true",
-        documentation="Whether this broker compacts what it has of compacted topics.",
+        documentation="Whether this broker compacts its replicas of compacted topics.",
     ),
     BrokerSetting(
         key="log.cleaner.backoff.ms",
         section=Section.STORAGE,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="ms"),
         default="15000",
-        documentation="How often logs are checked for something to compact; more often where a "
-        "topic's max.compaction.lag.ms requires it.",
+        documentation="How often the broker checks for logs to compact; more often if a topic's "
+        "max.compaction.lag.ms requires it.",
         dynamic=True,
     ),
     BrokerSetting(
@@ -33,9 +33,9 @@ COMPACTION_ROWS: Final = (
         section=Section.STORAGE,
         kind=Number(minimum=1, unit="bytes"),
         default="134217728",
-        documentation="Memory for the keys of new records while a log is compacted, some 220 bytes "
-        "each. A log with more of them is compacted in several passes. At most an eighth of the "
-        "broker's memory limit is used.",
+        documentation="Memory for the keys of uncompacted records during compaction, about 220 "
+        "bytes per key. A log with more keys is compacted in several passes. At most an eighth of "
+        "the broker's memory limit is used.",
         dynamic=True,
     ),
     BrokerSetting(
@@ -43,7 +43,7 @@ COMPACTION_ROWS: Final = (
         section=Section.STORAGE,
         kind=Fraction(),
         default="1.7976931348623157E308",
-        documentation="How many bytes a second compaction reads at most. The default is no limit.",
+        documentation="Maximum bytes per second that compaction reads. The default is no limit.",
         dynamic=True,
     ),
 )

@@ -32,23 +32,23 @@ GROUP_ROWS: Final = (
         section=Section.GROUPS,
         kind=Number(maximum=INT32_MAX, unit="ms"),
         default="3000",
-        documentation="How long the first member of an empty group waits for others, so that "
-        "members which start together are assigned partitions once. `ottla up` sets 0 for its "
-        "brokers: who tries something out should not wait.",
+        documentation="How long the first rebalance of an empty group waits for more members, so "
+        "that members that start together cause only one rebalance. `ottla up` sets 0, so that "
+        "local experiments start at once.",
     ),
     BrokerSetting(
         key="group.min.session.timeout.ms",
         section=Section.GROUPS,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="ms"),
         default="6000",
-        documentation="The shortest session timeout that a member of a classic group may ask for.",
+        documentation="Minimum session timeout that a member of a classic group may request.",
     ),
     BrokerSetting(
         key="group.max.session.timeout.ms",
         section=Section.GROUPS,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="ms"),
         default="1800000",
-        documentation="The longest session timeout that a member of a classic group may ask for.",
+        documentation="Maximum session timeout that a member of a classic group may request.",
     ),
     BrokerSetting(
         key="group.max.size",
@@ -60,23 +60,23 @@ GROUP_ROWS: Final = (
             kept_maximum=CLASSIC_GROUP_MEMBERS_MAX,
         ),
         default=str(CLASSIC_GROUP_MEMBERS_MAX),
-        documentation="Members that one classic group may have; more than "
-        f"{CLASSIC_GROUP_MEMBERS_MAX} means that.",
+        documentation="Maximum number of members in a classic group; larger values are capped at "
+        f"{CLASSIC_GROUP_MEMBERS_MAX}.",
     ),
     BrokerSetting(
         key="group.consumer.session.timeout.ms",
         section=Section.GROUPS,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="ms"),
         default="45000",
-        documentation="How long a member of a consumer group (KIP-848) may be silent before its "
-        "partitions are given to others.",
+        documentation="How long a member of a consumer group (KIP-848) may go without a heartbeat "
+        "before its partitions are reassigned.",
     ),
     BrokerSetting(
         key="group.consumer.heartbeat.interval.ms",
         section=Section.GROUPS,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="ms"),
         default="5000",
-        documentation="How often a member of a consumer group (KIP-848) has to send a heartbeat.",
+        documentation="Heartbeat interval of the members of a consumer group (KIP-848).",
     ),
     BrokerSetting(
         key="group.consumer.max.size",
@@ -88,71 +88,70 @@ GROUP_ROWS: Final = (
             kept_maximum=CONSUMER_GROUP_MEMBERS_MAX,
         ),
         default=str(CONSUMER_GROUP_MEMBERS_MAX),
-        documentation="Members that one consumer group (KIP-848) may have; more than "
-        f"{CONSUMER_GROUP_MEMBERS_MAX} means that.",
+        documentation="Maximum number of members in a consumer group (KIP-848); larger values are "
+        f"capped at {CONSUMER_GROUP_MEMBERS_MAX}.",
     ),
     BrokerSetting(
         key="group.consumer.assignment.interval.ms",
         section=Section.GROUPS,
         kind=Number(maximum=INT32_MAX, unit="ms"),
         default="1000",
-        documentation="Partitions of a consumer group (KIP-848) are not divided again more often, "
-        "so that the members of a group that starts are not each worth a division. `ottla up` "
-        "sets 0.",
+        documentation="Minimum time between two partition assignments of a consumer group "
+        "(KIP-848), so that members that start together do not each cause one. `ottla up` sets 0.",
     ),
     BrokerSetting(
         key="offset.metadata.max.bytes",
         section=Section.GROUPS,
         kind=Number(maximum=32_767, unit="characters"),
         default="4096",
-        documentation="How long the text may be that a client commits with an offset.",
+        documentation="Maximum length of the metadata string that a client commits with an offset.",
     ),
     BrokerSetting(
         key="offsets.retention.minutes",
         section=Section.GROUPS,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="minutes"),
         default="10080",
-        documentation="How long committed offsets are kept once a group has no members, or, of a "
-        "consumer outside of any group, since they were committed.",
+        documentation="How long committed offsets are kept after a group becomes empty. For a "
+        "consumer that is not a group member, the time counts from the commit.",
     ),
     BrokerSetting(
         key="offsets.retention.check.interval.ms",
         section=Section.GROUPS,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="ms"),
         default="600000",
-        documentation="How often offsets are looked at for those that may be forgotten.",
+        documentation="How often the coordinator removes expired offsets.",
     ),
     BrokerSetting(
         key="offsets.commit.timeout.ms",
         section=Section.GROUPS,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="ms"),
         default="5000",
-        documentation="How long a client waits for what it commits to be on all in-sync replicas; "
-        "then it is refused, and may try again.",
+        documentation="How long an offset commit waits for all in-sync replicas. After that it "
+        "fails, and the client may retry.",
     ),
     BrokerSetting(
         key="offsets.topic.num.partitions",
         section=Section.GROUPS,
         kind=Number(minimum=1, maximum=PARTITIONS_PER_TOPIC_MAX, unit="partitions"),
         default="50",
-        documentation="Partitions of the topic `__consumer_offsets`, in which groups are kept; "
-        "their leaders share the groups. Counts when the first group makes the topic, and cannot "
-        "be changed afterwards.",
+        documentation="Number of partitions of `__consumer_offsets`, the topic that stores groups; "
+        "their leaders are the group coordinators. Applies when the first group creates the topic, "
+        "and cannot be changed afterwards.",
     ),
     BrokerSetting(
         key="offsets.topic.replication.factor",
         section=Section.GROUPS,
         kind=Number(minimum=1, maximum=REPLICATION_FACTOR_MAX, unit="replicas"),
         default="3",
-        documentation="Replicas of the topic `__consumer_offsets`, if there are so many brokers "
-        "when the first group makes it; else as many as there are.",
+        documentation="Replication factor of `__consumer_offsets`. If the cluster has fewer "
+        "brokers when the first group creates the topic, each broker gets a replica.",
     ),
     BrokerSetting(
         key="offsets.topic.segment.bytes",
         section=Section.GROUPS,
         kind=Number(minimum=MIB, maximum=INT32_MAX, unit="bytes"),
         default="104857600",
-        documentation="Size of the segments of the topic `__consumer_offsets`.",
+        documentation="Segment size of the topic `__consumer_offsets`.",
     ),
 )
 
@@ -267,6 +266,6 @@ def group_contradictions(config: GroupSettings) -> Iterator[tuple[str, str]]:
     if interval_ms >= session_ms:
         sentence = (
             f"group.consumer.heartbeat.interval.ms cannot be '{interval_ms}' while "
-            f"group.consumer.session.timeout.ms is {session_ms}: every session would end"
+            f"group.consumer.session.timeout.ms is {session_ms}: every session would expire"
         )
         yield "group.consumer.heartbeat.interval.ms", sentence

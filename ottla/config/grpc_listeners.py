@@ -60,21 +60,21 @@ def grpc_contradictions(listeners: ListenerConfig, text: Text) -> Iterator[Probl
         if name not in names:
             yield Problem(
                 "grpc.advertised",
-                f"grpc.advertised has '{name}', which is none of grpc.listen "
+                f"grpc.advertised has '{name}', which is not a listener in grpc.listen "
                 f"({', '.join(filter(None, names)) or 'whose address has no name'})",
             )
         if address.is_wildcard or not address.port:
             yield Problem(
                 "grpc.advertised",
-                f"grpc.advertised cannot be '{address}': it takes an address that clients can "
-                "connect to, not every address and not port 0",
+                f"grpc.advertised cannot be '{address}': clients cannot connect to a wildcard "
+                "address or to port 0; specify an address that they can reach",
             )
     for name in (listeners.inter_broker, *listeners.inter_broker_others):
         if name not in ("", *names):
             yield Problem(
                 "grpc.inter.broker.listener",
-                f"grpc.inter.broker.listener has '{name}', which is none of "
-                f"grpc.listen ({', '.join(filter(None, names)) or 'whose address has no name'})",
+                f"grpc.inter.broker.listener has '{name}', which is not a listener in grpc.listen "
+                f"({', '.join(filter(None, names)) or 'whose address has no name'})",
             )
     yield from _grpc_protocol_contradictions(listeners, text)
     taken = [listener.listen for listener in listeners.grpc_listeners if listener.listen.port]
@@ -87,7 +87,7 @@ def grpc_contradictions(listeners: ListenerConfig, text: Text) -> Iterator[Probl
     if len(set(taken)) < len(taken):
         yield Problem(
             "grpc.listen",
-            "grpc.listen has one address for several listeners: give each another port",
+            "grpc.listen has the same address for several listeners: give each its own port",
         )
 
 
@@ -96,7 +96,7 @@ def _grpc_protocol_contradictions(listeners: ListenerConfig, text: Text) -> Iter
     names = [listener.name for listener in listeners.grpc_listeners]
     for name, protocol in parse_protocol_map(text(key)).items():
         if name not in names:
-            yield Problem(key, f"{key} has '{name}', which is none of grpc.listen")
+            yield Problem(key, f"{key} has '{name}', which is not a listener in grpc.listen")
         elif protocol not in (PLAINTEXT, SSL, AUTO):
             yield Problem(
                 key,

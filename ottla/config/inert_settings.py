@@ -27,12 +27,12 @@ def _inert(key: str, kind: Kind, default: str, why: str, *, dynamic: bool = Fals
 
 
 _THREADS: Final = "All requests are served on one event loop."
-_COMPACTION: Final = "One process compacts, a partition at a time."
-_COPYING: Final = "Followers are sent records as they are appended, and ask for nothing."
-_WAITING: Final = "Requests that wait cost nothing that would have to be cleared away."
-_BUFFERS: Final = "The system finds the size of the buffers by itself."
+_COMPACTION: Final = "One process compacts logs, one partition at a time."
+_COPYING: Final = "Leaders push records to followers as they are appended; followers do not fetch."
+_WAITING: Final = "Waiting requests leave nothing behind that needs purging."
+_BUFFERS: Final = "The operating system sizes the socket buffers automatically."
 _SHARE_GROUPS: Final = "This version has no share groups."
-_SYNCED: Final = "What is written is synced at once, or as flush.messages and flush.ms say."
+_SYNCED: Final = "Writes are synced at once, or according to flush.messages and flush.ms."
 
 _ANY: Final = Number(maximum=INT32_MAX)
 _SOME: Final = Number(minimum=1, maximum=INT32_MAX)
@@ -43,11 +43,19 @@ INERT_ROWS: Final = (
     _inert("num.network.threads", _SOME, "3", _THREADS, dynamic=True),
     _inert("num.io.threads", _SOME, "8", _THREADS, dynamic=True),
     _inert("background.threads", _SOME, "10", _THREADS, dynamic=True),
-    _inert("queued.max.requests", _SOME, "500", "`queued.max.request.bytes` bounds them."),
-    _inert("num.recovery.threads.per.data.dir", _SOME, "2", "One recovers.", dynamic=True),
+    _inert(
+        "queued.max.requests", _SOME, "500", "`queued.max.request.bytes` limits the request queue."
+    ),
+    _inert(
+        "num.recovery.threads.per.data.dir",
+        _SOME,
+        "2",
+        "One thread recovers the logs.",
+        dynamic=True,
+    ),
     _inert("socket.send.buffer.bytes", _BYTES, "102400", _BUFFERS),
     _inert("socket.receive.buffer.bytes", _BYTES, "102400", _BUFFERS),
-    _inert("socket.listen.backlog.size", _SOME, "50", _BUFFERS),
+    _inert("socket.listen.backlog.size", _SOME, "50", "The listen backlog is fixed at 1,024."),
     _inert("log.cleaner.threads", _SOME, "1", _COMPACTION, dynamic=True),
     _inert("log.cleaner.io.buffer.size", _ANY, "524288", _COMPACTION, dynamic=True),
     _inert("log.cleaner.io.buffer.load.factor", Fraction(), "0.9", _COMPACTION, dynamic=True),
@@ -56,13 +64,13 @@ INERT_ROWS: Final = (
         "log.flush.start.offset.checkpoint.interval.ms",
         _MS,
         "60000",
-        "Where a log begins is written down before a deletion is answered.",
+        "The log start offset is checkpointed before a deletion of records is acknowledged.",
     ),
     _inert(
         "replica.high.watermark.checkpoint.interval.ms",
         _MS,
         "5000",
-        "It is written together with the recovery points.",
+        "High watermarks are checkpointed together with the recovery points.",
     ),
     _inert("num.replica.fetchers", _SOME, "1", _COPYING, dynamic=True),
     _inert("replica.fetch.max.bytes", _BYTES, "1048576", _COPYING),
@@ -74,34 +82,36 @@ INERT_ROWS: Final = (
     _inert("replica.socket.receive.buffer.bytes", _BYTES, "65536", _COPYING),
     _inert(
         "replica.alter.log.dirs.io.max.bytes.per.second",
-        Number(minimum=1, unit="bytes a second"),
+        Number(minimum=1, unit="bytes per second"),
         "9223372036854775807",
-        "A broker has one directory, so nothing moves from one to another.",
+        "A broker has one data directory, so replicas never move between directories.",
         dynamic=True,
     ),
     _inert("fetch.purgatory.purge.interval.requests", _ANY, "1000", _WAITING),
     _inert("producer.purgatory.purge.interval.requests", _ANY, "1000", _WAITING),
-    _inert("controlled.shutdown.enable", Choice(("true",)), "true", "Brokers always do."),
-    _inert("delete.topic.enable", Choice(("true",)), "true", "Topics can be deleted."),
+    _inert(
+        "controlled.shutdown.enable", Choice(("true",)), "true", "Shutdown is always controlled."
+    ),
+    _inert("delete.topic.enable", Choice(("true",)), "true", "Topics can always be deleted."),
     _inert("share.coordinator.state.topic.replication.factor", _SOME, "3", _SHARE_GROUPS),
     _inert("share.coordinator.state.topic.min.isr", _SOME, "2", _SHARE_GROUPS),
     _inert(
         "process.roles",
         Text(),
         "",
-        "`controller.quorum.voters` names the brokers that keep the metadata.",
+        "`controller.quorum.voters` determines which brokers can be the controller.",
     ),
     _inert(
         "inter.broker.listener.name",
         Text(),
         "",
-        "Brokers talk to each other at `grpc.listen`.",
+        "Brokers connect to each other at `grpc.listen`.",
     ),
     _inert(
         "controller.listener.names",
         Text(),
         "",
-        "The controller is asked at `grpc.listen`, too.",
+        "The controller is reached at `grpc.listen`, too.",
     ),
 )
 

@@ -20,16 +20,17 @@ INTER_BROKER_ROWS: Final = (
         section=Section.ACCESS,
         kind=FilePath(),
         default="",
-        documentation="File with the secret by which brokers [authenticate to each other]"
-        "(access-control.md#between-brokers) without client certificates, read at the start. With "
-        "several, one per line, the first signs calls and all are accepted.",
+        documentation="File with the shared secret that brokers use to [authenticate to each "
+        "other](access-control.md#between-brokers) without client certificates; read at startup. "
+        "If it has several secrets, one per line, the first signs calls and all are accepted.",
     ),
     BrokerSetting(
         key=SECRET,
         section=Section.ACCESS,
         kind=Secrets(),
         default="",
-        documentation="The same secrets as a value, for the environment. No request returns it.",
+        documentation="The inter-broker secrets as a value instead of a file, for use in an "
+        "environment variable. No request returns it.",
     ),
     BrokerSetting(
         key=REQUIRED,

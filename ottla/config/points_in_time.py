@@ -37,13 +37,13 @@ def timestamp_of(text: str, *, now_ms: int) -> int:
         timestamp_ms = -1
     if not 0 <= timestamp_ms < 1 << 63:
         raise ValueError(
-            f"{text!r} is neither a time ago, such as 90s, 1h30m or 7d, nor milliseconds since "
-            "1970, nor a time such as 2026-01-31T12:00:00Z"
+            f"{text!r} is not a valid time; specify a duration (90s, 1h30m or 7d ago), "
+            "milliseconds since 1970, or a time such as 2026-01-31T12:00:00Z"
         )
     if timestamp_ms in _PROBABLY_SECONDS and text.isdecimal():
         raise ValueError(
-            f"{text} milliseconds since 1970 were over in April 1970; if these are seconds, write "
-            f"{text}000"
+            f"{text} milliseconds since 1970 is a time before May 1970; if you meant seconds, "
+            f"write {text}000"
         )
     return timestamp_ms
 

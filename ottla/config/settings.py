@@ -60,23 +60,23 @@ _OWN_ROWS: Final = (
         section=Section.NODE,
         kind=Number(maximum=INT32_MAX),
         default="0",
-        documentation="Number of this broker in its cluster. A data directory belongs to the "
-        "broker that made it and is refused to another.",
+        documentation="ID of this broker in its cluster. A data directory belongs to the broker "
+        "that created it; a broker with another ID cannot use it.",
     ),
     BrokerSetting(
         key="broker.rack",
         section=Section.NODE,
         kind=Text(),
         default="",
-        documentation="Name of the place that fails as a whole with this broker: a rack, a zone, a "
-        "machine. Clients see it in the metadata.",
+        documentation="Failure domain of this broker: a rack, a zone or a machine. Clients see it "
+        "in the metadata.",
     ),
     BrokerSetting(
         key="log.dir",
         section=Section.NODE,
         kind=FilePath(),
         default="",
-        documentation="Directory of everything this broker keeps. Not set: `broker-<node.id>` in "
+        documentation="The broker's data directory. If not set: `broker-<node.id>` in "
         "`$XDG_DATA_HOME/ottla`, or in `~/.local/share/ottla` without that variable.",
     ),
     BrokerSetting(
@@ -84,62 +84,65 @@ _OWN_ROWS: Final = (
         section=Section.NODE,
         kind=Flag(),
         default="false",
-        documentation="true: nothing is synced to disk, so that a crash of the machine may lose "
-        "any of it. For tests; `ottla up --ephemeral` sets it, on a directory that it removes.",
+        documentation="If true, nothing is synced to disk, so a machine crash may lose any data. "
+        "For tests: `ottla up --ephemeral` sets it, with a temporary directory.",
     ),
     BrokerSetting(
         key="controller.quorum.voters",
         section=Section.NODE,
         kind=Voters(),
         default="",
-        documentation="The brokers that keep the cluster's metadata, 1, 3 or 5 of them, the same "
-        "on every broker: `0@host-a:7092,1@host-b:7092,2@host-c:7092`, with their gRPC addresses. "
-        "A broker that is not among them belongs to the cluster all the same. Not set: this broker "
-        "is a cluster of its own.",
+        documentation="The 1, 3 or 5 brokers that form the metadata quorum, with their gRPC "
+        "addresses: `0@host-a:7092,1@host-b:7092,2@host-c:7092`. It must be the same on every "
+        "broker. Other brokers join the cluster without voting. If not set, this broker is a "
+        "single-node cluster.",
     ),
     BrokerSetting(
         key="controller.quorum.copies.enable",
         section=Section.NODE,
         kind=Flag(),
         default="false",
-        documentation="Let voters whose data directories are copies vote at once. For the day when "
-        "so many voters are gone for good that the others elect no controller: changes of metadata "
-        "that only the lost ones had are lost, too. Take it away again afterwards.",
+        documentation="Lets voters whose data directories were copied or restored vote "
+        "immediately. Use it only when so many voters are permanently lost that the rest cannot "
+        "elect a controller: metadata changes that only the lost voters had are lost, too. Remove "
+        "the setting afterwards.",
     ),
     BrokerSetting(
         key="listen.host",
         section=Section.LISTENERS,
         kind=Host(),
         default="127.0.0.1",
-        documentation="Where `listeners`, `grpc.listen` and `http.listen` listen if they are not "
-        "set: 127.0.0.1 or localhost is this machine alone, 0.0.0.0 every address, both by IPv4 "
-        "and IPv6. The image sets 0.0.0.0.",
+        documentation="Default host for `listeners`, `grpc.listen` and `http.listen`. 127.0.0.1 or "
+        "localhost accepts local connections only, 0.0.0.0 listens on every address; both cover "
+        "IPv4 and IPv6. The container image sets 0.0.0.0.",
     ),
     BrokerSetting(
         key="listeners",
         section=Section.LISTENERS,
         kind=Listeners(),
         default="PLAINTEXT://127.0.0.1:9092",
-        documentation="Where Kafka's protocol is served: NAME://HOST:PORT, several with commas. "
-        "Port 0 takes any free port; no host, or 0.0.0.0, opens it to other machines. Not set, and "
-        "`ssl.certificate.location` is: `SSL://127.0.0.1:9092`. Empty: it is not served.",
+        documentation="Listeners for the Kafka protocol: comma-separated NAME://HOST:PORT. Port 0 "
+        "picks a free port; an empty host or 0.0.0.0 accepts connections from other machines. If "
+        "`ssl.certificate.location` is set, the default is `SSL://127.0.0.1:9092`. An empty value "
+        "disables the Kafka protocol.",
     ),
     BrokerSetting(
         key="advertised.listeners",
         section=Section.LISTENERS,
         kind=Listeners(),
         default="",
-        documentation="The address that clients of Kafka's protocol get, if that differs "
-        "from `listeners`, by the same names: behind a proxy, in a container. A listener that is "
-        "not named: where it listens or, if that is every address, the one that the client used.",
+        documentation="Addresses advertised to Kafka clients, by listener name, if they differ "
+        "from `listeners`: for example behind a proxy or in a container. A listener without an "
+        "entry advertises its listening address or, if that is a wildcard, the address that the "
+        "client connected to.",
     ),
     BrokerSetting(
         key="listener.security.protocol.map",
         section=Section.LISTENERS,
         kind=ProtocolMap(),
         default="PLAINTEXT:PLAINTEXT,SSL:SSL",
-        documentation="What each listener speaks: PLAINTEXT, or SSL with the files of the TLS "
-        "settings, or AUTO: SSL if `ssl.certificate.location` is set, PLAINTEXT if it is not. "
+        documentation="Security protocol of each Kafka listener. SSL uses the files of the TLS "
+        "settings. AUTO means SSL if `ssl.certificate.location` is set, and PLAINTEXT otherwise. "
         "Listeners named PLAINTEXT and SSL need no entry.",
     ),
     BrokerSetting(
@@ -147,19 +150,21 @@ _OWN_ROWS: Final = (
         section=Section.LISTENERS,
         kind=GrpcListeners(),
         default="127.0.0.1:7092",
-        documentation="Where the gRPC API is served. Port 0 takes any free port; host 0.0.0.0 "
-        "opens it to other machines. Clients in several networks get a listener each, "
-        "`LAN://0.0.0.0:7092,NET://0.0.0.0:7192`; brokers find each other by the first one.",
+        documentation="Listening address of the gRPC API. Port 0 picks a free port; host 0.0.0.0 "
+        "accepts connections from other machines. For clients in several networks, specify one "
+        "listener per network: `LAN://0.0.0.0:7092,NET://0.0.0.0:7192`; brokers connect to each "
+        "other through the first.",
     ),
     BrokerSetting(
         key="grpc.advertised",
         section=Section.LISTENERS,
         kind=GrpcListeners(optional=True),
         default="",
-        documentation="The address that clients get, if that differs from `grpc.listen`: "
-        "behind a proxy, in a container. Of several listeners, by their names: "
-        "`LAN://b.internal:7092,NET://b.example:7192`; without a name, of the first one. Not set: "
-        "the listening address, or the machine's name if that is every address.",
+        documentation="Address advertised to gRPC clients, if it differs from `grpc.listen`: for "
+        "example behind a proxy or in a container. With several listeners, name each: "
+        "`LAN://b.internal:7092,NET://b.example:7192`; an address without a name applies to the "
+        "first. If not set: the listening address or, if that is a wildcard, the machine's host "
+        "name.",
     ),
     BrokerSetting(
         key="grpc.security.protocol.map",
@@ -175,19 +180,19 @@ _OWN_ROWS: Final = (
         section=Section.LISTENERS,
         kind=Text(),
         default="",
-        documentation="The listener of `grpc.listen` that serves calls between brokers, and by "
-        "which this broker connects to others. Not set: the first one. `controller.quorum.voters` "
-        "must have its addresses. While brokers move to another listener, list both: `NEW,OLD` "
-        "serves on both and connects by the first.",
+        documentation="The listener in `grpc.listen` that serves calls between brokers and that "
+        "this broker uses to connect to others; by default the first. `controller.quorum.voters` "
+        "must list its addresses. While brokers move to another listener, list both: `NEW,OLD` "
+        "serves on both and connects through NEW.",
     ),
     BrokerSetting(
         key="http.listen",
         section=Section.LISTENERS,
         kind=HostPort(),
         default="127.0.0.1:8092",
-        documentation="Where the [console](console.md), `/metrics`, `/healthz` and `/readyz` are "
-        "served: in plaintext and, if the broker has a certificate, also over TLS. Port 0 takes "
-        "any free port.",
+        documentation="Listening address of the [console](console.md), `/metrics`, `/healthz` and "
+        "`/readyz`. It serves plaintext and, if the broker has a certificate, also TLS. Port 0 "
+        "picks a free port.",
     ),
     BrokerSetting(
         key="http.tls.required",
@@ -209,8 +214,8 @@ _OWN_ROWS: Final = (
         section=Section.LISTENERS,
         kind=Text(),
         default="",
-        documentation="Names, with commas, under which browsers may open the console, besides "
-        "addresses, `localhost` and the machine's name.",
+        documentation="Comma-separated host names under which browsers may open the console, in "
+        "addition to IP addresses, `localhost` and the machine's host name.",
     ),
     BrokerSetting(
         key="http.console.connect.worker",
@@ -225,103 +230,103 @@ _OWN_ROWS: Final = (
         section=Section.CONNECTIONS,
         kind=Number(minimum=-1, maximum=INT64_MAX, unit="ms"),
         default="600000",
-        documentation="A connection on which nothing happens for this long is closed; clients "
-        "connect again when they want something. -1: never.",
+        documentation="Kafka connections that are idle for this long are closed; clients reconnect "
+        "when they need to. -1: never.",
     ),
     BrokerSetting(
         key="max.connections",
         section=Section.CONNECTIONS,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="connections"),
         default=str(INT32_MAX),
-        documentation="Connections of this broker at a time; further ones are closed at once. "
-        "Never more than half of the files that the process may open, whatever is set here: logs "
-        "need some. Beside the next one in a TOML file, this key needs quotation marks.",
+        documentation="Maximum number of Kafka connections to this broker; further ones are closed "
+        "at once. Always capped at half of the process's open file limit, because logs need files, "
+        "too. In a TOML file that also has `max.connections.per.ip`, put this key in quotes.",
     ),
     BrokerSetting(
         key="max.connections.per.ip",
-        section=Section.CONNECTIONS,
+        section=Section.LIMITS,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="connections"),
         default=str(INT32_MAX),
-        documentation="The same for the connections from one address.",
+        documentation="Maximum number of connections from one IP address.",
     ),
     BrokerSetting(
         key="socket.request.max.bytes",
         section=Section.CONNECTIONS,
         kind=Number(minimum=1024, maximum=INT32_MAX, unit="bytes"),
         default="104857600",
-        documentation="A request that says it is larger costs its connection. Only requests that "
-        "bring records may be so large; all others are small, and refused above 1 MiB (those that "
-        "bring the assignment of a group, above 8 MiB).",
+        documentation="Maximum size of a Kafka request; the connection of a larger one is closed. "
+        "Only produce requests may be this large: others are limited to 1 MiB, or 8 MiB if they "
+        "carry a group's assignment.",
     ),
     BrokerSetting(
         key="queued.max.request.bytes",
-        section=Section.CONNECTIONS,
+        section=Section.LIMITS,
         kind=Number(minimum=-1, maximum=INT64_MAX, unit="bytes"),
         default="268435456",
-        documentation="Memory for requests that are on their way in or being served, over all "
-        "connections of both protocols; beyond it nothing more is read until there is room. At "
-        "most an eighth of what the broker may use of the machine, of its container's limit, or of "
-        "`ulimit -v`. -1: no limit.",
+        documentation="Memory for requests that are being received or served, across all "
+        "connections of both protocols. When it is used up, the broker stops reading until some is "
+        "free. Capped at an eighth of the broker's memory limit (that of the machine, of its "
+        "container, or `ulimit -v`). -1: no limit.",
     ),
     BrokerSetting(
         key="fetch.max.bytes",
         section=Section.CONNECTIONS,
         kind=Number(minimum=1024, maximum=INT32_MAX, unit="bytes"),
         default="57671680",
-        documentation="Records in one response to a reader, unless a single batch is larger. "
-        "Responses are smaller when little of the broker's memory for them is free.",
+        documentation="Maximum bytes of records in one fetch response, unless a single batch is "
+        "larger. Responses are smaller when the broker's response memory is low.",
     ),
     BrokerSetting(
         key="quota.window.num",
-        section=Section.CONNECTIONS,
+        section=Section.LIMITS,
         kind=Number(minimum=1, maximum=1_000, unit="windows"),
         default="11",
-        documentation="Over how many windows a client's quota in bytes a second is kept. A client "
-        "that was idle may make up for all of them but one, and one that has sent too much waits "
-        "for all of them at most.",
+        documentation="Number of windows over which a client's byte rate is measured for quotas. "
+        "An idle client may burst by the quota of all windows but one. A client over its quota is "
+        "throttled for at most the length of all windows.",
     ),
     BrokerSetting(
         key="quota.window.size.seconds",
-        section=Section.CONNECTIONS,
+        section=Section.LIMITS,
         kind=Number(minimum=1, maximum=600, unit="s"),
         default="1",
-        documentation="The length of each of those windows.",
+        documentation="Length of each quota window.",
     ),
     BrokerSetting(
         key="ssl.certificate.location",
         section=Section.TLS,
         kind=FilePath(),
         default="",
-        documentation="PEM file with the broker's certificate, followed by those of the "
-        "authorities between it and the root. Set it together with `ssl.key.location` to serve "
-        "gRPC, and Kafka's listeners of protocol SSL, over TLS; not set: plain text.",
+        documentation="PEM file with the broker's certificate, followed by any intermediate CA "
+        "certificates. Set it together with `ssl.key.location` to enable TLS for gRPC and for "
+        "Kafka SSL listeners. If not set, the broker serves plaintext.",
     ),
     BrokerSetting(
         key="ssl.key.location",
         section=Section.TLS,
         kind=FilePath(),
         default="",
-        documentation="PEM file with the private key of `ssl.certificate.location`, without a "
-        "password.",
+        documentation="PEM file with the unencrypted private key of `ssl.certificate.location`.",
     ),
     BrokerSetting(
         key="ssl.ca.location",
         section=Section.TLS,
         kind=FilePath(),
         default="",
-        documentation="PEM file with the certificates of the authorities to trust: clients must "
-        "show a certificate of one of them (mutual TLS), and so must the brokers, which connect to "
-        "each other with `ssl.certificate.location`.",
+        documentation="PEM file with the trusted CA certificates. Clients must present a "
+        "certificate issued by one of them (mutual TLS). So must other brokers, which present "
+        "their `ssl.certificate.location`.",
     ),
     BrokerSetting(
         key="ssl.client.auth",
         section=Section.TLS,
         kind=Choice(("none", "required", "unless-login"), optional=True),
         default="",
-        documentation="required: clients need a certificate of `ssl.ca.location`, except on Kafka "
-        "listeners with SASL. unless-login: on gRPC listeners, a password or token is enough, too. "
-        "none: any client may connect over TLS. Not set: none without `ssl.ca.location`; with it, "
-        "unless-login if there is a listener of SASL_SSL, otherwise required.",
+        documentation="required: clients need a certificate issued by `ssl.ca.location`, except on "
+        "Kafka listeners with SASL. unless-login: gRPC listeners also accept a password or token "
+        "instead. none: any client may connect over TLS. The default is none without "
+        "`ssl.ca.location`; with it, unless-login if there is a SASL_SSL listener, otherwise "
+        "required.",
     ),
     BrokerSetting(
         key="ssl.certificate.hosts.check.enable",
@@ -337,59 +342,59 @@ _OWN_ROWS: Final = (
         section=Section.TOPICS,
         kind=Flag(),
         default="true",
-        documentation="Whether a topic that a client asks for and that does not exist is created, "
-        "with the defaults below, if the client allows it.",
+        documentation="Whether a missing topic is created automatically, with the default "
+        "settings, when a client requests it and allows auto-creation.",
     ),
     BrokerSetting(
         key="num.partitions",
         section=Section.TOPICS,
         kind=Number(minimum=1, maximum=PARTITIONS_PER_TOPIC_MAX, unit="partitions"),
         default="1",
-        documentation="Partitions of a new topic that does not say how many.",
+        documentation="Default number of partitions of a new topic.",
     ),
     BrokerSetting(
         key="default.replication.factor",
         section=Section.TOPICS,
         kind=Number(minimum=1, maximum=REPLICATION_FACTOR_MAX, unit="replicas"),
         default="1",
-        documentation="Replicas of each partition of a new topic that does not say how many. It "
-        "cannot be more than there are brokers.",
+        documentation="Default replication factor of a new topic. It cannot exceed the number of "
+        "brokers.",
     ),
     BrokerSetting(
         key="broker.session.timeout.ms",
         section=Section.REPLICATION,
         kind=Number(minimum=500, maximum=INT32_MAX, unit="ms"),
         default="3000",
-        documentation="How long the controller waits for a heartbeat before it lets other "
-        "brokers lead what this one led. Only a broker that hangs, or that is unreachable, makes "
-        "it wait so long: one that dies is noticed at once. Six heartbeats are sent in this time.",
+        documentation="How long the controller waits for a broker's heartbeat before it elects "
+        "other leaders for the broker's partitions. This applies to a broker that hangs or is "
+        "unreachable; a process that dies is detected at once. Brokers send six heartbeats per "
+        "timeout.",
     ),
     BrokerSetting(
         key="replica.lag.time.max.ms",
         section=Section.REPLICATION,
         kind=Number(minimum=1000, maximum=INT32_MAX, unit="ms"),
         default="30000",
-        documentation="A follower that has not caught up with its leader for this long is not in "
-        "sync any more, and writes go on without it.",
+        documentation="A follower that has not caught up with its leader for this long is removed "
+        "from the in-sync replicas (ISR), and writes continue without it.",
     ),
     BrokerSetting(
         key="follower.replication.throttled.rate",
         section=Section.REPLICATION,
-        kind=Number(minimum=1, maximum=INT64_MAX, unit="bytes a second"),
+        kind=Number(minimum=1, maximum=INT64_MAX, unit="bytes per second"),
         default=str(INT64_MAX),
-        documentation="How much this broker copies of partitions in which it is not in sync, from "
-        "all leaders together: what a new, moved or returning replica may take away from others. "
-        "Those that are in sync are not held back. The default is no limit. A rate below that at "
-        "which records are written is never caught up with.",
+        documentation="Maximum rate at which this broker's out-of-sync replicas (new, moved or "
+        "returning) catch up, from all leaders together. In-sync replicas are not throttled. The "
+        "default is no limit. With a rate below the write rate, a replica never catches up.",
         dynamic=True,
     ),
     BrokerSetting(
         key="leader.replication.throttled.rate",
         section=Section.REPLICATION,
-        kind=Number(minimum=1, maximum=INT64_MAX, unit="bytes a second"),
+        kind=Number(minimum=1, maximum=INT64_MAX, unit="bytes per second"),
         default=str(INT64_MAX),
-        documentation="How much all other brokers together copy from this one of partitions in "
-        "which they are not in sync. The default is no limit.",
+        documentation="Maximum rate at which this broker sends records to out-of-sync replicas, "
+        "for all followers together. The default is no limit.",
         dynamic=True,
     ),
     BrokerSetting(
@@ -397,26 +402,26 @@ _OWN_ROWS: Final = (
         section=Section.REPLICATION,
         kind=Flag(),
         default="true",
-        documentation="Whether the controller lets preferred leaders lead again: some seconds "
-        "after a broker has come back and caught up, and at the interval below. What this broker "
-        "has here counts while it is the controller.",
+        documentation="Whether the controller moves leadership back to preferred leaders: a few "
+        "seconds after a broker has returned and caught up, and every "
+        "`leader.imbalance.check.interval.seconds`. The value on the current controller applies.",
     ),
     BrokerSetting(
         key="leader.imbalance.check.interval.seconds",
         section=Section.REPLICATION,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="s"),
         default="300",
-        documentation="How often the controller looks whether partitions are led by others than "
-        "their preferred leaders.",
+        documentation="How often the controller checks for partitions that are not led by their "
+        "preferred leader.",
     ),
     BrokerSetting(
         key="log.disk.reserve.bytes",
         section=Section.STORAGE,
         kind=Number(minimum=0, maximum=INT64_MAX, unit="bytes"),
         default="268435456",
-        documentation="Room on the disk that records are not written to, but at most a tenth of "
-        "the disk. Retention, checkpoints and the metadata log have it, so that a full disk is "
-        "emptied and written to again without a restart.",
+        documentation="Disk space that is not used for records, capped at a tenth of the disk. "
+        "Retention, checkpoints and the metadata log can use it, so the broker recovers from a "
+        "full disk without a restart.",
     ),
     BrokerSetting(
         key="log.disk.timeout.ms",
@@ -432,52 +437,52 @@ _OWN_ROWS: Final = (
         section=Section.STORAGE,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="ms"),
         default="300000",
-        documentation="How often logs are looked at for segments that may be deleted.",
+        documentation="How often the broker checks for segments that retention can delete.",
     ),
     BrokerSetting(
         key="log.verification.interval.ms",
         section=Section.STORAGE,
         kind=Number(minimum=0, maximum=INT64_MAX, unit="ms"),
         default="604800000",
-        documentation="How often every closed segment is read to see that its records are as they "
-        "were written. A damaged copy is copied again from another replica. 0: never.",
+        documentation="How often the broker reads every closed segment to verify its checksums. A "
+        "damaged replica is restored from another replica. 0: never.",
     ),
     BrokerSetting(
         key="log.verification.max.bytes.per.second",
         section=Section.STORAGE,
-        kind=Number(minimum=1, maximum=INT64_MAX, unit="bytes a second"),
+        kind=Number(minimum=1, maximum=INT64_MAX, unit="bytes per second"),
         default="8388608",
-        documentation="How fast that is done at most.",
+        documentation="Maximum read rate of segment verification.",
     ),
     BrokerSetting(
         key="log.flush.offset.checkpoint.interval.ms",
         section=Section.STORAGE,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="ms"),
         default="60000",
-        documentation="How often the recovery points are written down, and after every 512 MiB. "
-        "Recovery after a crash reads what lies past them.",
+        documentation="How often recovery points are checkpointed; this also happens after every "
+        "512 MiB. Recovery after a crash reads the logs from these points on.",
     ),
     BrokerSetting(
         key="producer.id.expiration.ms",
         section=Section.STORAGE,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="ms"),
         default="86400000",
-        documentation="How long a partition remembers an idempotent producer that sends nothing. "
-        "A retry that comes later than this is not recognised.",
+        documentation="How long a partition keeps the state of an inactive idempotent producer. A "
+        "later retry is not recognised as a duplicate.",
     ),
     BrokerSetting(
         key="diagnostics.level",
         section=Section.DIAGNOSTICS,
         kind=Choice(("debug", "info", "warning", "error")),
         default="info",
-        documentation="The least important events that the broker writes to standard error.",
+        documentation="Log level: the lowest severity that the broker writes to standard error.",
     ),
     BrokerSetting(
         key="diagnostics.format",
         section=Section.DIAGNOSTICS,
         kind=Choice(("text", "json")),
         default="text",
-        documentation="One event a line, for people (text) or for programs (json).",
+        documentation="Log format: text or json, one event per line.",
     ),
 )
 
@@ -558,7 +563,7 @@ def canonical_pair(key: str, text: str) -> tuple[str, str]:
 
 def _advice(key: str) -> str:
     if key in RENAMED:
-        return f"its name here is {RENAMED[key]}"
+        return f"in Ottla, use {RENAMED[key]}"
     if (topic_setting := TOPIC_SETTINGS.get(key)) is not None:
         return f"the default for all topics is {topic_setting.synonym}"
     nearest = difflib.get_close_matches(key, [*SETTINGS, *UNIT_ROWS], n=1)

@@ -144,18 +144,17 @@ def _from_file(file: Path) -> list[Found]:
             [f"cannot read the configuration file {file}: {error.strerror}"]
         ) from error
     if len(content) > CONFIG_FILE_BYTES_MAX:
-        raise BadConfigurationError(
-            [f"{file} has more than {CONFIG_FILE_BYTES_MAX} bytes: it is no configuration file"]
-        )
+        problem = f"{file} has more than {CONFIG_FILE_BYTES_MAX} bytes"
+        raise BadConfigurationError([f"{problem}, which is too large for a configuration file"])
     try:
         text = decode_text(content)
         document = tomllib.loads(text)
     except UnicodeDecodeError as error:
         raise BadConfigurationError(
-            [f"{file} is not TOML: {error.reason} at byte {error.start}; save it as UTF-8"]
+            [f"{file} is not valid TOML: {error.reason} at byte {error.start}; save it as UTF-8"]
         ) from error
     except tomllib.TOMLDecodeError as error:
-        raise BadConfigurationError([f"{file} is not TOML: {error}"]) from error
+        raise BadConfigurationError([f"{file} is not valid TOML: {error}"]) from error
     lines = _lines_by_key(text)
     problems: list[str] = []
     found: list[Found] = []

@@ -21,48 +21,50 @@ TRANSACTION_ROWS: Final = (
         section=Section.TRANSACTIONS,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="ms"),
         default="900000",
-        documentation="The longest `transaction.timeout.ms` that a producer may ask for. A "
-        "transaction that is open for longer than its timeout is aborted; until then, readers of "
-        "committed records wait for it.",
+        documentation="Maximum `transaction.timeout.ms` that a producer may request. A transaction "
+        "that is open for longer than its timeout is aborted; until then, it blocks "
+        "read_committed consumers.",
     ),
     BrokerSetting(
         key="transactional.id.expiration.ms",
         section=Section.TRANSACTIONS,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="ms"),
         default="604800000",
-        documentation="How long an unused transactional id is remembered.",
+        documentation="How long an unused transactional id is kept before it expires.",
     ),
     BrokerSetting(
         key="transaction.state.log.num.partitions",
         section=Section.TRANSACTIONS,
         kind=Number(minimum=1, maximum=PARTITIONS_PER_TOPIC_MAX, unit="partitions"),
         default="50",
-        documentation="Partitions of the topic `__transaction_state`, in which transactional ids "
-        "are kept; their leaders share the ids. Counts when the first transactional producer makes "
-        "the topic, and cannot be changed afterwards.",
+        documentation="Number of partitions of `__transaction_state`, the topic that stores "
+        "transactional ids; their leaders are the transaction coordinators. Applies when the first "
+        "transactional producer creates the topic, and cannot be changed afterwards.",
     ),
     BrokerSetting(
         key="transaction.state.log.replication.factor",
         section=Section.TRANSACTIONS,
         kind=Number(minimum=1, maximum=REPLICATION_FACTOR_MAX, unit="replicas"),
         default="3",
-        documentation="Replicas of the topic `__transaction_state`, if there are so many brokers "
-        "when the first transactional producer makes it; else as many as there are.",
+        documentation="Replication factor of `__transaction_state`. If the cluster has fewer "
+        "brokers when the first transactional producer creates the topic, each broker gets a "
+        "replica.",
     ),
     BrokerSetting(
         key="transaction.state.log.min.isr",
         section=Section.TRANSACTIONS,
         kind=Number(minimum=1, maximum=REPLICATION_FACTOR_MAX, unit="replicas"),
         default="2",
-        documentation="`min.insync.replicas` of the topic `__transaction_state`. If it has fewer "
-        "replicas than it should, one of them can be missing.",
+        documentation="`min.insync.replicas` of `__transaction_state`. If the topic is created "
+        "with fewer replicas than configured, the value is lowered so that one replica may be "
+        "down.",
     ),
     BrokerSetting(
         key="transaction.state.log.segment.bytes",
         section=Section.TRANSACTIONS,
         kind=Number(minimum=MIB, maximum=INT32_MAX, unit="bytes"),
         default="104857600",
-        documentation="Size of the segments of the topic `__transaction_state`.",
+        documentation="Segment size of the topic `__transaction_state`.",
     ),
 )
 

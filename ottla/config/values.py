@@ -87,7 +87,7 @@ class Fraction(Struct, frozen=True):
 
     @property
     def takes(self) -> str:
-        return "a number from 0 on"
+        return "a number of 0 or more"
 
     def canonical(self, text: str) -> str | None:
         return text if _FRACTION.match(text) is not None else None
@@ -248,7 +248,7 @@ class Choices(Struct, frozen=True):
 
     @property
     def takes(self) -> str:
-        return f"one or more of {', '.join(self.words)}, with commas between them"
+        return f"one or more of {', '.join(self.words)}, separated by commas"
 
     def canonical(self, text: str) -> str | None:
         chosen = [each.strip().upper() for each in text.split(",") if each.strip()]
@@ -261,7 +261,7 @@ class Principals(Struct, frozen=True):
 
     @property
     def takes(self) -> str:
-        return "principals with semicolons between them, e.g. User:admin;User:CN=ops,O=Example"
+        return "principals separated by semicolons, e.g. User:admin;User:CN=ops,O=Example"
 
     def canonical(self, text: str) -> str | None:
         principals = [each.strip() for each in text.split(";") if each.strip()]

@@ -113,10 +113,10 @@ def install_jars(
     maven = shutil.which("mvn", path=environment.get("PATH"))
     if maven is None:
         raise ConnectError(
-            f"Apache Maven fetches {title}, and there is no mvn here; install it (Debian: apt "
-            f"install maven), or copy {directory} from a machine that has it"
+            f"Apache Maven is needed to download {title}, but mvn was not found; install it "
+            f"(Debian: apt install maven), or copy {directory} from a machine that has it"
         )
-    say(f"fetching {title}, {len(jars)} jars, once; they stay in {cache}")
+    say(f"downloading {title} ({len(jars)} jars); they are cached in {cache}")
     try:
         cache.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(prefix="fetching-", dir=cache) as temporary:
@@ -125,7 +125,7 @@ def install_jars(
             check_jars(jars, fetched)
             put_in_place(fetched, directory)
     except OSError as error:
-        raise ConnectError(f"cannot keep the jars of Kafka Connect in {cache}: {error}") from error
+        raise ConnectError(f"cannot store the jars of Kafka Connect in {cache}: {error}") from error
     return InstalledJars(directory)
 
 
@@ -134,14 +134,14 @@ def check_jars(jars: Sequence[Jar], directory: Path) -> None:
     for jar in jars:
         path = place_of(jar, directory)
         if not path.is_file():
-            raise ConnectError(f"Maven did not deliver {jar.file_name}; try again")
+            raise ConnectError(f"Maven did not download {jar.file_name}; retry")
         with path.open("rb") as file:
             found = hashlib.file_digest(file, "sha256").hexdigest()
         if found != jar.sha256:
             raise ConnectError(
-                f"{jar.file_name} is not what was released: its SHA-256 is {found}, not "
-                f"{jar.sha256}; remove it from ~/.m2/repository, and see where your Maven mirror "
-                "has it from"
+                f"{jar.file_name} does not match the released file: its SHA-256 is {found}, not "
+                f"{jar.sha256}; remove it from ~/.m2/repository, and check where your Maven mirror "
+                "gets it from"
             )
 
 
@@ -178,11 +178,11 @@ def _fetch(
             check=False,
         )
     except subprocess.TimeoutExpired as error:
-        raise ConnectError("Maven took half an hour and is not done; try again") from error
+        raise ConnectError("Maven did not finish within half an hour; retry") from error
     if done.returncode:
         raise ConnectError(
-            f"Maven could not fetch Kafka Connect: {_complaint(done.stdout + done.stderr)}; it "
-            "goes by the mirrors and proxies in ~/.m2/settings.xml"
+            f"Maven could not download Kafka Connect: {_complaint(done.stdout + done.stderr)}; "
+            "check the mirrors and proxies in ~/.m2/settings.xml"
         )
 
 
@@ -191,7 +191,7 @@ def _complaint(output: str) -> str:
     plain = re.sub(r"\x1b\[[0-9;]*m", "", output)
     errors = re.findall(r"^\[ERROR\] (.*\S)", plain, re.MULTILINE)
     said = errors or plain.split("\n") or [""]
-    return said[0].strip() or "it does not say why"
+    return said[0].strip() or "no reason was given"
 
 
 def put_in_place(fetched: Path, directory: Path) -> None:

@@ -30,7 +30,7 @@ def find_java(environment: Mapping[str, str]) -> str:
     wanted = str(Path(home, "bin", "java")) if home else "java"
     java = shutil.which(wanted, path=environment.get("PATH"))
     if java is None:
-        where = f"JAVA_HOME is {home}, which has no bin/java" if home else "there is no java here"
+        where = f"JAVA_HOME is {home}, which has no bin/java" if home else "java was not found"
         raise ConnectError(f"Kafka Connect needs Java, and {where}; {_INSTALL}")
     try:
         printed = subprocess.run(  # noqa: S603 -- the user's own Java

@@ -85,14 +85,14 @@ def connector_config(
     servers = address.removeprefix(SCHEME).strip("/")
     if not servers or "@" in servers or "/" in servers:
         raise ConnectError(
-            f"{redact(address)!r} is not the address of a cluster: kafka://HOST:PORT, or several "
-            "with commas; a user and a password are settings, such as "
-            "--set source.cluster.sasl.jaas.config=..."
+            f"{redact(address)!r} is not a cluster address; write kafka://HOST:PORT, or several "
+            "separated by commas; pass a user and password as settings, such as --set "
+            "source.cluster.sasl.jaas.config=..."
         )
     if bool(topics) == bool(groups):
         raise ConnectError(
-            "say what to copy from the cluster: --topic NAME for records, or --group NAME for the "
-            "offsets of consumer groups"
+            "specify what to copy from the cluster: --topic NAME for records, or --group NAME for "
+            "the offsets of consumer groups"
         )
     return {
         # It names what MirrorMaker remembers, for both connectors.

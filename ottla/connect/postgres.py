@@ -35,12 +35,16 @@ class Default(NamedTuple):
 
 
 DEFAULTS: Final = (
-    Default("plugin.name", "pgoutput", "PostgreSQL has it; the others must be installed there"),
+    Default(
+        "plugin.name",
+        "pgoutput",
+        "built into PostgreSQL; other plugins must be installed on the server",
+    ),
     Default(
         "snapshot.mode",
         "initial",
-        "first all rows, then every change. If the slot is lost, the connector fails instead of "
-        "leaving out changes in silence",
+        "a snapshot of all rows, then every change. If the slot is lost, the connector fails "
+        "instead of silently skipping changes",
     ),
     Default(
         "publication.autocreate.mode",
@@ -51,45 +55,47 @@ DEFAULTS: Final = (
     Default(
         "heartbeat.interval.ms",
         "10000",
-        "PostgreSQL keeps its log (WAL) until the connector has confirmed it. Without heartbeats, "
-        "a quiet table beside busy ones fills the disk",
+        "PostgreSQL keeps its write-ahead log (WAL) until the connector has confirmed it. Without "
+        "heartbeats, an idle table next to busy ones fills the disk",
     ),
     Default(
         "heartbeat.action.query",
         "SELECT pg_logical_emit_message(false, 'ottla', '')",
-        "the same where the whole database is quiet and another one of the server is busy; needs "
-        "no table",
+        "keeps the WAL from growing when the whole database is idle and another one on the server "
+        "is busy; needs no table",
     ),
-    Default("message.prefix.exclude.list", "ottla", "these messages do not become records"),
+    Default("message.prefix.exclude.list", "ottla", "heartbeat messages do not become records"),
     Default(
         "exactly.once.support",
         "required",
-        "each change stands once in its topic, for readers of committed records, also after a "
-        "crash; a connector that could not promise it is refused",
+        "read_committed consumers see each change exactly once, even after a crash; a connector "
+        "that cannot guarantee this is rejected",
     ),
     Default(
         "topic.creation.default.cleanup.policy",
         "compact",
-        "the last state of each row stays for ever, older ones and deleted rows go",
+        "keeps the latest state of each row forever, and removes older states and deleted rows",
     ),
-    Default("topic.creation.default.replication.factor", "-1", "as the cluster does it"),
-    Default("topic.creation.default.partitions", "-1", "as the cluster does it"),
+    Default("topic.creation.default.replication.factor", "-1", "uses the cluster's default"),
+    Default("topic.creation.default.partitions", "-1", "uses the cluster's default"),
     Default(
         "topic.creation.default.max.message.bytes",
         str(BATCH_BYTES_MAX),
         "a large row must not stop the connector",
     ),
     Default("max.queue.size.in.bytes", str(64 * MIB), "large rows must not fill the worker's heap"),
-    Default("snapshot.fetch.size", "256", "the same during the first copy"),
+    Default("snapshot.fetch.size", "256", "large rows must not fill the heap during the snapshot"),
     Default("transforms", "row", "records hold the row, not an envelope around it"),
     Default(
         "transforms.row.type",
         "io.debezium.transforms.ExtractNewRecordState",
-        "belongs to `transforms`",
+        "part of `transforms`",
     ),
     Default("transforms.row.replace.null.with.default", "false", "NULL stays `null`"),
-    Default("value.converter.replace.null.with.default", "false", "the same"),
-    Default("value.converter", _JSON, "a converter's settings count only together with its name"),
+    Default("value.converter.replace.null.with.default", "false", "as above"),
+    Default(
+        "value.converter", _JSON, "a converter's settings apply only if the converter is set, too"
+    ),
     Default("value.converter.schemas.enable", "false", "a schema is many times as large as a row"),
     Default(
         "event.converting.failure.handling.mode",
@@ -99,12 +105,14 @@ DEFAULTS: Final = (
     Default(
         "decimal.handling.mode",
         "string",
-        "`12.30` stays `12.30`; otherwise it is bytes in base64, which only a schema explains",
+        "`12.30` stays `12.30`; otherwise it becomes base64 bytes that need a schema to decode",
     ),
-    Default("time.precision.mode", "isostring", "times can be read; otherwise they are numbers"),
-    Default("interval.handling.mode", "string", "as with times"),
-    Default("binary.handling.mode", "base64", "as JSON can hold it"),
-    Default("extended.headers.enabled", "false", "four headers a record, seldom read"),
+    Default(
+        "time.precision.mode", "isostring", "times are readable strings; otherwise they are numbers"
+    ),
+    Default("interval.handling.mode", "string", "readable strings, like times"),
+    Default("binary.handling.mode", "base64", "JSON cannot hold raw bytes"),
+    Default("extended.headers.enabled", "false", "avoids four rarely used headers per record"),
 )
 
 
@@ -157,7 +165,7 @@ def connector_config(
     password = unquote(parts.password or "") or environment.get("PGPASSWORD")
     if not user or not database:
         raise ConnectError(
-            "the address of the database lacks a user: postgres://USER@HOST/DATABASE, with the "
+            "the database address has no user; write postgres://USER@HOST/DATABASE, with the "
             "password in PGPASSWORD"
         )
     slot = slot_name(name)
@@ -204,7 +212,7 @@ def _options(parts: SplitResult) -> dict[str, str]:
     unknown = sorted(options.keys() - {"sslmode", "sslrootcert", "sslcert", "sslkey"})
     if unknown:
         raise ConnectError(
-            f"{unknown[0]!r} in the address of the database is not known here; --set KEY=VALUE "
-            "takes every setting of Debezium"
+            f"{unknown[0]!r} in the database address is not supported; --set KEY=VALUE takes any "
+            "Debezium setting"
         )
     return {f"database.{key}": value for key, value in options.items()}

@@ -110,7 +110,7 @@ def make_folder(folder: Path) -> None:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     except OSError as error:
         raise ConnectError(
-            f"cannot keep passwords in {folder}: {error.strerror}; XDG_DATA_HOME names another "
+            f"cannot store passwords in {folder}: {error.strerror}; set XDG_DATA_HOME to another "
             "directory"
         ) from error
 

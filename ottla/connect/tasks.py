@@ -100,4 +100,4 @@ def reason_of(trace: str) -> str:
         _, _, message = " ".join(cause).partition(": ")
         if message:
             return message.strip()
-    return causes[-1][0].rpartition(".")[2] if causes else "it does not say why"
+    return causes[-1][0].rpartition(".")[2] if causes else "no reason was given"

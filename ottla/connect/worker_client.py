@@ -91,7 +91,7 @@ class WorkerClient:
             return None
         if status >= http.client.BAD_REQUEST:
             message = _in_one_line(str(answer.get("message", "")))
-            raise ConnectError(message or f"Kafka Connect answers {status}")
+            raise ConnectError(message or f"Kafka Connect responded with status {status}")
         return list(answer.get("findings", []))
 
     def create(self, name: str, config: Mapping[str, str]) -> None:
@@ -150,7 +150,9 @@ class WorkerClient:
                 continue
             if status == http.client.NOT_FOUND and message:
                 raise UnknownConnectorError(f"{message}; 'ottla connect list' names them all")
-            raise ConnectError(_in_one_line(message) or f"Kafka Connect answers {status}")
+            raise ConnectError(
+                _in_one_line(message) or f"Kafka Connect responded with status {status}"
+            )
 
     def _send(self, method: str, path: str, document: object) -> tuple[int, Any]:
         parts = urlsplit(self.url)
@@ -171,8 +173,8 @@ class WorkerClient:
         except (OSError, http.client.HTTPException) as error:
             why = getattr(error, "strerror", None) or error
             raise WorkerAwayError(
-                f"no worker of Kafka Connect answers at {redact(self.url)} ({why}); "
-                "'ottla connect up' starts one, --worker names another"
+                f"no Kafka Connect worker responds at {redact(self.url)} ({why}); start one with "
+                "'ottla connect up', or specify another with --worker"
             ) from error
         finally:
             connection.close()

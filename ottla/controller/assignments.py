@@ -32,16 +32,16 @@ def replicas_of_new_topic(
     """
     if numbers_given:
         raise InvalidRequestError(
-            "replicas are named for each partition, and so are numbers of partitions or replicas; "
-            "give either (-1 stands for a number that is not given)"
+            "the request has both a replica assignment and a number of partitions or replicas; "
+            "specify only one of them (use -1 for an omitted number)"
         )
     by_partition = dict(assignments)
     if len(by_partition) != len(assignments):
-        raise InvalidReplicaAssignmentError("a partition is named twice; name it once")
+        raise InvalidReplicaAssignmentError("a partition is listed twice; specify it once")
     numbers = sorted(by_partition)
     if numbers != list(range(len(numbers))):
         raise InvalidReplicaAssignmentError(
-            f"partitions {numbers[:20]} are named; name all from 0 on, without a gap"
+            f"the assignment has partitions {numbers[:20]}; they must be consecutive and start at 0"
         )
     chosen = [by_partition[number] for number in numbers]
     check_replicas(image, chosen, first=0, replication_factor=len(chosen[0]), electable=electable)
@@ -64,7 +64,8 @@ def check_replicas(
         reason = _why_not(image, replicas, replication_factor, electable)
         if reason:
             raise InvalidReplicaAssignmentError(
-                f"{list(replicas)[:20]} cannot replicate partition {number}: {reason}"
+                f"{list(replicas)[:20]} is not a valid replica list for partition {number}: "
+                f"{reason}"
             )
 
 
@@ -75,17 +76,20 @@ def _why_not(  # noqa: PLR0911 - one a rule
     electable: AbstractSet[BrokerId],
 ) -> str:
     if not replicas:
-        return "name at least one broker"
+        return "specify at least one broker"
     if len(set(replicas)) != len(replicas):
-        return "a broker is named twice"
+        return "a broker is listed twice"
     if len(replicas) != replication_factor:
-        return f"the topic's other partitions have {replication_factor} replicas, so name as many"
+        return (
+            f"the topic's other partitions have {replication_factor} replicas; specify the same "
+            "number"
+        )
     unknown = [replica for replica in replicas if replica not in image.brokers]
     if unknown:
         return f"broker {unknown[0]} is not registered"
     draining = [replica for replica in replicas if image.brokers[replica].draining]
     if draining:
-        return f"broker {draining[0]} is draining, and gets no new replicas"
+        return f"broker {draining[0]} is draining and gets no new replicas"
     if electable.isdisjoint(replicas):
-        return "none of them can lead now; name one that is running"
+        return "none of these brokers can lead now; include one that is running"
     return ""

@@ -123,7 +123,8 @@ def unregister_broker(state: MetadataState, request: UnregisterBroker) -> Decisi
         )
     if broker.broker_id in state.image.voters:
         raise InvalidRequestError(
-            f"broker {broker.broker_id} votes in the metadata quorum, and cannot be unregistered"
+            f"broker {broker.broker_id} is a voter in the metadata quorum and cannot be "
+            "unregistered"
         )
     replicas = sum(
         broker.broker_id in partition.replicas
@@ -151,7 +152,7 @@ def registered_broker(
         )
     if broker.broker_epoch != broker_epoch:
         raise StaleBrokerEpochError(
-            f"broker {broker_id} is registered with epoch {broker.broker_epoch}, and the request "
+            f"broker {broker_id} is registered with epoch {broker.broker_epoch}, but the request "
             f"has epoch {broker_epoch}; register again"
         )
     return broker

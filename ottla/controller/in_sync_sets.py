@@ -86,7 +86,7 @@ def check_partition_count(count: int) -> None:
     """Raise :exc:`InvalidRequestError` if a request is about more partitions than one may be."""
     if count > PARTITIONS_PER_REQUEST_MAX:
         raise InvalidRequestError(
-            f"a request about {count} partitions is too large; ask about at most "
+            f"a request for {count} partitions is too large; specify at most "
             f"{PARTITIONS_PER_REQUEST_MAX} at a time"
         )
 
@@ -107,22 +107,23 @@ def _check_proposal(
     """Check that the leader proposes, for the partition as it is now, something that can be."""
     if partition.leader != leader or partition.leader_epoch != requested.leader_epoch:
         raise FencedLeaderEpochError(
-            f"broker {leader} proposes in leader epoch {requested.leader_epoch} of {name}, which "
-            f"broker {partition.leader} leads in epoch {partition.leader_epoch}"
+            f"broker {leader} proposed a change in leader epoch {requested.leader_epoch} of "
+            f"{name}, but broker {partition.leader} leads it in epoch {partition.leader_epoch}"
         )
     if partition.partition_epoch != requested.partition_epoch:
         raise InvalidUpdateVersionError(
-            f"{name} is at partition epoch {partition.partition_epoch}, and the proposal was made "
-            f"at {requested.partition_epoch}; make another when that is known"
+            f"{name} is at partition epoch {partition.partition_epoch}, but the proposal was made "
+            f"at {requested.partition_epoch}; propose again with current metadata"
         )
     members = [member.broker_id for member in requested.isr]
     if len(set(members)) != len(members) or not set(members).issubset(partition.replicas):
         raise InvalidRequestError(
-            f"{members} cannot be in sync in {name}: its replicas are {list(partition.replicas)}"
+            f"{members} cannot be the in-sync replicas of {name}: its replicas are "
+            f"{list(partition.replicas)}"
         )
     if leader not in members:
         raise InvalidRequestError(
-            f"{members} cannot be in sync in {name} without its leader {leader}"
+            f"{members} cannot be the in-sync replicas of {name}: its leader {leader} is missing"
         )
 
 

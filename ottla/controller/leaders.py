@@ -42,11 +42,13 @@ def elect_leaders(
     """Elect leaders on request."""
     requested = request.partitions
     if request.leader is not None and (requested is None or not request.unclean):
-        raise InvalidRequestError("a leader can be named for named partitions, uncleanly")
+        raise InvalidRequestError(
+            "a leader can be specified only in an unclean election of specific partitions"
+        )
     if requested is not None:
         check_partition_count(len(requested))
         if len(set(requested)) != len(requested):
-            raise InvalidRequestError("the request names a partition twice; name it once")
+            raise InvalidRequestError("the request has a partition twice; specify it once")
     available = available_brokers(state.image)
     results: list[PartitionResult] = []
     steps: list[Step] = []
@@ -109,19 +111,20 @@ def _elect_preferred(
 ) -> PartitionImage:
     preferred = before.replicas[0]
     if before.leader == preferred:
-        raise ElectionNotNeededError(f"{name} is led by its preferred leader {preferred} already")
+        raise ElectionNotNeededError(f"{name} is already led by its preferred leader {preferred}")
     if before.leader == NO_BROKER:
         raise PreferredLeaderNotAvailableError(
-            f"{name} has no leader: it is not known yet who has all of its records; "
-            "`ottla cluster status` says whom it waits for"
+            f"{name} has no leader: the controller has not yet determined which replica has all "
+            "records; `ottla cluster status` shows which brokers it is waiting for"
         )
     after = settled(before, replace(before, leader=preferred), available=available, rules=rules)
     if after.leader != preferred:
-        reason = "does not serve"
+        reason = "is unavailable"
         if preferred not in before.in_sync_replicas:
             reason = "is not in sync"
         raise PreferredLeaderNotAvailableError(
-            f"the preferred leader {preferred} of {name} {reason}; it leads when it does"
+            f"the preferred leader {preferred} of {name} {reason}; it can lead once it is "
+            "available and in sync"
         )
     return after
 
@@ -130,7 +133,9 @@ def _elect_named(
     name: TopicPartition, before: PartitionImage, leader: BrokerId, available: Available
 ) -> PartitionImage:
     if leader not in before.replicas or leader not in available.electable:
-        reason = "does not serve" if leader in before.replicas else "is no replica of it"
+        reason = (
+            "is unavailable" if leader in before.replicas else "is not a replica of the partition"
+        )
         raise EligibleLeadersNotAvailableError(f"broker {leader} cannot lead {name}: it {reason}")
     return led_uncleanly(before, leader)
 
@@ -143,12 +148,13 @@ def _elect_any(
     rules: TopicRules,
 ) -> PartitionImage:
     if before.leader != NO_BROKER:
-        raise ElectionNotNeededError(f"{name} is led by broker {before.leader}")
+        raise ElectionNotNeededError(f"{name} is already led by broker {before.leader}")
     after = settled(before, before, available=available, rules=rules)
     if after.leader == NO_BROKER:
         after = led_by_decision(before, reports, available, rules)
     if after.leader == NO_BROKER:
         raise EligibleLeadersNotAvailableError(
-            f"none of the replicas {list(before.replicas)} of {name} serves; start one of them"
+            f"none of the replicas {list(before.replicas)} of {name} is available; start one of "
+            "them"
         )
     return after

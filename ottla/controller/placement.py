@@ -60,20 +60,20 @@ def place(
     draining = len(registered) - len(ring.brokers)
     if replication_factor < 1:
         raise InvalidReplicationFactorError(
-            f"a replication factor of {replication_factor} is impossible; it is at least 1"
+            f"a replication factor of {replication_factor} is invalid; it must be at least 1"
         )
     if replication_factor > len(ring.brokers):
         raise InvalidReplicationFactorError(
-            f"a replication factor of {replication_factor} needs as many brokers, and "
+            f"a replication factor of {replication_factor} needs as many brokers, but only "
             f"{len(ring.brokers)} are registered"
-            + (f", besides {draining} that are draining" if draining else "")
-            + "; start more or ask for fewer replicas"
+            + (f", not counting {draining} that are draining" if draining else "")
+            + "; start more brokers or use fewer replicas"
         )
     leaders = [position for position, broker in enumerate(ring.brokers) if _serves(broker)]
     if not leaders:
         raise InvalidReplicationFactorError(
             f"all {len(ring.brokers)} registered brokers are fenced or stopping, so none can lead; "
-            "try again when one has started"
+            "retry when one has started"
         )
     placed = []
     for number in partitions:

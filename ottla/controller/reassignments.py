@@ -43,7 +43,7 @@ def reassign(
     check_partition_count(len(request.partitions))
     names = [requested.topic_partition for requested in request.partitions]
     if len(set(names)) != len(names):
-        raise InvalidRequestError("the request names a partition twice; name it once")
+        raise InvalidRequestError("the request has a partition twice; specify it once")
     available = available_brokers(state.image)
     results: list[PartitionResult] = []
     steps: list[Step] = []
@@ -85,8 +85,8 @@ def _wanted(
     holders = before.in_sync_replicas or before.eligible_leader_replicas
     if holders and not set(holders).intersection(replicas):
         raise InvalidReplicaAssignmentError(
-            f"of the replicas of {name} only {list(holders)}, which would go at once, have "
-            "everything; wait until another one is in sync"
+            f"of the replicas of {name}, only {list(holders)} have all records, and they would be "
+            "removed at once; wait until another replica is in sync"
         )
     return replace(
         before,
@@ -102,7 +102,8 @@ def _check_replication_factor(requested: Reassignment, before: PartitionImage) -
     if requested.replicas and len(requested.replicas) != present:
         raise InvalidReplicationFactorError(
             f"{requested.topic_partition} has {present} replicas and would have "
-            f"{len(requested.replicas)}; name as many, or allow the replication factor to change"
+            f"{len(requested.replicas)}; specify the same number, or allow the replication factor "
+            "to change"
         )
 
 
@@ -110,16 +111,17 @@ def _check_target(state: MetadataState, requested: Reassignment, original: tuple
     name, target = requested.topic_partition, requested.replicas
     if len(set(target)) != len(target):
         raise InvalidReplicaAssignmentError(
-            f"{list(target)} cannot replicate {name}: a broker is named twice"
+            f"{list(target)} is not a valid replica list for {name}: a broker is listed twice"
         )
     for replica in target:
         broker = state.image.brokers.get(replica)
         if broker is None:
             raise InvalidReplicaAssignmentError(
-                f"{list(target)} cannot replicate {name}: broker {replica} is not registered"
+                f"{list(target)} is not a valid replica list for {name}: broker {replica} is not "
+                "registered"
             )
         if broker.draining and replica not in original:
             raise InvalidReplicaAssignmentError(
-                f"{list(target)} cannot replicate {name}: broker {replica} is draining, and gets "
-                "no new replicas"
+                f"{list(target)} is not a valid replica list for {name}: broker {replica} is "
+                "draining and gets no new replicas"
             )

@@ -404,7 +404,9 @@ def decode_batch(entry: bytes) -> pb.MetadataBatch:
     try:
         batch.ParseFromString(entry)
     except DecodeError as error:
-        raise AssertionError(f"an entry of {len(entry)} bytes is no batch: {error}") from error
+        raise AssertionError(
+            f"an entry of {len(entry)} bytes is not a batch of metadata records: {error}"
+        ) from error
     return batch
 
 

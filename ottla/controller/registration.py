@@ -82,7 +82,7 @@ def register_broker(
     replaces = request.replaces_epoch
     if known and not same_incarnation and replaces is not None and replaces < known.broker_epoch:
         raise StaleBrokerEpochError(
-            f"broker {request.broker_id} has registered with epoch {known.broker_epoch}, and this "
+            f"broker {request.broker_id} is registered with epoch {known.broker_epoch}, but this "
             f"request replaces epoch {replaces}; read the metadata log and register again"
         )
     # The batch makes the next version, which no other batch ever makes: epochs never repeat.
@@ -153,21 +153,21 @@ def _check_identity(state: MetadataState, request: RegisterBroker) -> None:
     image = state.image
     if image.cluster_id and request.cluster_id and request.cluster_id != image.cluster_id:
         raise InconsistentClusterIdError(
-            f"broker {request.broker_id} belongs to cluster {request.cluster_id[:100]!r}, and "
-            f"this is cluster {image.cluster_id!r}; check its data directory and its peers"
+            f"broker {request.broker_id} belongs to cluster {request.cluster_id[:100]!r}, but this "
+            f"is cluster {image.cluster_id!r}; check its data directory and its peers"
         )
     if request.metadata_level < image.metadata_level:
         raise UnsupportedVersionError(
-            f"broker {request.broker_id} runs Ottla {request.version[:100] or '0.1.0'}, and the "
+            f"broker {request.broker_id} runs Ottla {request.version[:100] or '0.1.0'}, but the "
             f"cluster is at metadata level {image.metadata_level}, which needs "
             f"{VERSIONS[image.metadata_level]} or later; start the broker with that version"
         )
     admitted = image.voters.get(request.broker_id)
     if request.voter and admitted not in (None, request.directory_id) and not request.copied_from:
         raise InconsistentVoterSetError(
-            f"voter {request.broker_id} comes with data directory {request.directory_id.hex()}, "
-            f"and its votes are in {admitted.hex()}; bring that directory back or, if it is lost, "
-            f"run `ottla cluster readmit-voter {request.broker_id}`"
+            f"voter {request.broker_id} has data directory {request.directory_id.hex()}, but its "
+            f"votes are in {admitted.hex()}; restore that directory or, if it is lost, run `ottla "
+            f"cluster readmit-voter {request.broker_id}`"
         )
 
 
@@ -192,7 +192,7 @@ def _check_registration(state: MetadataState, request: RegisterBroker) -> None:
         f"port {request.grpc_port} is not from 1 to {PORT_MAX}": not (
             0 < request.grpc_port <= PORT_MAX
         ),
-        f"rack has {len(request.rack)} characters, not at most {BROKER_RACK_CHARACTERS_MAX}": (
+        f"rack has {len(request.rack)} characters, more than {BROKER_RACK_CHARACTERS_MAX}": (
             len(request.rack) > BROKER_RACK_CHARACTERS_MAX
         ),
         f"directory id has {len(request.directory_id)} bytes, not {DIRECTORY_ID_BYTES}": (
@@ -202,11 +202,11 @@ def _check_registration(state: MetadataState, request: RegisterBroker) -> None:
         f"version has more than {BROKER_VERSION_CHARACTERS_MAX} characters": (
             len(request.version) > BROKER_VERSION_CHARACTERS_MAX
         ),
-        "listeners are not as they should be": not (
+        "listeners are invalid": not (
             _are_listeners(request.listeners) and _are_endpoints(request.grpc_listeners)
         ),
-        "directory is another than when this process registered before": moved,
-        f"cluster has {BROKERS_MAX} brokers, and takes no more": (
+        "directory has changed since this process last registered": moved,
+        f"cluster has reached the limit of {BROKERS_MAX} brokers": (
             known is None and len(state.image.brokers) >= BROKERS_MAX
         ),
     }

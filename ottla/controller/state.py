@@ -132,9 +132,9 @@ class Replay:
         kind = record.WhichOneof("kind")
         if kind is None:
             raise UnsupportedVersionError(
-                "the metadata log has a kind of record that this version of Ottla does not know, "
-                f"and was at level {self._features.get(METADATA_FEATURE, FIRST_LEVEL)} before; "
-                "start this broker with the version that the other brokers have"
+                f"the metadata log, at level {self._features.get(METADATA_FEATURE, FIRST_LEVEL)}, "
+                "has a record type that this version of Ottla does not know; start this broker "
+                "with the same version as the other brokers"
             )
         self._replay_by_kind[kind](record)
 
@@ -341,9 +341,9 @@ class Replay:
             # The version that wrote this may write records that this version cannot read.
             raise UnsupportedVersionError(
                 f"the cluster is at level {record.level} of {record.name}, which needs Ottla "
-                f"{record.needs_version or 'of a newer version'} or later, and this version reads "
-                f"up to level {highest}; start this broker with that version. Its data stays as "
-                "it is"
+                f"{record.needs_version or 'of a newer version'} or later, but this version "
+                f"supports up to level {highest}; start this broker with that version. Its data "
+                "was not changed"
             )
         self._features = {**self._features, record.name: record.level}
 

@@ -35,9 +35,9 @@ _NEED_A_GROUP: Final = (
 def check_group_id(request: GroupRequest[Any]) -> None:
     """Raise if no group can have this id."""
     if not request.group_id and isinstance(request, _NEED_A_GROUP):
-        raise InvalidGroupIdError("A group's id must not be empty: set group.id.")
+        raise InvalidGroupIdError("The group id must not be empty: set group.id.")
     if _is_too_long(request.group_id):
-        raise InvalidGroupIdError(f"A group's id has at most {GROUP_STRING_BYTES_MAX} bytes.")
+        raise InvalidGroupIdError(f"A group id can have at most {GROUP_STRING_BYTES_MAX} bytes.")
 
 
 def check_join(request: JoinGroup, settings: GroupSettings) -> None:
@@ -45,16 +45,16 @@ def check_join(request: JoinGroup, settings: GroupSettings) -> None:
     lowest_ms, highest_ms = settings.session_timeout_min_ms, settings.session_timeout_max_ms
     if not lowest_ms <= request.session_timeout_ms <= highest_ms:
         raise InvalidSessionTimeoutError(
-            f"A session.timeout.ms of {request.session_timeout_ms} is not between the"
-            f" {lowest_ms} of group.min.session.timeout.ms and the {highest_ms} of"
-            " group.max.session.timeout.ms."
+            f"A session.timeout.ms of {request.session_timeout_ms} is not between "
+            f"group.min.session.timeout.ms ({lowest_ms}) and group.max.session.timeout.ms "
+            f"({highest_ms})."
         )
     texts = [request.member_id, request.group_instance_id or "", request.client_id]
     texts += [request.client_host, request.protocol_type]
     texts += [protocol.name for protocol in request.protocols]
     if any(_is_too_long(text) for text in texts):
         raise InvalidRequestError(
-            f"The ids and names of a member have at most {GROUP_STRING_BYTES_MAX} bytes each."
+            f"A member's ids and names can have at most {GROUP_STRING_BYTES_MAX} bytes each."
         )
 
 

@@ -142,8 +142,8 @@ class GroupServing:
         self._groups.check_room(request.group_id, _bytes_more(request, present))
         if isinstance(present, ConsumerGroup) and not present.is_empty:
             raise InconsistentGroupProtocolError(
-                f"Group {request.group_id!r} has members of the new consumer protocol"
-                " (group.protocol=consumer). Use it as well, or stop them first."
+                f"Group {request.group_id!r} has members that use the new consumer protocol "
+                "(group.protocol=consumer). Use the same protocol, or stop them first."
             )
         if not isinstance(present, ClassicGroup):
             if request.member_id:
@@ -180,8 +180,8 @@ class GroupServing:
             raise GroupIdNotFoundError(f"There is no consumer group {request.group_id!r}.")
         if present is not None and not present.is_empty:
             raise GroupIdNotFoundError(
-                f"Group {request.group_id!r} has members of the classic protocol"
-                " (group.protocol=classic). Use it as well, or stop them first."
+                f"Group {request.group_id!r} has members that use the classic protocol "
+                "(group.protocol=classic). Use the same protocol, or stop them first."
             )
         self._groups.check_room(request.group_id, 0)
         group = self._groups.make_consumer(request.group_id, self.image)
@@ -229,8 +229,9 @@ class GroupServing:
             if group.is_subscribed_to(topic_partition.topic):
                 outcomes.append(
                     GroupSubscribedToTopicError(
-                        f"Members of group {group.group_id!r} read {topic_partition.topic!r}, so"
-                        " that its offsets stay. Stop them first."
+                        f"Members of group {group.group_id!r} are subscribed to "
+                        f"{topic_partition.topic!r}, so its offsets cannot be deleted. Stop them "
+                        "first."
                     )
                 )
             else:
@@ -309,7 +310,8 @@ def summary(group: Group) -> GroupSummary:
 
 def _unknown(request: GroupRequest[Any], member_id: str) -> UnknownMemberIdError:
     return UnknownMemberIdError(
-        f"There is no classic group {request.group_id!r}, and so no member {member_id!r}: join it."
+        f"There is no classic group {request.group_id!r}, so member {member_id!r} is unknown: "
+        "rejoin the group."
     )
 
 
@@ -318,7 +320,7 @@ def _not_empty(group: Group) -> NonEmptyGroupError:
 
 
 def _no_group_to_commit_for(request: CommitOffsets) -> OttlaError:
-    text = f"There is no group {request.group_id!r} to be a member of: join it first."
+    text = f"There is no group {request.group_id!r}: join it first."
     # Clients before KIP-848 only know that they may be in a generation that has ended.
     if request.understands_stale_epochs:
         return GroupIdNotFoundError(text)

@@ -161,7 +161,7 @@ def _value(kind: type[N], number: int) -> N:
     try:
         return kind(number)
     except ValueError:
-        raise InvalidRequestError(f"{number} is no {kind.__name__}") from None
+        raise InvalidRequestError(f"{number} is not a valid {kind.__name__}") from None
 
 
 def _acl_in(acl: types_pb2.Acl) -> Acl:

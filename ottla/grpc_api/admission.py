@@ -92,7 +92,7 @@ class Reception:
         budget = self._admission.memory.budget
         if not 0 < size_bytes <= REQUEST_BYTES_MAX:
             raise InvalidRequestError(
-                f"a request of {size_bytes} bytes was announced; one may have {REQUEST_BYTES_MAX}"
+                f"a request of {size_bytes} bytes was announced; the limit is {REQUEST_BYTES_MAX}"
             )
         if size_bytes > budget.grpc_message_bytes:
             raise MessageTooLargeError(

@@ -98,8 +98,7 @@ class Callers:
         principal = _certified(context.auth_context())
         if principal == ANONYMOUS and self._requires_user:
             raise AuthenticationError(
-                "this broker wants to know who calls; give a user and its password, or a "
-                "certificate"
+                "this broker requires authentication; specify a user and password, or a certificate"
             )
         return Identified(self._noted(Caller(principal, host)))
 
@@ -121,13 +120,13 @@ class Callers:
             return await self._tokens.verify(encoded)
         if scheme.lower() != _BASIC:
             raise AuthenticationError(
-                f"this broker does not take an authorization of type {scheme[:20]!r}; send a user "
-                "and its password (Basic)"
+                f"this broker does not accept authorization of type {scheme[:20]!r}; send a user "
+                "and password (Basic)"
             )
         try:
             login = base64.b64decode(encoded, validate=True).decode()
         except ValueError:
-            raise AuthenticationError("the authorization of the call cannot be read") from None
+            raise AuthenticationError("the call's authorization header is malformed") from None
         # Both a name and a password may contain colons, so any colon may be the separator.
         head = login[: USER_NAME_CHARACTERS_MAX + 1]
         known = [

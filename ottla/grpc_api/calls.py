@@ -81,8 +81,8 @@ class Calls:
             return self.gate.refusal()
         if self._under_way > self.calls_max:
             return BrokerNotAvailableError(
-                f"the broker serves {self.calls_max} calls already, and takes no more from "
-                "clients; try again, here or at another broker"
+                f"the broker has reached its limit of {self.calls_max} concurrent client calls; "
+                "retry here or on another broker"
             )
         return None
 

@@ -74,8 +74,8 @@ def _resource(resource: configs_pb2.ConfigResource) -> ConfigResource:
         return ConfigResource(ConfigResourceType(resource.type), resource.name)
     except ValueError:
         raise InvalidRequestError(
-            f"{resource.name!r} is of type {resource.type}, which has no settings; "
-            "ask for a TOPIC (2), BROKER (4) or GROUP (32)"
+            f"{resource.name!r} has resource type {resource.type}, which has no settings; specify "
+            "TOPIC (2), BROKER (4) or GROUP (32)"
         ) from None
 
 

@@ -34,14 +34,14 @@ class Connections:
         host, user = caller.host, caller.principal.removeprefix(_USER)
         if _is_full(self._of_hosts.get(host), connection, self._per_host_max):
             raise ThrottlingQuotaExceededError(
-                f"{host} has {self._per_host_max} connections already, and the broker "
-                "(max.connections.per.ip) allows no more; close some, or share one"
+                f"{host} already has {self._per_host_max} connections, the broker's limit "
+                "(max.connections.per.ip); close some, or share one"
             )
         per_user_max = self._quotas.connections_max(user)
         if _is_full(self._of_users.get(user), connection, per_user_max):
             raise ThrottlingQuotaExceededError(
-                f"user {user} has {per_user_max} connections already, and its quota "
-                "(max_connections) allows no more; close some, or share one"
+                f"user {user} already has {per_user_max} connections, the limit of its quota "
+                "(max_connections); close some, or share one"
             )
         self._of_hosts.setdefault(host, Counter())[connection] += 1
         self._of_users.setdefault(user, Counter())[connection] += 1

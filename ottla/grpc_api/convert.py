@@ -43,11 +43,13 @@ def to_append(
             sent = split_batches(batches)
             return PartitionToAppend(topic_partition, sent, None, transaction)
         if batches:
-            raise InvalidRecordError(f"{topic_partition}: give either batches or records, not both")
+            raise InvalidRecordError(
+                f"{topic_partition}: specify either batches or records, not both"
+            )
         if transaction is not None:
             raise InvalidRecordError(
-                f"{topic_partition}: records of a transaction have a producer and sequence "
-                "numbers, which only batches can say; send those"
+                f"{topic_partition}: transactional records need a producer id and sequence "
+                "numbers, which only batches carry; send batches"
             )
         built = RecordBatch.at(structured.build(records, wall_ms=wall_ms))
         return PartitionToAppend(topic_partition, (built,))

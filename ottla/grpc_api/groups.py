@@ -282,7 +282,7 @@ def coordinator_response(
     broker = image.brokers.get(broker_id)
     if broker is None:
         raise CoordinatorNotAvailableError(
-            f"broker {broker_id}, which is the coordinator, is not known here yet"
+            f"the coordinator, broker {broker_id}, is not in this broker's metadata yet"
         )
     _, host, port = broker.grpc_endpoint(listener)
     return groups_pb2.FindCoordinatorResponse(broker_id=broker_id, host=host, port=port)
@@ -331,7 +331,7 @@ def _partitions_in(
     for topic in topics:
         if len(topic.topic_id) != _TOPIC_ID_BYTES:
             raise InvalidRequestError(
-                f"a topic id has {_TOPIC_ID_BYTES} bytes; one here has {len(topic.topic_id)}"
+                f"a topic id must have {_TOPIC_ID_BYTES} bytes, not {len(topic.topic_id)}"
             )
         partitions[TopicId(UUID(bytes=topic.topic_id))] = list(topic.partitions)
     _check_count(sum(map(len, partitions.values())))
@@ -341,5 +341,5 @@ def _partitions_in(
 def _check_count(partitions: int) -> None:
     if partitions > PARTITIONS_PER_REQUEST_MAX:
         raise InvalidRequestError(
-            f"{partitions} partitions in one request; it takes {PARTITIONS_PER_REQUEST_MAX}"
+            f"the request has {partitions} partitions; specify at most {PARTITIONS_PER_REQUEST_MAX}"
         )

@@ -136,7 +136,7 @@ class LogServicer(log_pb2_grpc.LogServicer):
     ) -> log_pb2.InitProducerIdResponse:
         async with self._calls.call("InitProducerId", context):
             if request.HasField("producer_id") != request.HasField("producer_epoch"):
-                raise InvalidRequestError("give producer_id and producer_epoch, or neither of them")
+                raise InvalidRequestError("specify both producer_id and producer_epoch, or neither")
             current = None
             if request.HasField("producer_id"):
                 current = ProducerId(request.producer_id), ProducerEpoch(request.producer_epoch)
@@ -184,7 +184,9 @@ def _offset_to_find(
             position = requested.timestamp_ms
         case "from_offset":
             if requested.from_offset < 0:
-                raise InvalidRequestError(f"from_offset is {requested.from_offset}; 0 is the least")
+                raise InvalidRequestError(
+                    f"from_offset is {requested.from_offset}; it must be 0 or more"
+                )
             position = FirstFrom(
                 Offset(requested.from_offset),
                 Offset(requested.count_until) if requested.HasField("count_until") else None,
@@ -192,8 +194,8 @@ def _offset_to_find(
             )
         case None:
             raise InvalidRequestError(
-                f"{requested.topic}-{requested.partition}: say which position is asked for "
-                "(earliest, latest, timestamp_ms, max_timestamp or from_offset)"
+                f"{requested.topic}-{requested.partition}: specify a position (earliest, latest, "
+                "timestamp_ms, max_timestamp or from_offset)"
             )
     epoch = requested.current_leader_epoch if requested.HasField("current_leader_epoch") else None
     return OffsetToFind(

@@ -182,7 +182,7 @@ class ProduceStream:
                     request = await next_request(self._context)
         except TimeoutError:
             raise RequestTimedOutError(
-                f"an announced request of {size_bytes} bytes did not come within {patience_ms} ms"
+                f"an announced request of {size_bytes} bytes did not arrive within {patience_ms} ms"
             ) from None
         except MemoryError:
             raise ThrottlingQuotaExceededError(

@@ -73,7 +73,7 @@ def build(records: log_pb2.PartitionRecords, *, wall_ms: int) -> bytes:
     """
     codec = _CODECS.get(records.compression)
     if codec is None:
-        raise InvalidRecordError(f"there is no compression {records.compression}; use 0 to 4")
+        raise InvalidRecordError(f"unknown compression {records.compression}; use 0 to 4")
     builder = BatchBuilder(codec)
     for record in records.records:
         relative_offset = builder.try_append(
@@ -137,7 +137,7 @@ def parts_of(
             if size_bytes > RECORD_BYTES_MAX:
                 raise MessageTooLargeError(
                     f"the record at offset {record.offset} of {read.topic_partition} has "
-                    f"{size_bytes} bytes, and at most {RECORD_BYTES_MAX} are sent in this form; "
+                    f"{size_bytes} bytes, but decoded records are limited to {RECORD_BYTES_MAX}; "
                     "fetch it as a batch"
                 )
             if part.size_bytes >= max_bytes:

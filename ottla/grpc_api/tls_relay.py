@@ -262,7 +262,9 @@ class RelayedCalls(ServerInterceptor):
         client = self._relay.client_of(context.peer())
         if client is None:
             # Mostly the client has hung up since it sent the call.
-            await abort(context, AuthenticationError("the call came by no open TLS connection"))
+            await abort(
+                context, AuthenticationError("the call did not arrive on an open TLS connection")
+            )
         if not client.authentication and (error := self._refusal(method, context)):
             await abort(context, error)
         return _RelayedContext(context, client)
@@ -271,11 +273,11 @@ class RelayedCalls(ServerInterceptor):
         """Return why a client without a certificate may not make a call."""
         if not method.startswith(self._client_prefixes):
             return ClusterAuthorizationError(
-                f"only brokers may call {method}, and the caller has shown no certificate"
+                f"only brokers may call {method}, and the caller presented no certificate"
             )
         if any(key == "authorization" for key, _ in context.invocation_metadata() or ()):
             return None
         return AuthenticationError(
-            "this broker needs a login or a client certificate; give a user and its password, a "
+            "this broker needs a login or a client certificate; specify a user and password, a "
             "token, or a certificate"
         )

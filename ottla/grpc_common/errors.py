@@ -63,7 +63,9 @@ async def abort_incident(context: Context, method: str, error: Exception) -> NoR
     _LOGGER.error("request_failed method=%s incident=%s", method, incident, exc_info=error)
     await abort(
         context,
-        OttlaError(f"the broker failed to answer; its log says more under incident {incident}"),
+        OttlaError(
+            f"internal error in the broker; for details, search its log for incident {incident}"
+        ),
     )
 
 

@@ -111,6 +111,6 @@ class Exchange:
 
     def _write(self, event: h11.Response | h11.Data | h11.EndOfMessage) -> None:
         if self._writer.is_closing():
-            raise ConnectionResetError("the reader is gone")
+            raise ConnectionResetError("the client has disconnected")
         if data := self._connection.send(event):
             self._writer.write(data)

@@ -120,11 +120,11 @@ class HttpServer:
         if probe is None and self._lacks_tls(client):
             return _sentence(403, "This is served over TLS only (http.tls.required); use https.")
         if probe is None and path != b"/metrics":
-            return _sentence(404, "There is /metrics, /healthz and /readyz here, nothing else.")
-        if method not in _METHODS:
             return _sentence(
-                405, "This can be read with GET and HEAD only.", ("Allow", "GET, HEAD")
+                404, "Not found. This port serves only /metrics, /healthz and /readyz."
             )
+        if method not in _METHODS:
+            return _sentence(405, "Only GET and HEAD are allowed.", ("Allow", "GET, HEAD"))
         if probe is not None:
             reason = probe()
             return _sentence(200, "ok") if reason is None else _sentence(503, reason)
@@ -188,7 +188,7 @@ class HttpServer:
     ) -> None:
         connection = h11.Connection(h11.SERVER, max_incomplete_event_size=HTTP_REQUEST_BYTES_MAX)
         if is_excess:
-            full = f"{HTTP_CONNECTIONS_MAX} connections are open already; try again later."
+            full = f"The limit of {HTTP_CONNECTIONS_MAX} open connections is reached; retry later."
             await _send(connection, writer, _sentence(503, full), with_body=True)
         else:
             while await self._serve_one(connection, reader, writer, client):
@@ -210,14 +210,12 @@ class HttpServer:
             async with asyncio.timeout(HTTP_REQUEST_TIMEOUT_S):
                 request, body = await _receive(connection, reader, writer, body_max=body_max)
         except h11.RemoteProtocolError as error:
-            response = _sentence(
-                error.error_status_hint, f"This is not HTTP as it should be: {error}."
-            )
+            response = _sentence(error.error_status_hint, f"Malformed HTTP request: {error}.")
         except TimeoutError:
             if not connection.trailing_data[0]:
                 return False  # nothing was begun: no question, no answer
             response = _sentence(
-                408, f"No whole request came within {HTTP_REQUEST_TIMEOUT_S:g} seconds."
+                408, f"No complete request arrived within {HTTP_REQUEST_TIMEOUT_S:g} seconds."
             )
         else:
             if request is None:
@@ -282,7 +280,7 @@ async def _receive(
             body += event.data
             if len(body) > body_max:
                 what = f"more than {body_max} bytes" if body_max else "a body"
-                raise h11.RemoteProtocolError(f"{what} came where that is not expected", 413)
+                raise h11.RemoteProtocolError(f"the request unexpectedly has {what}", 413)
         else:
             assert isinstance(event, h11.ConnectionClosed), event
             return None, b""
@@ -293,7 +291,8 @@ async def _send(
 ) -> None:
     """Write a whole response and wait, within bounds, until the reader has taken it."""
     if writer.is_closing():
-        raise ConnectionResetError("the reader is gone")  # uvloop's write raises RuntimeError
+        # uvloop's write would raise RuntimeError.
+        raise ConnectionResetError("the client has disconnected")
     if connection.our_state not in {h11.IDLE, h11.SEND_RESPONSE}:
         return
     head = h11.Response(

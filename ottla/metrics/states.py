@@ -22,18 +22,18 @@ def state_gauges(sample: BrokerSample) -> Iterable[Metric]:
     """Return a sample as metrics."""
     yield GaugeMetricFamily(
         "ottla_metadata_offset",
-        "Position in the metadata log that this broker has applied.",
+        "Metadata log offset that this broker has applied.",
         sample.metadata_offset,
     )
     yield GaugeMetricFamily(
         "ottla_offline_partitions",
-        "Partitions that belong here and whose log cannot be used; the broker's log says why.",
+        "Replicas on this broker whose log cannot be used; the broker's log gives the reason.",
         sample.offline_partitions,
     )
     yield GaugeMetricFamily(
         "ottla_kept_truncations",
-        "Directories with records that were truncated here and may have been acknowledged; "
-        "the event replica.records_kept names each.",
+        "Directories of truncated records that may have been acknowledged; the log event "
+        "replica.records_kept names each one.",
         sample.kept_truncations,
     )
     yield GaugeMetricFamily(
@@ -55,30 +55,32 @@ def _cluster_gauges(cluster: ClusterSample) -> Iterable[Metric]:
         "ottla_broker_is_controller", "1 if this broker is the controller.", cluster.is_controller
     )
     brokers = GaugeMetricFamily(
-        "ottla_cluster_brokers", "Registered brokers, as this one knows them.", labels=("state",)
+        "ottla_cluster_brokers",
+        "Registered brokers, according to this broker's metadata.",
+        labels=("state",),
     )
     brokers.add_metric(("serving",), cluster.serving_brokers)
     brokers.add_metric(("fenced",), cluster.fenced_brokers)
     yield brokers
     yield GaugeMetricFamily(
         "ottla_cluster_leaderless_partitions",
-        "Partitions of the whole cluster that cannot be read or written, as this broker knows.",
+        "Offline partitions in the whole cluster, according to this broker's metadata.",
         cluster.leaderless_partitions,
     )
 
 
 def _partition_totals(partitions: Sequence[PartitionSample]) -> Iterable[Metric]:
     for name, help_text, count in (
-        ("hosted", "Partitions that this broker has a replica of.", len(partitions)),
+        ("hosted", "Partition replicas on this broker.", len(partitions)),
         ("led", "Partitions that this broker leads.", sum(p.is_leader for p in partitions)),
         (
             "under_replicated",
-            "Partitions led here with fewer in-sync replicas than replicas.",
+            "Under-replicated partitions that this broker leads: not all replicas are in sync.",
             sum(p.is_under_replicated for p in partitions),
         ),
         (
             "under_min_insync",
-            "Partitions led here that refuse acks=all: fewer in sync than min.insync.replicas.",
+            "Partitions led by this broker that are below min.insync.replicas and reject acks=all.",
             sum(p.is_under_min_insync for p in partitions),
         ),
     ):
@@ -86,12 +88,12 @@ def _partition_totals(partitions: Sequence[PartitionSample]) -> Iterable[Metric]
 
 
 _PARTITION_GAUGES: Final = (
-    ("log_start_offset", "First offset that can be read."),
-    ("log_end_offset", "Offset that the next record will get."),
-    ("durable_end_offset", "End of what is synced to disk here."),
-    ("high_watermark", "End of what is committed."),
-    ("size_bytes", "Bytes in the log's segments."),
-    ("segments", "Segments of the log."),
+    ("log_start_offset", "Log start offset: the first offset that can be read."),
+    ("log_end_offset", "Log end offset: the offset that the next record will get."),
+    ("durable_end_offset", "Offset up to which this replica is synced to disk (exclusive)."),
+    ("high_watermark", "High watermark: the offset up to which records are committed (exclusive)."),
+    ("size_bytes", "Total size of the partition's segments, in bytes."),
+    ("segments", "Number of segments in the partition's log."),
 )
 
 
@@ -107,11 +109,11 @@ def _partition_gauges(partitions: Sequence[PartitionSample]) -> Iterable[Metric]
 
 
 _DIRECTORY_GAUGES: Final = (
-    ("total_bytes", "Size of the disk that holds the directory."),
-    ("usable_bytes", "Bytes of that disk which this broker may still use."),
-    ("is_full", "1 if the directory takes no records until there is room again."),
+    ("total_bytes", "Size of the disk that holds the data directory."),
+    ("usable_bytes", "Free bytes on the data directory's disk that this broker may use."),
+    ("is_full", "1 if the disk is full and the broker rejects records until space is freed."),
     ("is_stalled", "1 while a disk operation has taken longer than log.disk.timeout.ms."),
-    ("has_failed", "1 if the directory failed and takes no writes until the broker restarts."),
+    ("has_failed", "1 if the data directory failed; the broker rejects writes until it restarts."),
 )
 
 
@@ -126,22 +128,25 @@ def _directory_gauges(directories: Sequence[DirectorySample]) -> Iterable[Metric
 def _group_gauges(sample: GroupsSample) -> Iterable[Metric]:
     counts = GaugeMetricFamily(
         "ottla_groups",
-        "Groups coordinated here, by Kafka's name of their state.",
+        "Groups that this broker coordinates, by group state.",
         labels=("state",),
     )
     for state, count in sample.states.items():
         counts.add_metric((state,), count)
     states = GaugeMetricFamily(
-        "ottla_group_state", "1 for the state that a group is in.", labels=("group", "state")
+        "ottla_group_state", "1 for the current state of a group.", labels=("group", "state")
     )
-    members = GaugeMetricFamily("ottla_group_members", "Members of a group.", labels=("group",))
+    members = GaugeMetricFamily(
+        "ottla_group_members", "Number of members of a group.", labels=("group",)
+    )
     for each in sample.groups:
         states.add_metric((each.group, each.state), 1)
         members.add_metric((each.group,), each.members)
     yield from (counts, states, members)
     yield GaugeMetricFamily(
         "ottla_groups_left_out",
-        "Groups without series of their own: there are too many, or their ids are too long.",
+        "Groups omitted from per-group metrics, because there are too many or their ids are too "
+        "long.",
         sum(sample.states.values()) - len(sample.groups),
     )
 
@@ -165,22 +170,23 @@ def _lag_gauges(sample: GroupsSample) -> Iterable[Metric]:
     yield from (records, seconds)
     yield GaugeMetricFamily(
         "ottla_group_lags_left_out",
-        "Lags that are not shown, or not in seconds: too many, or not measured in time.",
+        "Lag series omitted, entirely or from the lag in seconds, because there are too many or "
+        "measuring timed out.",
         sample.lags_left_out,
     )
 
 
 def _transaction_gauges(sample: TransactionsSample) -> Iterable[Metric]:
     yield GaugeMetricFamily(
-        "ottla_transactions_open", "Transactions coordinated here that have not ended.", sample.open
+        "ottla_transactions_open", "Open transactions that this broker coordinates.", sample.open
     )
     yield GaugeMetricFamily(
         "ottla_transactions_overdue",
-        "Open transactions that are older than their time-out.",
+        "Open transactions that are older than their timeout.",
         sample.overdue,
     )
     yield GaugeMetricFamily(
         "ottla_transactions_oldest_age_seconds",
-        "Age of the oldest open transaction, for which readers of committed records wait.",
+        "Age of the oldest open transaction; it blocks read_committed consumers.",
         sample.oldest_seconds,
     )

@@ -26,15 +26,18 @@ _LEGAL = re.compile(r"[A-Za-z0-9._-]+\Z")
 def check_topic_name(name: str) -> None:
     """Raise :exc:`InvalidTopicError` with the reason unless ``name`` may name a topic."""
     if not name:
-        raise InvalidTopicError("a topic's name is empty; give it one")
+        raise InvalidTopicError("the topic name is empty; specify a name")
     if name in {".", ".."}:
-        raise InvalidTopicError(f"a topic cannot be named {name!r}: that is a directory")
+        raise InvalidTopicError(
+            f"a topic cannot be named {name!r}: that name is reserved for directories"
+        )
     if len(name) > TOPIC_NAME_CHARACTERS_MAX:
         raise InvalidTopicError(
-            f"a topic's name of {len(name)} characters is too long; use at most "
+            f"a topic name of {len(name)} characters is too long; use at most "
             f"{TOPIC_NAME_CHARACTERS_MAX}"
         )
     if not _LEGAL.match(name):
         raise InvalidTopicError(
-            f"topic name {name!r} has a character that is none of a-z, A-Z, 0-9, '.', '_' and '-'"
+            f"topic name {name!r} has an invalid character; use only a-z, A-Z, 0-9, '.', '_' and "
+            "'-'"
         )

@@ -71,7 +71,7 @@ def operation_problem(kind: ResourceType, operation: Operation) -> str | None:
     if possible is None or operation in {Operation.ALL, Operation.ANY, *possible}:
         return None
     return (
-        f"a {word(kind)} has no operation {word(operation)}; there are "
+        f"a {word(kind)} has no operation {word(operation)}; its operations are "
         f"{', '.join(sorted(map(word, possible)))}, all"
     )
 
@@ -114,7 +114,7 @@ def quota_problem(entity: QuotaEntity, users: Collection[str] = ()) -> str | Non
         return _prefix_problem(entity.topic_prefix, is_topic=True)
     if entity.user and entity.user.lower().startswith(_USER.lower()):
         meant = entity.user[len(_USER) :][:100]
-        return f"a quota names its user without a type, not {entity.user[:100]!r}; write {meant}"
+        return f"a quota takes a user name without a type, not {entity.user[:100]!r}; write {meant}"
     user, client_id = entity.user or "", entity.client_id or ""
     return (
         _starred("user", user)
@@ -151,12 +151,12 @@ def _user_problem(user: str, users: Collection[str]) -> str | None:
     if user in {EVERY, _ANONYMOUS} or user in users:
         return None
     if _OTHER_TYPE.match(user):
-        return f"the user's name {user[:100]!r} begins with a type; write the name alone"
+        return f"the user name {user[:100]!r} begins with a principal type; write the name alone"
     folded = user.casefold()
     if alike := [each for each in (*users, _ANONYMOUS) if each.casefold() == folded]:
         return f"there is no user {user[:100]!r}, and case matters; write {alike[0][:100]}"
     if (subject := _as_subject(user)) != user:
-        return f"no certificate has its subject spelled {user[:100]!r}; write {subject[:100]}"
+        return f"no certificate subject is spelled {user[:100]!r}; write {subject[:100]}"
     # The subject of a wildcard certificate has a star.
     return _exact_name_problem("user", user, stars=user.count("=*."))
 

@@ -109,8 +109,8 @@ class BatchHeader(NamedTuple):
         number = self.attributes & CODEC_MASK
         if number > Codec.ZSTD:
             raise UnsupportedCompressionError(
-                f"the batch at offset {self.base_offset} names codec {number}; "
-                f"known are 0 to {Codec.ZSTD:d} (none, gzip, snappy, lz4, zstd)"
+                f"the batch at offset {self.base_offset} has the unknown codec {number}; valid are "
+                f"0 to {Codec.ZSTD:d} (none, gzip, snappy, lz4, zstd)"
             )
         return _CODECS[number]
 
@@ -178,7 +178,7 @@ class RecordBatch:
         if end > size_bytes:
             raise CorruptMessageError(
                 f"the batch at byte {position} is {header.size_bytes} bytes long, but only "
-                f"{size_bytes - position} are there"
+                f"{size_bytes - position} remain"
             )
         return cls(header, view[position:end] if position or end < size_bytes else view)
 
@@ -211,7 +211,7 @@ def read_header(buffer: Buffer, position: int = 0) -> BatchHeader:
         header = _new_tuple(BatchHeader, HEADER.unpack_from(buffer, position))
     except StructError:
         raise CorruptMessageError(
-            f"{max(0, len(buffer) - position)} bytes at byte {position} are too few for a batch "
+            f"{max(0, len(buffer) - position)} bytes at byte {position} is too short for a batch "
             f"header of {HEADER_BYTES}"
         ) from None
     if header.magic != MAGIC:

@@ -109,8 +109,8 @@ def decompress(
         return _decompress_stream(_DECOMPRESS_INTO[codec], content, size_bytes_max)
     except cramjam.DecompressionError as error:
         raise CorruptMessageError(
-            f"{len(content)} bytes of records do not expand as {codec.name.lower()} to at most "
-            f"{size_bytes_max} bytes: {error}"
+            f"{len(content)} bytes of records cannot be decompressed as {codec.name.lower()} to at "
+            f"most {size_bytes_max} bytes: {error}"
         ) from error
 
 
@@ -126,7 +126,7 @@ def _compress_snappy(content: Buffer) -> bytes:
 def _checked_copy(content: Buffer, size_bytes_max: int) -> bytes:
     if len(content) > size_bytes_max:
         raise CorruptMessageError(
-            f"{len(content)} bytes of records are more than the {size_bytes_max} allowed"
+            f"{len(content)} bytes of records exceed the limit of {size_bytes_max}"
         )
     return bytes(content)
 
@@ -157,8 +157,8 @@ def _decompress_snappy(content: Buffer, size_bytes_max: int) -> bytes:
     view = memoryview(content)
     if len(view) < len(_XERIAL_HEADER):
         raise CorruptMessageError(
-            f"{len(view)} bytes of snappy records are too few for the header of "
-            f"{len(_XERIAL_HEADER)} that they begin with"
+            f"{len(view)} bytes of snappy records is too short for their header of "
+            f"{len(_XERIAL_HEADER)} bytes"
         )
     position = len(_XERIAL_HEADER)
     while position < len(view):
@@ -181,7 +181,7 @@ def _decompress_snappy_block(block: Buffer, size_bytes_max: int) -> bytes:
     claimed_bytes = cramjam.snappy.decompress_raw_len(block)
     if claimed_bytes > size_bytes_max:
         raise CorruptMessageError(
-            f"a snappy block claims to expand to {claimed_bytes} bytes; "
-            f"{size_bytes_max} are allowed"
+            f"a snappy block claims to decompress to {claimed_bytes} bytes; the limit is "
+            f"{size_bytes_max}"
         )
     return bytes(cramjam.snappy.decompress_raw(block))

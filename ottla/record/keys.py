@@ -111,7 +111,7 @@ def scan_keys(  # noqa: C901, PLR0912 -- compaction's inner loop: calls cost mor
     except IndexError:
         position = -1
     if position != len(records):
-        raise InvalidRecordError(f"{len(records)} bytes are not {count} records")
+        raise InvalidRecordError(f"{len(records)} bytes do not contain {count} records")
     return KeyScan(keys, range(count) if is_dense else sparse_deltas, ends, tombstones)
 
 
@@ -137,7 +137,7 @@ def record_ends(records: bytes, count: int) -> list[int]:
     except IndexError:
         position = -1
     if position != size or len(ends) != count:
-        raise InvalidRecordError(f"{size} bytes are not {count} records")
+        raise InvalidRecordError(f"{size} bytes do not contain {count} records")
     return ends
 
 
@@ -215,7 +215,7 @@ def _read_each(records: bytes, count: int) -> list[tuple[bytes | None, bytes | N
     except IndexError:
         position = -1
     if position != size or len(pairs) != count:
-        raise InvalidRecordError(f"{size} bytes are not {count} records")
+        raise InvalidRecordError(f"{size} bytes do not contain {count} records")
     return pairs
 
 

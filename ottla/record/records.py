@@ -60,8 +60,8 @@ def iterate_records(
     header = batch.header
     if not 0 <= header.record_count <= RECORDS_PER_BATCH_MAX:
         raise InvalidRecordError(
-            f"the batch at offset {header.base_offset} claims {header.record_count} records; "
-            f"0 to {RECORDS_PER_BATCH_MAX} are possible"
+            f"the batch at offset {header.base_offset} claims {header.record_count} records; the "
+            f"valid range is 0 to {RECORDS_PER_BATCH_MAX}"
         )
     return _iterate(header, record_bytes(batch, decompressed_bytes_max=decompressed_bytes_max))
 
@@ -124,7 +124,7 @@ def _iterate(header: BatchHeader, payload: bytes) -> Iterator[Record]:
                 _refuse(position - end, previous_delta, offset_delta, header, timestamp_ms)
             yield new(Record, (base_offset + offset_delta, timestamp_ms, key, value, headers))
     except (IndexError, InvalidRecordError) as error:
-        reason = error if isinstance(error, InvalidRecordError) else "the bytes end within it"
+        reason = error if isinstance(error, InvalidRecordError) else "it is incomplete"
         raise InvalidRecordError(
             f"the batch at offset {base_offset} claims {header.record_count} records; one is "
             f"malformed, near byte {position} of {len(payload)}: {reason}"
@@ -144,13 +144,13 @@ def _refuse(
     timestamp_ms: int,
 ) -> NoReturn:
     if overrun_bytes:
-        raise InvalidRecordError(f"its fields end {overrun_bytes} bytes past what its length says")
+        raise InvalidRecordError(f"its fields end {overrun_bytes} bytes after its declared length")
     if not previous_delta < offset_delta <= header.last_offset_delta:
         raise InvalidRecordError(
             f"offset delta {offset_delta} follows {previous_delta}, and the header says that the "
             f"last is {header.last_offset_delta}"
         )
-    raise InvalidRecordError(f"its timestamp, {timestamp_ms}, does not fit 64 bits")
+    raise InvalidRecordError(f"its timestamp, {timestamp_ms}, does not fit in 64 bits")
 
 
 def _read_bytes(payload: bytes, position: int) -> tuple[bytes | None, int]:
@@ -171,7 +171,7 @@ def _read_headers(
     count, position = read_varint(payload, position)
     if not 0 <= count <= HEADERS_PER_RECORD_MAX:
         raise InvalidRecordError(
-            f"it claims {count} headers; 0 to {HEADERS_PER_RECORD_MAX} are possible"
+            f"it claims {count} headers; the valid range is 0 to {HEADERS_PER_RECORD_MAX}"
         )
     headers = []
     for _ in range(count):

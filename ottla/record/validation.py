@@ -116,7 +116,7 @@ def check_client_batch(batch: RecordBatch, rules: AppendRules) -> None:
     if crc != claimed_crc:
         raise CorruptMessageError(
             f"the batch has checksum {crc:#010x}, but its header says {claimed_crc:#010x}: it was "
-            f"damaged on the way; send it again"
+            "corrupted in transit; send it again"
         )
     if not 0 < count <= RECORDS_PER_BATCH_MAX or last_delta != count - 1:
         raise _wrong_count(header)
@@ -131,7 +131,7 @@ def check_client_batch(batch: RecordBatch, rules: AppendRules) -> None:
         _check_attributes(header)
     if producer_id >= 0 and (sequence < 0 or epoch < 0):
         raise InvalidRecordError(
-            f"the batch is of producer {producer_id} but has epoch {epoch} and base sequence "
+            f"the batch has producer id {producer_id} but epoch {epoch} and base sequence "
             f"{sequence}; neither may be negative"
         )
     # No consumer could get past records that do not begin as the header says.
@@ -142,8 +142,8 @@ def check_client_batch(batch: RecordBatch, rules: AppendRules) -> None:
     rest_bytes = size_bytes - start
     if (count == 1 and length != rest_bytes) or not 0 < length <= rest_bytes:
         raise InvalidRecordError(
-            f"the first of {count} records claims {length} bytes, and the batch has "
-            f"{rest_bytes} after its length"
+            f"the first of {count} records claims {length} bytes, but only {rest_bytes} remain in "
+            "the batch"
         )
 
 
@@ -193,7 +193,7 @@ def checked_records(
         largest_ms = max(largest_ms, timestamp_ms)
         if key_required and record.key is None:
             if len(blamed) < RECORDS_BLAMED_MAX:
-                blamed[index] = "no key, but the topic is compacted by key; give every record one"
+                blamed[index] = "it has no key, but the topic is compacted; give every record a key"
         elif (
             stamped_by_client
             and not earliest_ms <= timestamp_ms <= latest_ms
@@ -218,8 +218,8 @@ def _refusal(
     if not badly_stamped:
         return InvalidRecordError(message, records=blamed)
     return InvalidTimestampError(
-        f"{message}; the broker's clock, message.timestamp.before.max.ms and .after.max.ms of the "
-        f"topic allow {max(0, earliest_ms)} to {latest_ms}",
+        f"{message}; the broker's clock and the topic's message.timestamp.before.max.ms and "
+        f"message.timestamp.after.max.ms allow {max(0, earliest_ms)} to {latest_ms}",
         records=blamed,
     )
 
@@ -232,9 +232,9 @@ def _too_large(size_bytes: int, rules: AppendRules) -> OttlaError:
         )
     if size_bytes > rules.copied_bytes_max:
         return MessageTooLargeError(
-            f"a batch of {size_bytes} bytes is larger than {rules.copied_bytes_max}, which "
-            "is as much as brokers of an older version can copy; send smaller batches, or finish "
-            "the upgrade of the cluster (`ottla cluster finish-upgrade`)"
+            f"a batch of {size_bytes} bytes is larger than {rules.copied_bytes_max}, the most that "
+            "brokers of an older version can replicate; send smaller batches, or finish the "
+            "upgrade of the cluster (`ottla cluster finish-upgrade`)"
         )
     return RecordListTooLargeError(
         f"a batch of {size_bytes} bytes is larger than the topic's segment.bytes of "
@@ -265,12 +265,13 @@ def _check_attributes(header: BatchHeader) -> None:
         )
     if header.timestamp_type is TimestampType.LOG_APPEND_TIME:
         raise InvalidTimestampError(
-            "the batch is marked as stamped by the broker (LogAppendTime); clients send CreateTime"
+            "the batch has the timestamp type LogAppendTime, which only brokers set; clients must "
+            "send CreateTime"
         )
     if header.is_transactional and not header.has_producer:
         raise InvalidRecordError(
-            f"the batch is transactional but its producer id is {header.producer_id}; ask for one "
-            f"first"
+            f"the batch is transactional but its producer id is {header.producer_id}; request a "
+            "producer id first"
         )
 
 
@@ -278,6 +279,6 @@ def _check_compressed_start(view: memoryview, codec: Codec) -> None:
     expected = _FIRST_BYTES.get(codec, b"")
     if view[HEADER_BYTES : HEADER_BYTES + len(expected)] != expected:
         raise InvalidRecordError(
-            f"the batch says that its records are compressed by {codec.name.lower()}, but they "
-            "do not begin as its output does"
+            f"the batch is marked as compressed with {codec.name.lower()}, but its records are not "
+            "in that format"
         )

@@ -359,8 +359,8 @@ class PartitionLeader:
         if acks == ACKS_ALL and self._quiet_until_ms == -inf and self.is_under_min_insync:
             raise NotEnoughReplicasError(
                 f"{len(self._isr)} of {len(self._replicas)} replicas are in sync "
-                f"({_listed(self._isr)}), and min.insync.replicas asks for "
-                f"{self._min_insync_needed}; try again when more are"
+                f"({_listed(self._isr)}), but min.insync.replicas requires "
+                f"{self._min_insync_needed}; retry when more are in sync"
             )
 
     def statistics(self) -> LeaderStatistics:
@@ -472,12 +472,12 @@ class PartitionLeader:
         if event.leader_epoch < self.leader_epoch:
             raise FencedLeaderEpochError(
                 f"{event} while broker {self._broker.broker_id} leads at epoch "
-                f"{self.leader_epoch}; follow that"
+                f"{self.leader_epoch}; follow that epoch"
             )
         if event.leader_epoch > self.leader_epoch:
             raise UnknownLeaderEpochError(
                 f"{event} while broker {self._broker.broker_id} leads at epoch "
-                f"{self.leader_epoch}; ask again"
+                f"{self.leader_epoch}; retry"
             )
         follower = self._followers.get(event.replica)
         if follower is None or event.replica not in self._replicas:

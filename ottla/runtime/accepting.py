@@ -84,7 +84,7 @@ class Acceptor:
             loop.call_later(ACCEPT_PAUSE_S, self._accept_from, listening)
             return
         if len(self._connections) >= self._connections_max:
-            _report(listening, f"{self._connections_max} connections are open already")
+            _report(listening, f"the limit of {self._connections_max} open connections is reached")
             accepted.close()
             return
         task = loop.create_task(self._run(accepted))

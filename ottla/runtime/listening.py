@@ -85,8 +85,8 @@ def listen_at(
             emit(
                 NOT_AT_LOCALHOST,
                 address=place.at(port),
-                advice="another program has this port there, and clients that connect to "
-                "localhost may reach that one; let them connect to 127.0.0.1",
+                advice="another program listens on this port at that address, and clients that "
+                "connect to localhost may reach it instead; connect them to 127.0.0.1",
             )
         else:
             taken.append(one)

@@ -382,7 +382,7 @@ def _write(descriptor: int, buffers: Sequence[Buffer], position: int) -> int:
     while rest:
         count = os.pwritev(descriptor, rest[:_BUFFERS_PER_WRITE_MAX], position + written)
         if count == 0:
-            raise OSError(errno.EIO, "the disk takes no more bytes and does not say why")
+            raise OSError(errno.EIO, "the disk accepted no bytes and reported no error")
         written += count
         rest = _skip(rest, count)
     return total
@@ -463,7 +463,7 @@ else:
 
     def _read_cached(descriptor: int, position: int, size: int) -> bytes | None:
         del descriptor, position, size
-        raise OSError(errno.ENOSYS, "this system does not say what is in its page cache")
+        raise OSError(errno.ENOSYS, "this system cannot report the contents of its page cache")
 
 
 if sys.platform == "darwin":

@@ -114,7 +114,7 @@ class Purgatory(Generic[K]):
         """
         if self._waiting >= self._waiters_max:
             raise ThrottlingQuotaExceededError(
-                f"{self._waiting} requests are waiting, as many as may; try again shortly"
+                f"the limit of {self._waiting} waiting requests is reached; retry shortly"
             )
         waiter = Waiter(tuple(conditions), deadline_ms, done, weight)
         assert len(dict(waiter.conditions)) == len(waiter.conditions), f"a key twice in {waiter}"

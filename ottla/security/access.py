@@ -119,7 +119,7 @@ class AccessRules:
             return Verdict(is_allowed=False, reason="no rule allows it")
         return Verdict(
             is_allowed=True,
-            reason="no rule speaks of it, and allow.everyone.if.no.acl.found is on",
+            reason="no rule covers the resource, and allow.everyone.if.no.acl.found is true",
         )
 
     def allows_some(

@@ -60,7 +60,7 @@ class BrokerSecret:
         if (apart_ms := abs(wall_ms - int(match[2]))) > BROKER_PROOF_LIFETIME_MS:
             raise ClusterAuthorizationError(
                 f"the time in the call's signature differs by {apart_ms // 1000} s from the clock "
-                f"of broker {callee}, and {BROKER_PROOF_LIFETIME_MS // 1000} s are allowed; "
+                f"of broker {callee}, more than the allowed {BROKER_PROOF_LIFETIME_MS // 1000} s; "
                 "synchronize the brokers' clocks"
             )
 

@@ -113,8 +113,8 @@ def _rejections_by_brokers(config: BrokerConfig, certificate: x509.Certificate) 
         reason = why_untrusted(tls) or (is_shown and why_untrusted(tls, as_client=True))
         if reason:
             yield (
-                f"is rejected by brokers that trust {tls.ca}: {reason}; append any intermediate "
-                "authorities to the certificate, and put its authority into ssl.ca.location"
+                f"is rejected by brokers that trust {tls.ca}: {reason}; append any intermediate CA "
+                "certificates to it, and add its CA to ssl.ca.location"
             )
 
 

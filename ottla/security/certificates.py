@@ -99,15 +99,15 @@ class Authority:
             key = load_pem_private_key(credential.key, password=None)
         except (ValueError, TypeError) as error:
             raise InvalidConfigError(
-                f"the authority's certificate or key cannot be read: {error}; both are PEM files, "
-                "the key without a password"
+                f"the CA certificate or key cannot be read: {error}; both must be PEM files, and "
+                "the key must not have a password"
             ) from error
         if not isinstance(key, ec.EllipticCurvePrivateKey):
             raise InvalidConfigError(
-                "the authority's key is not one of 'ottla certs create', which are on P-256"
+                "the CA key was not made by 'ottla certs create', whose keys use the curve P-256"
             )
         if key.public_key() != certificate.public_key():
-            raise InvalidConfigError("the authority's key does not belong to its certificate")
+            raise InvalidConfigError("the CA key does not belong to the CA certificate")
         return cls(certificate, key, _machine_now)
 
     @property
@@ -139,7 +139,7 @@ class Authority:
             old = x509.load_pem_x509_certificate(certificate)
             old.verify_directly_issued_by(self._certificate)
         except (ValueError, TypeError, InvalidSignature) as error:
-            raise InvalidConfigError("it is no certificate of this authority") from error
+            raise InvalidConfigError("the certificate was not issued by this CA") from error
         key = old.public_key()
         try:
             names = old.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
@@ -160,9 +160,9 @@ class Authority:
         now = self._now()
         if self.ends <= now:
             raise InvalidConfigError(
-                f"the authority's certificate ended on {self.ends:%Y-%m-%d}, and nothing that it "
-                "signs is good any more; renew it with all that it has signed: "
-                "ottla certs renew --out DIR"
+                f"the CA certificate expired on {self.ends:%Y-%m-%d}, so the certificates that it "
+                "signs are invalid; renew it and all certificates that it has signed: ottla certs "
+                "renew --out DIR"
             )
         purposes = [ExtendedKeyUsageOID.CLIENT_AUTH]
         if names is not None:

@@ -43,7 +43,7 @@ def chain_of(certificate: Path, ca: Path | None) -> list[x509.Certificate]:
 def why_unusable_by_grpc(chain: Sequence[x509.Certificate]) -> str | None:
     """Return which algorithm in a chain gRPC lacks, and the remedy."""
     for position, certificate in enumerate(chain):
-        whose = f"the authority {certificate.subject.rfc4514_string()}" if position else "it"
+        whose = f"the CA {certificate.subject.rfc4514_string()}" if position else "it"
         known = _AUTHORITY_KEYS if position else _OWN_KEYS
         if (kind := _key_kind(certificate)) not in known:
             return f"{whose} has a key of type {kind}; use one of {', '.join(known)}"

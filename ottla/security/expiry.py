@@ -17,8 +17,8 @@ WARNING_DAYS_MAX: Final = 30
 WARNING_PART: Final = 5
 
 HOW_TO_RENEW: Final = (
-    "renew it ('ottla certs renew --out DIR', if 'ottla certs create' made it); the broker takes "
-    "the new file while it runs"
+    "renew it ('ottla certs renew --out DIR', if 'ottla certs create' made it); the broker reloads "
+    "the file without a restart"
 )
 
 
@@ -47,13 +47,13 @@ class CertificateValidity(NamedTuple):
         """Say when it ends or ended, and what to do."""
         if self.has_ended(now_ms):
             return (
-                f"The certificate in {self.file} ended on {day(self.ends_ms)}, and no client can "
+                f"The certificate in {self.file} expired on {day(self.ends_ms)}, and no client can "
                 f"connect over TLS: {HOW_TO_RENEW}."
             )
         days = (self.ends_ms - now_ms) // DAY_MS
         return (
-            f"The certificate in {self.file} ends on {day(self.ends_ms)}, in {days} days, and then "
-            f"no client can connect over TLS: {HOW_TO_RENEW}."
+            f"The certificate in {self.file} expires on {day(self.ends_ms)}, in {days} days; after "
+            f"that no client can connect over TLS: {HOW_TO_RENEW}."
         )
 
 

@@ -12,23 +12,23 @@ from ottla.runtime.logging import Event, Severity, emit
 
 HANDSHAKE_FAILED: Final = Event("tls.handshake_failed", Severity.WARNING)
 
-_NO_TLS: Final = "the client does not speak TLS, and this listener does; set security.protocol"
+_NO_TLS: Final = "the client does not use TLS, but this listener does; set security.protocol"
 
 _REASONS: Final = {
     "HTTP_REQUEST": _NO_TLS,
     "WRONG_VERSION_NUMBER": _NO_TLS,
     "PACKET_LENGTH_TOO_LONG": _NO_TLS,
     "RECORD_LAYER_FAILURE": _NO_TLS,
-    "UNSUPPORTED_PROTOCOL": "the client only speaks a version of TLS before 1.2",
+    "UNSUPPORTED_PROTOCOL": "the client supports only TLS versions older than 1.2",
     "NO_SHARED_CIPHER": "the client has no cipher in common with this broker",
-    "PEER_DID_NOT_RETURN_A_CERTIFICATE": "the client shows no certificate, and this listener wants "
-    "one of ssl.ca.location",
-    "TLSV1_ALERT_UNKNOWN_CA": "the client does not know the authority of this broker's certificate",
-    "TLSV13_ALERT_CERTIFICATE_REQUIRED": "the client wants a certificate",
+    "PEER_DID_NOT_RETURN_A_CERTIFICATE": "the client presented no certificate, but this listener "
+    "requires one issued by ssl.ca.location",
+    "TLSV1_ALERT_UNKNOWN_CA": "the client does not trust the CA of this broker's certificate",
+    "TLSV13_ALERT_CERTIFICATE_REQUIRED": "the client requires a certificate",
     "SSLV3_ALERT_BAD_CERTIFICATE": "the client does not accept this broker's certificate",
     "SSLV3_ALERT_CERTIFICATE_UNKNOWN": "the client does not accept this broker's certificate",
-    "SSLV3_ALERT_CERTIFICATE_EXPIRED": "for the client, this broker's certificate has ended; see "
-    "ottla certs renew, and both clocks",
+    "SSLV3_ALERT_CERTIFICATE_EXPIRED": "the client reports that this broker's certificate has "
+    "expired; check both clocks, or run ottla certs renew",
 }
 
 
@@ -59,4 +59,4 @@ def why_no_handshake(error: OSError) -> str:
     reason = getattr(error, "reason", None)
     if isinstance(reason, str):
         return _REASONS.get(reason, f"TLS failed: {reason.lower().replace('_', ' ')}")
-    return str(error) or "the client went away, or said nothing"
+    return str(error) or "the client disconnected or sent nothing"

@@ -65,7 +65,7 @@ def check_broker(authentication: Mapping[str, Iterable[bytes]], claimed: BrokerI
         return
     if broker_of(authentication) != claimed:
         raise ClusterAuthorizationError(
-            f"the caller says that it is broker {claimed}, and its certificate has the common name "
+            f"the caller claims to be broker {claimed}, but its certificate has the common name "
             f"{common_name(authentication)!r}, not {BROKER_NAME_PREFIX}{claimed}; give every "
             "broker a certificate of its own (ottla certs create)"
         )

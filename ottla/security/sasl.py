@@ -43,7 +43,7 @@ class PlainExchange:
         try:
             identity, user, password = message.decode().split("\0")
         except ValueError:
-            raise AuthenticationError("the message of PLAIN cannot be read") from None
+            raise AuthenticationError("the PLAIN message is malformed") from None
         if identity not in ("", user):
             raise AuthenticationError(ACTS_FOR_ANOTHER)
         self._passwords.check(user, password)
@@ -66,7 +66,7 @@ class BearerExchange:
             raise self.failure
         found = _BEARER.search(message)
         if found is None:
-            raise AuthenticationError("the message of OAUTHBEARER has no token")
+            raise AuthenticationError("the OAUTHBEARER message has no token")
         try:
             self.user, self.ends_s = await self._tokens.verify(found[1].decode())
         except AuthenticationError as error:

@@ -109,7 +109,9 @@ class ScramExchange:
         if final is None:
             raise AuthenticationError("the final SCRAM message is malformed")
         if final["header"] not in challenge.headers:
-            raise AuthenticationError("the final SCRAM message has another header than the first")
+            raise AuthenticationError(
+                "the header of the final SCRAM message differs from that of the first"
+            )
         if final["nonce"] not in challenge.nonces:
             raise AuthenticationError("the final SCRAM message does not have the broker's nonce")
         digest, credential = self._mechanism.digest, challenge.credential
@@ -120,7 +122,7 @@ class ScramExchange:
             client_key = bytes(a ^ b for a, b in zip(proof, signature, strict=True))
         except ValueError:
             raise AuthenticationError(
-                f"the proof in the final message is not one of {self._mechanism.title}"
+                f"the proof in the final SCRAM message is not valid for {self._mechanism.title}"
             ) from None
         if not hmac.compare_digest(hashlib.new(digest, client_key).digest(), credential.stored_key):
             raise WrongCredentialsError(self._passwords.why_wrong(challenge.user, self._mechanism))

@@ -82,8 +82,8 @@ def channel_credentials(
     """
     if (certificate is None) != (key is None):
         raise InvalidConfigError(
-            f"a certificate and its private key go together: {certificate or key} is there without "
-            "the other one"
+            "a certificate and its private key must be specified together, but only "
+            f"{certificate or key} is set"
         )
     if certificate is None or key is None:
         return grpc.ssl_channel_credentials(None if ca is None else _checked_authorities(ca))
@@ -109,7 +109,7 @@ def peer_credentials(*, certificate: Path, key: Path, ca: Path | None) -> grpc.C
 
 def _checked_authorities(ca: Path, context: ssl.SSLContext | None = None) -> bytes:
     """Return the file's content, after loading it into ``context``."""
-    content = _read(ca, "certificates of authorities")
+    content = _read(ca, "CA certificates")
     context = context or ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     # As for gRPC and Java, an intermediate authority in the file is trusted without its root.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
@@ -117,8 +117,8 @@ def _checked_authorities(ca: Path, context: ssl.SSLContext | None = None) -> byt
         context.load_verify_locations(cafile=ca)
     except ssl.SSLError as error:
         raise InvalidConfigError(
-            f"{ca} has no certificate in PEM form (-----BEGIN CERTIFICATE-----); give a file with "
-            "the certificates of the authorities to trust"
+            f"{ca} has no certificate in PEM form (-----BEGIN CERTIFICATE-----); specify a file "
+            "with the trusted CA certificates"
         ) from error
     return content
 
@@ -134,8 +134,8 @@ def _checked_pair(
 
     def no_password() -> str:
         raise InvalidConfigError(
-            f"the private key {key} has a password, which Ottla cannot ask for; "
-            f"remove it with: openssl pkey -in {key} -out NEW"
+            f"the private key {key} has a password, which Ottla does not support; remove it with: "
+            f"openssl pkey -in {key} -out NEW"
         )
 
     context = context or ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -144,12 +144,12 @@ def _checked_pair(
     except ssl.SSLError as error:
         if error.reason == "KEY_VALUES_MISMATCH":
             raise InvalidConfigError(
-                f"the private key {key} does not belong to the certificate {certificate}; give the "
-                "key that the certificate was made for, and put that certificate first in its file"
+                f"the private key {key} does not belong to the certificate {certificate}; specify "
+                "the matching key, and put that certificate first in its file"
             ) from error
         raise InvalidConfigError(
             f"OpenSSL cannot use the certificate {certificate} with the private key {key}: "
-            f"{error.reason or error}; look at both with: openssl x509 -text, openssl pkey -check"
+            f"{error.reason or error}; inspect both with: openssl x509 -text, openssl pkey -check"
         ) from error
     except OSError as error:  # replaced since it was read
         raise InvalidConfigError(f"cannot read {certificate} or {key}: {error.strerror}") from error
@@ -159,7 +159,8 @@ def _checked_pair(
 def _check_has(file: Path, content: bytes, label: bytes, what: str) -> None:
     if label not in content:
         raise InvalidConfigError(
-            f"{file} has no {what} in PEM form (-----BEGIN ... {label.decode()}); give a PEM file"
+            f"{file} has no {what} in PEM form (-----BEGIN ... {label.decode()}); specify a PEM "
+            "file"
         )
 
 
@@ -170,6 +171,6 @@ def _read(file: Path, what: str) -> bytes:
     except OSError as error:
         raise InvalidConfigError(f"cannot read the {what} in {file}: {error.strerror}") from error
     if len(content) > PEM_BYTES_MAX:
-        raise InvalidConfigError(f"{file} has more than {PEM_BYTES_MAX} bytes; give a PEM file")
+        raise InvalidConfigError(f"{file} has more than {PEM_BYTES_MAX} bytes; specify a PEM file")
     # OpenSSL skips byte order marks, and gRPC's library does not.
     return content.replace(codecs.BOM_UTF8, b"")

@@ -38,7 +38,7 @@ def decode_lines(content: bytes, as_entry: Callable[[Sequence[str]], T]) -> list
     if not lines:
         return []
     if lines[0].strip() != str(VERSION):
-        raise ValueError(f"version {lines[0][:20]!r} is not {VERSION}, the only one known")
+        raise ValueError(f"version {lines[0][:20]!r} is not supported, only {VERSION}")
     entries = []
     for number, line in enumerate(lines[_HEADER_LINES:]):
         try:

@@ -24,18 +24,18 @@ def storage_error(doing: str, directory: Path, error: OSError) -> StorageError:
     if error.errno in NO_DESCRIPTOR:
         return out_of_descriptors(doing, error)
     return DiskFullError(
-        f"{doing} failed: the disk that holds {directory} is full; free some space, and "
-        f"writes go on by themselves ({error.strerror})"
+        f"{doing} failed: the disk that holds {directory} is full; free some space, and writes "
+        f"resume automatically ({error.strerror})"
     )
 
 
 def out_of_descriptors(doing: str, error: OSError) -> PassingStorageError:
     """Say that too many files are open, in the process or on the machine."""
     if error.errno == errno.ENFILE:
-        advice = "the machine has as many files open as it may; raise `fs.file-max`"
+        advice = "too many open files on this machine; raise `fs.file-max`"
     else:
         advice = (
-            "the broker has as many files open as it may; raise its limit (`ulimit -n`, "
-            "`LimitNOFILE` of systemd) and restart it, or have fewer partitions or connections"
+            "too many open files in the broker; raise its limit (`ulimit -n`, or `LimitNOFILE` in "
+            "systemd) and restart it, or use fewer partitions or connections"
         )
     return OutOfDescriptorsError(f"{doing} failed: {advice}")

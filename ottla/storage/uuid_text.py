@@ -23,5 +23,5 @@ def uuid_from_text(text: str) -> UUID:
     except (binascii.Error, ValueError):
         content = b""
     if len(content) != _UUID_BYTES:
-        raise ValueError(f"{text[:40]!r} is not a UUID in 22 characters of base64")
+        raise ValueError(f"{text[:40]!r} is not a UUID of 22 base64 characters")
     return UUID(bytes=content)

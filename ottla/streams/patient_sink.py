@@ -121,9 +121,9 @@ class PatientSink(BatchingSink):
         """Pass on a record that the destination refuses for ever."""
         if self._on_refused is None:
             raise RefusedError(
-                f"{self._name} refuses record {record.id}: {reason}; mend the value before it gets "
-                "to the sink, or give the sink an on_refused(record, reason) that puts such "
-                "records elsewhere"
+                f"{self._name} rejected record {record.id}: {reason}; fix the value before it "
+                "reaches the sink, or give the sink an on_refused(record, reason) callback that "
+                "handles such records"
             )
         self._on_refused(record, reason)
 
@@ -183,7 +183,7 @@ class PatientSink(BatchingSink):
         pause_ms = min(SINK_RETRY_DELAY_MIN_MS << min(self._failures, 30), SINK_RETRY_DELAY_MAX_MS)
         pause_ms = max(pause_ms, int(min(error.retry_after_s * 1000, SINK_RETRY_AFTER_MAX_MS)))
         self._failures += 1
-        _log.warning("%s is away, next try in %g s: %s", self._name, pause_ms / 1000, error)
+        _log.warning("%s is unavailable, retrying in %g s: %s", self._name, pause_ms / 1000, error)
         return pause_ms / 1000
 
 

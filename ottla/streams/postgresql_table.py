@@ -166,8 +166,8 @@ def read_table(connection: Connection, name: str) -> Table:
     table = Table(found, {row[0]: Column(*row) for row in rows})
     if not table.primary_key:
         raise NoPrimaryKeyError(
-            f"table {name} has no primary key, so a record that is read twice would be two rows; "
-            "add one: ALTER TABLE ... ADD PRIMARY KEY (...)"
+            f"table {name} has no primary key, so a record that is delivered twice would create "
+            "two rows; add one: ALTER TABLE ... ADD PRIMARY KEY (...)"
         )
     return table
 

@@ -83,7 +83,7 @@ class Progress:
                 if all(self._wait_for(admin, consumer, *topic) for topic in self._topics):
                     self.until_ms = began_ms
             except KafkaException as error:
-                _log.debug("progress is not known: %s", error)
+                _log.debug("cannot determine the progress: %s", error)
         consumer.close()
 
     def _wait_for(self, admin: AdminClient, consumer: Consumer, topic: str, size: int) -> bool:

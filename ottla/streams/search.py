@@ -87,7 +87,7 @@ class _SearchSink(PatientSink):
                 was_absent = record.value is None and told.get("status") == HTTPStatus.NOT_FOUND
                 if not is_there and not was_absent:
                     if _comes_back(told["status"]):
-                        raise AwayError(f"it answers {told['status']}: {told.get('error')}")
+                        raise AwayError(f"it responded with {told['status']}: {told.get('error')}")
                     self.refused(record, str(told.get("error")))
                 done += 1
                 yield record

@@ -75,7 +75,7 @@ class WebhookSink(PatientSink):
             response = self._client.post(self._url, content=body, headers=headers)
         except httpx.RequestError as error:
             raise AwayError(str(error) or type(error).__name__) from error
-        told = f"it answers {response.status_code} {response.reason_phrase}"
+        told = f"it responded with {response.status_code} {response.reason_phrase}"
         if response.is_server_error or response.status_code in _COMES_BACK:
             raise AwayError(told, retry_after_s=_seconds(response.headers.get("Retry-After", "")))
         return None if response.is_success else told

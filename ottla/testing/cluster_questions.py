@@ -68,7 +68,9 @@ class ClusterQuestions:
             answer = self._ask(request, _CREATE_TOPICS_VERSION)
             if answer is not None and _is_done(answer.topics[0]):
                 break
-        for _ in _attempts(f"not every broker knows of topic {topic.name} and its leaders"):
+        for _ in _attempts(
+            f"topic {topic.name} and its leaders did not reach every broker's metadata"
+        ):
             if all(self._knows(address, topic.name) for address in self._addresses()):
                 break
         return topic.name
@@ -83,7 +85,7 @@ class ClusterQuestions:
             for found in answer.topics[0].partitions if answer is not None else ():
                 if found.partition_index == partition and not found.error_code:
                     return int(found.leader_id)
-        raise AssertionError("attempts end with an error")
+        raise AssertionError("all attempts failed")
 
     def coordinator_of(self, group_id: str) -> int:
         """Return the id of the broker that coordinates a group; :exc:`TimeoutError`."""
@@ -107,7 +109,7 @@ class ClusterQuestions:
             answer = self._ask(request, _FIND_COORDINATOR_VERSION)
             if answer is not None and _is_done(answer.coordinators[0]):
                 return int(answer.coordinators[0].node_id)
-        raise AssertionError("attempts end with an error")
+        raise AssertionError("all attempts failed")
 
     def _ask(self, request: Message, version: int) -> Any:  # noqa: ANN401 -- any message
         """Return the first answer of a broker; ``None`` if none answers."""

@@ -178,7 +178,9 @@ def api_key_of(api: str | int) -> int:
         names = {known.name: key for key, known in APIS.items()}
         return _find(api, names, what="request", example="Produce")
     if api not in APIS:
-        raise ValueError(f"Kafka has no request {api}; {APIS[0].name} is 0, for one")
+        raise ValueError(
+            f"Kafka has no request with API key {api}; for example, {APIS[0].name} is 0"
+        )
     return int(api)
 
 
@@ -196,7 +198,7 @@ def error_code_of(error: str | int) -> int:
         names = {name: code for code, name in ERROR_NAMES.items()} | _OTHER_NAMES
         return _find(error, names, what="error", example="NOT_LEADER_OR_FOLLOWER")
     if not _CODE_MIN <= error <= _CODE_MAX or error == 0:
-        raise ValueError(f"{error} is no error: those have numbers of 16 bits that are not 0")
+        raise ValueError(f"{error} is not an error code: those are non-zero 16-bit numbers")
     return int(error)
 
 
@@ -211,8 +213,8 @@ def _find(name: str, names: Mapping[str, int], *, what: str, example: str) -> in
     if found is not None:
         return names[found]
     near = [by_letters[each] for each in get_close_matches(_letters(name), by_letters)]
-    hint = f"did you mean {' or '.join(near)}?" if near else f"there is {example}, for one"
-    raise ValueError(f"{name!r} is no {what} of Kafka's; {hint}")
+    hint = f"did you mean {' or '.join(near)}?" if near else f"an example is {example}"
+    raise ValueError(f"{name!r} is not a Kafka {what}; {hint}")
 
 
 def _letters(name: str) -> str:

@@ -28,8 +28,8 @@ if TYPE_CHECKING:
     from ottla.testing.sandbox import OttlaBroker, OttlaCluster
 
 MARKER: Final = (
-    "ottla(size=None, settings={}): how many brokers ottla_cluster has, and settings of the "
-    "brokers of ottla_cluster and ottla_broker, by key"
+    "ottla(size=None, settings={}): the number of brokers in ottla_cluster, and broker settings "
+    "for ottla_cluster and ottla_broker"
 )
 LOG_LINES_SHOWN: Final = 30
 
@@ -170,8 +170,8 @@ def ottla_shared_cluster(
 def _healed(request: pytest.FixtureRequest, cluster: OttlaCluster) -> Iterator[None]:
     if any(_marked(request)) and not set(_NEW).intersection(request.fixturenames):
         raise pytest.UsageError(
-            "@pytest.mark.ottla is for tests with a broker or cluster of their own; the fixture "
-            "ottla_settings is for the shared ones"
+            "@pytest.mark.ottla is for tests with their own broker or cluster; configure the "
+            "shared ones with the fixture ottla_settings"
         )
     for broker in cluster.brokers:
         broker.forget()

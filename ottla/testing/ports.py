@@ -70,4 +70,4 @@ def _take() -> tuple[socket.socket, int]:
             holder.bind((HOST, port))
             return holder, port
         holder.close()
-    raise OSError(errno.EADDRINUSE, f"every port of {_PORTS} is taken")
+    raise OSError(errno.EADDRINUSE, f"every port in {_PORTS} is in use")

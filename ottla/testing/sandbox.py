@@ -86,9 +86,9 @@ class OttlaCluster:
         start_timeout_s: float = START_TIMEOUT_S,
     ) -> None:
         if not 1 <= size <= BROKERS_MAX:
-            raise ValueError(f"a cluster has 1 to {BROKERS_MAX} brokers, not {size}")
+            raise ValueError(f"a cluster must have 1 to {BROKERS_MAX} brokers, not {size}")
         if own := OWN_SETTINGS & (settings or {}).keys():
-            raise ValueError(f"the cluster sets {', '.join(sorted(own))} itself; leave it out")
+            raise ValueError(f"the cluster sets {', '.join(sorted(own))} itself; omit it")
         self.brokers: Sequence[OttlaBroker] = ()
         """By id, from 0 on; there while it is started."""
         self._size = size
@@ -161,8 +161,8 @@ class OttlaCluster:
         """
         if (one, other) not in self._links:
             raise ValueError(
-                f"there is no link between {one} and {other} that could be cut; clusters of three "
-                "brokers or more have links between their brokers 0, 1 and 2"
+                f"there is no link between {one} and {other} to cut; only brokers 0, 1 and 2 of a "
+                "cluster with at least three brokers have such links"
             )
         for link in ((one, other), (other, one)):
             self._loop.call(self._links[link].cut)

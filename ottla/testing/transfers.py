@@ -68,14 +68,14 @@ class Transfers:
         return _listed(
             {
                 "were read before their producer asked to commit them": seen - asked,
-                "are not whole": self._torn(reader) - self.awaited(reader, seen),
+                "are incomplete": self._torn(reader) - self.awaited(reader, seen),
             }
         )
 
     def mistakes(self, said: Iterable[str]) -> str:
         """Say what is wrong when all programs have ended, and the last reader has read all."""
         history = History(sent=self._sent(said), polled=self._polled, has_transactions=True)
-        found = [_listed({"are not whole": self._torn(LAST_READER)})]
+        found = [_listed({"are incomplete": self._torn(LAST_READER)})]
         found += [f"{len(each)} {kind}: {each[0]}" for kind, each in check(history).wrong.items()]
         return "; ".join(filter(None, found))
 

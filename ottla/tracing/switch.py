@@ -64,10 +64,10 @@ def _of_environment(exporters: tuple[str, ...], service_name: str) -> TracerProv
         return exporting_provider(exporters, service_name)
     except ImportError as error:
         _LOGGER.warning(
-            "Ottla does not trace: %s; pip install 'ottla[tracing]', or set "
+            "Ottla's tracing is disabled: %s; pip install 'ottla[tracing]', or set "
             "OTEL_PYTHON_DISABLED_INSTRUMENTATIONS=ottla",
             error,
         )
     except (ValueError, OSError) as error:
-        _LOGGER.warning("Ottla does not trace: %s; correct the OTEL_* variables", error)
+        _LOGGER.warning("Ottla's tracing is disabled: %s; correct the OTEL_* variables", error)
     return None

@@ -148,7 +148,7 @@ def _read_all(reader: Reader, frame: memoryview, offset: int, elements_max: int)
     message, stop = _read(reader, frame, offset, elements_max)
     if stop != len(frame):
         raise MalformedError(
-            f"the sender put {len(frame) - stop} bytes behind the end of {type(message).__name__}"
+            f"the sender put {len(frame) - stop} bytes after the end of {type(message).__name__}"
         )
     return message
 

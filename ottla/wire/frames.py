@@ -54,8 +54,8 @@ class UnsupportedRequestError(UnsupportedVersionError):
 
     def __init__(self, header: RequestHeader) -> None:
         super().__init__(
-            f"the client asks for version {header.api_version} of request {header.api_key},"
-            " which this broker does not know; ApiVersions lists what it knows"
+            f"the client requested version {header.api_version} of request {header.api_key}, which "
+            "this broker does not support; ApiVersions lists the supported versions"
         )
         self.header = header
 
@@ -88,9 +88,11 @@ def read_request_header(frame: memoryview) -> tuple[RequestHeader, int]:
             else:
                 position += 1
     except (IndexError, StructError) as error:
-        raise MalformedError(f"the header of a request ends at byte {len(frame)}") from error
+        raise MalformedError(
+            f"the request header is incomplete: it ends at byte {len(frame)}"
+        ) from error
     except UnicodeDecodeError as error:
-        raise MalformedError(f"the client's name for itself is not UTF-8: {error}") from error
+        raise MalformedError(f"the client id is not UTF-8: {error}") from error
     return header, position
 
 
@@ -137,7 +139,9 @@ def read_response_header(api_key: int, version: int, frame: memoryview) -> tuple
         if version >= APIS[api_key].version_flexible and api_key != _API_VERSIONS:
             position, _ = skip_tags(frame, position, len(frame), WIRE_REQUEST_ELEMENTS_MAX)
     except (IndexError, StructError) as error:
-        raise MalformedError(f"the header of a response ends at byte {len(frame)}") from error
+        raise MalformedError(
+            f"the response header is incomplete: it ends at byte {len(frame)}"
+        ) from error
     return correlation_id, position
 
 

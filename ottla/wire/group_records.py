@@ -477,14 +477,16 @@ def read_record_value(kind: type[V], content: Buffer) -> V:
     version = _read_prefix(content)
     if not is_within(version, kind.VERSIONS):
         raise MalformedError(
-            f"{kind.__name__} was written at version {version}, and this broker reads"
-            f" {kind.VERSIONS}; it takes a broker that is as new as the writer"
+            f"{kind.__name__} was written at version {version}, but this broker reads "
+            f"{kind.VERSIONS}; run a broker version at least as new as the one that wrote it"
         )
     return read_message(kind, version, memoryview(content)[_PREFIX.size :])
 
 
 def _read_prefix(content: Buffer) -> int:
     if len(content) < _PREFIX.size:
-        raise MalformedError(f"a record of {len(content)} bytes cannot say what it is about")
+        raise MalformedError(
+            f"a record key of {len(content)} bytes is too short to contain its type"
+        )
     prefix: int = _PREFIX.unpack_from(content)[0]
     return prefix

@@ -26,14 +26,14 @@ def bad_length(length: int, remaining: int) -> MalformedError:
 
 def bad_null(name: str) -> MalformedError:
     """Null was sent where the protocol has a value."""
-    return MalformedError(f"the sender left out {name}, which may not be null")
+    return MalformedError(f"the sender omitted {name}, which must not be null")
 
 
 def bad_flag(name: str, byte: int) -> MalformedError:
     """A byte for a boolean is neither 0 nor 1."""
-    return MalformedError(f"the sender wrote {byte} for {name}, which is 0 or 1")
+    return MalformedError(f"the sender wrote {byte} for {name}, which must be 0 or 1")
 
 
 def too_many() -> MalformedError:
     """All arrays together have more elements than one message may have."""
-    return MalformedError("the sender put more elements into one message than this side reads")
+    return MalformedError("the message has more elements than the receiver's limit")

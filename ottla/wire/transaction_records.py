@@ -77,7 +77,9 @@ def read_transaction_key(content: Buffer) -> str | None:
     Raises :exc:`MalformedError`: the bytes are no such key.
     """
     if len(content) < _PREFIX.size:
-        raise MalformedError(f"a record of {len(content)} bytes cannot say what it is about")
+        raise MalformedError(
+            f"a record key of {len(content)} bytes is too short to contain its type"
+        )
     if _PREFIX.unpack_from(content)[0] != TransactionLogKey.RECORD_TYPE:
         return None
     key = read_message(TransactionLogKey, 0, memoryview(content)[_PREFIX.size :])

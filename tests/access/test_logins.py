@@ -190,7 +190,7 @@ async def may_list_users_by_grpc(address, **options):
         async with Admin(str(address), **options) as admin:
             await admin.list_users()
     except OttlaError as error:
-        assert "may not" in str(error) or "who calls" in str(error)  # noqa: PT017 -- an outcome
+        assert "may not" in str(error) or "authentication" in str(error)  # noqa: PT017 -- an outcome
         return False
     return True
 

@@ -97,7 +97,7 @@ def test_certificate_that_is_kept_and_has_ended_is_named(
 
     assert certs("create", "--out", str(tmp_path)) == 0
 
-    assert f"certificate in {tmp_path / 'broker-0.pem'} ended on" in capsys.readouterr().err
+    assert f"certificate in {tmp_path / 'broker-0.pem'} expired on" in capsys.readouterr().err
 
 
 def test_certificate_of_another_authority_leaves_all_as_they_were(
@@ -110,7 +110,7 @@ def test_certificate_of_another_authority_leaves_all_as_they_were(
 
     assert certs("renew", "--out", str(tmp_path)) == 1
 
-    assert "broker-9.pem: it is no certificate of this authority" in capsys.readouterr().err
+    assert "broker-9.pem: the certificate was not issued by this CA" in capsys.readouterr().err
     assert days_left(tmp_path, "broker-0") == 20
 
 

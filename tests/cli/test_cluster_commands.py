@@ -78,7 +78,10 @@ def test_nothing_is_done_without_a_terminal(served: ServedCluster, capsys: Captu
 
 @pytest.mark.parametrize(
     ("voter", "message"),
-    [("9", "broker 9 is no voter"), ("1", "broker 1 is not refused: it is linked and votes")],
+    [
+        ("9", "broker 9 is no voter"),
+        ("1", "broker 1 is not refused: it is linked and votes"),
+    ],
 )
 def test_only_a_voter_that_is_refused_is_readmitted(
     served: ServedCluster, capsys: CaptureFixture, voter: str, message: str

@@ -178,8 +178,8 @@ def test_unknown_option_is_a_usage_error_of_its_command(capsys: CaptureFixture) 
         (["produce", "web", "--partition", "-1"], "-1 is not in the range"),
         (["consume", "web", "--offset", "3"], "--offset needs --partition"),
         (["consume", "web", "--from-beginning", "--offset", "-3"], "exclude each other"),
-        (["consume", "web", "--from-timestamp", "noon"], "'noon' is neither a time ago"),
-        (["consume", "web", "--from-timestamp", "9" * 30], "nor milliseconds"),
+        (["consume", "web", "--from-timestamp", "noon"], "'noon' is not a valid time; specify"),
+        (["consume", "web", "--from-timestamp", "9" * 30], "milliseconds"),
         (["consume", "web", "--from-timestamp", "1767225600"], "write 1767225600000"),
         (["settings", "--topics", "--brokers"], "exclude each other"),
         (["produce", "web", "--json", "--raw"], "cannot be combined"),
@@ -222,7 +222,7 @@ def test_topic_that_cannot_exist_is_refused_before_connecting(capsys: CaptureFix
     status, sentence = said(capsys, "consume", "a/b", "--from-beginning")
 
     assert status == 1
-    assert "topic name 'a/b' has a character" in sentence
+    assert "topic name 'a/b' has an invalid character" in sentence
 
 
 def test_bootstrap_that_is_no_address_is_named_as_the_option(capsys: CaptureFixture) -> None:

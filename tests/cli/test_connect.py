@@ -174,7 +174,7 @@ def test_file_may_be_json_or_properties(worker, tmp_path, text):
         (["pause", "none"], "Connector none not found"),
         (["add", "a/b", "--from", ADDRESS], "cannot be a connector's name"),
         (["add", "a", "--from", "mysql://h/d"], "--config FILE"),
-        (["list", "--worker", "http://127.0.0.1:1"], "'ottla connect up' starts one"),
+        (["list", "--worker", "http://127.0.0.1:1"], "start one with 'ottla connect up'"),
     ],
 )
 def test_what_cannot_be_done_is_one_sentence(worker, capsys, arguments, said):

@@ -82,7 +82,7 @@ def test_time_that_ran_out_says_that_the_outcome_is_not_known() -> None:
     error = error_from_status(failed(grpc.StatusCode.DEADLINE_EXCEEDED), HERE)
 
     assert isinstance(error, RequestTimedOutError)
-    assert "broker:7092 did not answer in time, and may still do" in str(error)
+    assert "broker:7092 did not respond in time, and may still carry" in str(error)
 
 
 def test_words_of_the_broker_outweigh_the_status() -> None:

@@ -79,7 +79,7 @@ async def test_broker_of_an_authority_that_is_not_trusted_is_not_talked_to(
 ) -> None:
     stranger = Authority(tmp_path, "stranger")
 
-    with pytest.raises(NoBrokersAvailableError, match="ssl_ca_location must hold the authority"):
+    with pytest.raises(NoBrokersAvailableError, match="ssl_ca_location must contain the CA"):
         await Producer(
             secure.bootstrap,
             ssl_ca_location=stranger.ca,

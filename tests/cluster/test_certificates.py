@@ -64,7 +64,7 @@ async def get(broker: Broker, path: str) -> str:
 async def test_broker_with_a_certificate_that_has_ended_is_not_ready(ended: Broker) -> None:
     answer = await get(ended, "/readyz")
 
-    assert (answer[:3], "broker-0.pem ended on" in answer) == ("503", True)
+    assert (answer[:3], "broker-0.pem expired on" in answer) == ("503", True)
 
 
 async def test_end_is_in_the_log(ended: Broker, caplog: pytest.LogCaptureFixture) -> None:

@@ -57,7 +57,7 @@ async def test_listeners_are_called_before_waiters_go_on() -> None:
 async def test_wait_ends_with_its_time_and_says_what_did_not_happen() -> None:
     cache = MetadataCache(EMPTY)
 
-    with pytest.raises(RequestTimedOutError, match="the election did not happen within 1 ms"):
+    with pytest.raises(RequestTimedOutError, match="timed out after 1 ms waiting for the election"):
         await cache.wait_for(at_least(1), timeout_ms=1, what="the election")
 
 

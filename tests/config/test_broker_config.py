@@ -281,12 +281,12 @@ def test_all_clients_may_be_let_in_over_tls() -> None:
 
 
 def test_authority_without_a_certificate_would_be_plain_text_and_is_refused() -> None:
-    assert "would serve in plain text" in problem(ssl__ca__location="/ca.pem")
+    assert "would serve in plaintext" in problem(ssl__ca__location="/ca.pem")
 
 
 @pytest.mark.parametrize("address", ["0.0.0.0:7092", "[::]:7092", "example.org:0"])
 def test_advertised_address_is_one_that_clients_can_use(address: str) -> None:
-    assert "an address that clients can connect to" in problems(grpc__advertised=address)[0]
+    assert "an address that they can reach" in problems(grpc__advertised=address)[0]
 
 
 def test_two_listeners_cannot_share_a_port() -> None:
@@ -302,7 +302,7 @@ def test_two_listeners_may_both_take_any_port() -> None:
 def test_topics_that_no_producer_could_write_to_are_refused() -> None:
     assert problem(min__insync__replicas="2") == (
         "min.insync.replicas cannot be '2' while default.replication.factor is 1: every write with "
-        "acks=all would be refused"
+        "acks=all would be rejected"
     )
 
 
@@ -364,4 +364,4 @@ def test_setting_that_would_promise_something_takes_what_is_true() -> None:
 def test_setting_that_kafka_calls_otherwise_is_named(key: str, ours: str) -> None:
     (said,) = problems(**{key: "x"})
 
-    assert f"its name here is {ours}" in said
+    assert f"in Ottla, use {ours}" in said

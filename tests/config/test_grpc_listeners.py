@@ -44,10 +44,16 @@ def test_address_without_a_name_is_reported_to_clients_of_the_first() -> None:
 @pytest.mark.parametrize(
     ("values", "sentence"),
     [
-        ({"grpc.advertised": "NET://a:1"}, "none of grpc.listen (whose address has no name)"),
-        ({"grpc.listen": TWO, "grpc.advertised": "X://a:1"}, "none of grpc.listen (LAN, NET)"),
-        ({"grpc.listen": TWO, "grpc.advertised": "NET://[::]:1"}, "not every address"),
-        ({"grpc.listen": "A://a:1,B://a:1"}, "give each another port"),
+        (
+            {"grpc.advertised": "NET://a:1"},
+            "not a listener in grpc.listen (whose address has no name)",
+        ),
+        (
+            {"grpc.listen": TWO, "grpc.advertised": "X://a:1"},
+            "not a listener in grpc.listen (LAN, NET)",
+        ),
+        ({"grpc.listen": TWO, "grpc.advertised": "NET://[::]:1"}, "wildcard address"),
+        ({"grpc.listen": "A://a:1,B://a:1"}, "give each its own port"),
         ({"grpc.listen": TWO, "http.listen": "0.0.0.0:7192"}, "give one of them another port"),
         ({"grpc.listen": TWO, "listeners": "PLAINTEXT://0.0.0.0:7192"}, "cannot both have"),
         ({"grpc.listen": "A://a:1,A://b:1"}, "it takes host:port"),

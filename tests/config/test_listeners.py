@@ -90,12 +90,12 @@ def test_what_is_no_protocol_map_is_refused(text: str) -> None:
 @pytest.mark.parametrize(
     ("values", "sentence"),
     [
-        ({"listeners": "LAN://a:1"}, "add LAN:PLAINTEXT or another of"),
+        ({"listeners": "LAN://a:1"}, "add LAN:PLAINTEXT, or use another of"),
         ({"listeners": "SSL://a:1"}, "needs ssl.certificate.location and ssl.key.location"),
         ({"listeners": "PLAINTEXT://127.0.0.1:7092"}, "listeners and grpc.listen cannot both"),
-        ({"advertised.listeners": "NET://a:1"}, "is none of listeners (PLAINTEXT)"),
-        ({"advertised.listeners": "PLAINTEXT://0.0.0.0:1"}, "not every address"),
-        ({"advertised.listeners": "PLAINTEXT://a:0"}, "not port 0"),
+        ({"advertised.listeners": "NET://a:1"}, "is not in listeners (PLAINTEXT)"),
+        ({"advertised.listeners": "PLAINTEXT://0.0.0.0:1"}, "wildcard address"),
+        ({"advertised.listeners": "PLAINTEXT://a:0"}, "to port 0"),
     ],
 )
 def test_settings_that_do_not_go_together_are_named(values: dict[str, str], sentence: str) -> None:

@@ -217,14 +217,14 @@ def test_missing_file_is_named(tmp_path: Path) -> None:
 def test_file_that_is_not_toml_is_answered_with_the_place(sources: Sources) -> None:
     sources.write("node.id = = 1")
 
-    assert "is not TOML" in sources.problems()[0]
+    assert "is not valid TOML" in sources.problems()[0]
     assert "line 1" in sources.problems()[0]
 
 
 def test_file_that_is_not_text_is_refused(sources: Sources) -> None:
     sources.file.write_bytes(b"\x89PNG")
 
-    assert "is not TOML" in sources.problems()[0]
+    assert "is not valid TOML" in sources.problems()[0]
     assert "save it as UTF-8" in sources.problems()[0]
 
 
@@ -236,7 +236,7 @@ def test_file_that_windows_saved_is_read(sources: Sources, encoding: str) -> Non
 
 
 def test_endless_file_is_refused_without_reading_it_all() -> None:
-    with pytest.raises(BadConfigurationError, match="no configuration file"):
+    with pytest.raises(BadConfigurationError, match="too large for a configuration file"):
         load_broker_config(file=Path("/dev/zero"), environment={}, flags=[])
 
 

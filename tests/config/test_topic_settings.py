@@ -164,7 +164,9 @@ def test_unknown_key_is_answered_with_the_nearest_one() -> None:
 
 
 def test_key_like_no_other_is_answered_with_the_list() -> None:
-    with pytest.raises(InvalidConfigError, match=r"there are cleanup.policy, .*, write.caching"):
+    with pytest.raises(
+        InvalidConfigError, match=r"the settings are cleanup.policy, .*, write.caching"
+    ):
         topic_setting("zzz")
 
 

@@ -51,7 +51,7 @@ def test_second_start_fetches_nothing(tmp_path):
 def test_jar_with_another_content_is_refused_and_not_kept(tmp_path):
     environment = program(tmp_path, MAVEN)
 
-    with pytest.raises(ConnectError, match=r"runtime-1\.jar is not what was released"):
+    with pytest.raises(ConnectError, match=r"runtime-1.jar does not match the released"):
         install_jars(tmp_path / "c", environment, say=len, lock=lock(tmp_path, b"other"))
     assert list((tmp_path / "c").iterdir()) == []
 

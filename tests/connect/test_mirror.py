@@ -17,11 +17,11 @@ def test_records_and_offsets_are_copied_by_connectors_that_share_what_they_remem
 
 @pytest.mark.parametrize("address", ["kafka://", "kafka://ann:secret@a:9092", "kafka://a:9092/b"])
 def test_what_cannot_be_an_address_is_refused(address):
-    with pytest.raises(ConnectError, match="not the address of a cluster"):
+    with pytest.raises(ConnectError, match="not a cluster"):
         connector_config(address, topics=["orders"])
 
 
 @pytest.mark.parametrize("what", [{}, {"topics": ["a"], "groups": ["b"]}])
 def test_a_connector_copies_either_records_or_offsets(what):
-    with pytest.raises(ConnectError, match="say what to copy"):
+    with pytest.raises(ConnectError, match="specify what to copy"):
         connector_config("kafka://a:9092", **what)

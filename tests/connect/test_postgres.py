@@ -34,7 +34,7 @@ def test_environment_says_what_the_address_leaves_out():
 @pytest.mark.parametrize(
     ("address", "said"),
     [
-        ("postgres://h/d", "lacks a user"),
+        ("postgres://h/d", "address has no user"),
         ("postgres://u@h:99999/d", "port"),
         ("postgres://u@h/d?fast=1", "'fast'"),
     ],

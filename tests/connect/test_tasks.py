@@ -23,7 +23,7 @@ Caused by: org.postgresql.util.PSQLException: ERROR: slot "a" does not exist
         ("java.lang.IllegalStateException: closed\n\tat a.B.c(B.java)", "closed"),
         ("a.B: useful\nCaused by: java.util.concurrent.TimeoutException\n", "useful"),
         ("java.lang.NullPointerException\n\tat a.B.c(B.java)", "NullPointerException"),
-        ("", "it does not say why"),
+        ("", "no reason was given"),
     ],
 )
 def test_reason_is_what_the_first_cause_says(trace, reason):

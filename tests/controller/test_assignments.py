@@ -91,7 +91,7 @@ def test_partition_that_is_named_twice_is_refused() -> None:
     assert result.error is not None
     assert (result.error.name, str(result.error)) == (
         BAD,
-        "a partition is named twice; name it once",
+        "a partition is listed twice; specify it once",
     )
 
 

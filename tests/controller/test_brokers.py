@@ -206,7 +206,7 @@ def test_cluster_takes_a_bounded_number_of_brokers() -> None:
     for broker in range(BROKERS_MAX):
         metadata.register(broker)
 
-    with pytest.raises(InvalidRequestError, match="has 1000 brokers, and takes no more"):
+    with pytest.raises(InvalidRequestError, match="has reached the limit of 1000 brokers"):
         metadata.register(BROKERS_MAX)
     metadata.register(5, incarnation=2)
 
@@ -334,7 +334,7 @@ def test_unknown_broker_and_earlier_broker_epoch_are_refused(
     with pytest.raises(BrokerIdNotRegisteredError, match="broker 2 is not registered"):
         metadata.controller.decide(request_class(broker_id=BrokerId(2), broker_epoch=epoch), 0)
     stale = request_class(broker_id=BrokerId(1), broker_epoch=BrokerEpoch(epoch - 1))
-    with pytest.raises(StaleBrokerEpochError, match=r"is registered with epoch 3, and .* epoch 2"):
+    with pytest.raises(StaleBrokerEpochError, match=r"is registered with epoch 3, but .* epoch 2"):
         metadata.controller.decide(stale, 0)
     unheard_of = request_class(broker_id=BrokerId(1), broker_epoch=BrokerEpoch(epoch + 1))
     with pytest.raises(StaleBrokerEpochError):
@@ -441,7 +441,7 @@ def test_broker_that_stopped_in_good_order_keeps_its_place() -> None:
 def test_process_cannot_change_its_directory() -> None:
     metadata = with_directories()
 
-    with pytest.raises(InvalidRequestError, match="directory is another than when this process"):
+    with pytest.raises(InvalidRequestError, match="directory has changed since this process"):
         metadata.register(1, directory=9)
 
 
@@ -520,7 +520,7 @@ def test_new_partitions_are_not_led_by_a_stopping_broker_and_not_on_a_draining_o
     metadata.create("logs", partitions=6, replication_factor=1)
     assert {partition.leader for partition in metadata.topic("logs").partitions} == {2}
     refused = metadata.create("wide", replication_factor=3)
-    assert "2 are registered, besides 1 that are draining" in str(refused.error)
+    assert "2 are registered, not counting 1 that are draining" in str(refused.error)
 
 
 # --- Brokers that leave ---
@@ -552,7 +552,7 @@ def test_broker_that_runs_or_has_replicas_or_votes_is_not_unregistered() -> None
     web(metadata)
     metadata.fence(2)
 
-    for broker, reason in ((1, "is running"), (2, "replicas of 1 partition,"), (4, "votes")):
+    for broker, reason in ((1, "is running"), (2, "replicas of 1 partition,"), (4, "is a voter")):
         with pytest.raises(InvalidRequestError, match=reason):
             metadata.submit(UnregisterBroker(broker_id=BrokerId(broker)))
     with pytest.raises(BrokerIdNotRegisteredError):

@@ -38,7 +38,7 @@ def test_impossible_cluster_id_is_refused(cluster_id: str) -> None:
         metadata.machine, new_topic_id=metadata._new_topic_id, defaults=TopicDefaults()
     )
 
-    with pytest.raises(InvalidRequestError, match="a cluster id has 1 to 100 characters"):
+    with pytest.raises(InvalidRequestError, match="a cluster id must have 1 to 100 characters"):
         controller.decide(EstablishCluster(cluster_id=cluster_id), 0)
 
 
@@ -107,9 +107,9 @@ def test_readmission_of_no_voter_or_of_no_directory_is_refused() -> None:
     metadata.register(1, directory=7, voter=True)
     metadata.register(2, directory=8)
 
-    with pytest.raises(InvalidRequestError, match="voters that have: 1"):
+    with pytest.raises(InvalidRequestError, match="voters: 1"):
         metadata.submit(readmission(2, directory_id(9)))
-    with pytest.raises(InvalidRequestError, match="has 16 bytes, not 3"):
+    with pytest.raises(InvalidRequestError, match="must have 16 bytes, not 3"):
         metadata.submit(readmission(1, b"abc"))
 
 

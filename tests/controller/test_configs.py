@@ -328,16 +328,16 @@ def test_value_that_a_broker_has_already_writes_nothing() -> None:
     [
         ("", change("node.id", "5"), "node.id cannot be changed while a broker runs"),
         ("", change("retention.ms", "5"), "default for all topics is log.retention.ms"),
-        ("", change("log.retention.hours", "5"), "by log.retention.ms, in milliseconds"),
+        ("", change("log.retention.hours", "5"), "set log.retention.ms, in milliseconds"),
         ("", change("magic", "5"), "unknown setting 'magic'"),
         ("", change("log.retention.ms", "soon"), "retention.ms"),
-        ("", change("log.retention.ms", "5", APPEND), "is no list"),
-        ("1", change("min.insync.replicas", "2"), "cannot differ from broker to broker"),
-        ("1", change("log.write.caching", "true"), "cannot differ from broker to broker"),
+        ("", change("log.retention.ms", "5", APPEND), "is not a list"),
+        ("1", change("min.insync.replicas", "2"), "cannot be set per broker"),
+        ("1", change("log.write.caching", "true"), "cannot be set per broker"),
         ("9", change("log.retention.ms", "5"), "broker 9 is not registered"),
         ("1", change("log.segment.bytes", "1"), "log.segment.bytes cannot be '1'"),
-        ("one", change("log.retention.ms", "5"), "'one' is no broker id"),
-        ("-1", change("log.retention.ms", "5"), "'-1' is no broker id"),
+        ("one", change("log.retention.ms", "5"), "'one' is not a broker id"),
+        ("-1", change("log.retention.ms", "5"), "'-1' is not a broker id"),
     ],
 )
 def test_impossible_change_of_a_broker_is_refused(

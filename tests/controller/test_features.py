@@ -98,7 +98,9 @@ def test_broker_that_cannot_read_the_level_is_refused_with_the_version_it_needs(
 def test_unknown_feature_is_refused_with_those_there_are() -> None:
     metadata = Metadata()
 
-    with pytest.raises(InvalidRequestError, match=r"'magic'; there is metadata\.version"):
+    with pytest.raises(
+        InvalidRequestError, match=r"'magic'; the only feature is metadata\.version"
+    ):
         metadata.controller.decide(level(1, "magic"), 0)
 
 

@@ -157,7 +157,7 @@ def test_broker_that_does_not_lead_is_refused() -> None:
 
     assert result.error is not None
     assert str(result.error) == (
-        "broker 2 proposes in leader epoch 1 of web-0, which broker 1 leads in epoch 1"
+        "broker 2 proposed a change in leader epoch 1 of web-0, but broker 1 leads it in epoch 1"
     )
 
 
@@ -204,5 +204,5 @@ def test_partition_is_proposed_for_once_and_requests_are_bounded() -> None:
     proposal = metadata.proposal("web", 1)
 
     assert metadata.ask_leader("web", proposal, proposal) == "INVALID_REQUEST INVALID_REQUEST"
-    with pytest.raises(InvalidRequestError, match="a request about 10001 partitions is too large"):
+    with pytest.raises(InvalidRequestError, match="a request for 10001 partitions is too large"):
         metadata.ask_leader("web", *[proposal] * (PARTITIONS_PER_REQUEST_MAX + 1))

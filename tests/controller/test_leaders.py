@@ -121,5 +121,5 @@ def test_partition_without_a_leader_is_not_called_imbalanced() -> None:
 def test_partition_is_named_once() -> None:
     metadata = cluster()
 
-    with pytest.raises(InvalidRequestError, match="names a partition twice"):
+    with pytest.raises(InvalidRequestError, match="has a partition twice"):
         metadata.submit(ElectLeaders(partitions=(TopicPartition("web", 0),) * 2))

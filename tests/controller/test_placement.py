@@ -156,12 +156,14 @@ def test_equal_racks_get_equal_shares() -> None:
 
 @pytest.mark.parametrize("replication_factor", [0, -1])
 def test_replication_factor_below_one_is_refused(replication_factor: int) -> None:
-    with pytest.raises(InvalidReplicationFactorError, match="it is at least 1"):
+    with pytest.raises(InvalidReplicationFactorError, match="it must be at least 1"):
         placed([broker(1)], 1, replication_factor)
 
 
 def test_more_replicas_than_brokers_are_refused() -> None:
-    with pytest.raises(InvalidReplicationFactorError, match=r"of 2 needs .* and 1 are registered"):
+    with pytest.raises(
+        InvalidReplicationFactorError, match=r"of 2 needs .* but only 1 are registered"
+    ):
         placed([broker(1)], 1, 2)
 
 

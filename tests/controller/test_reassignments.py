@@ -182,7 +182,7 @@ def test_new_partitions_have_as_many_replicas_as_the_topic_had_before() -> None:
 @pytest.mark.parametrize(
     ("target", "problem"),
     [
-        ((1, 1), "a broker is named twice"),
+        ((1, 1), "a broker is listed twice"),
         ((1, 9), "broker 9 is not registered"),
         ((1, 5), "broker 5 is draining"),
     ],
@@ -224,5 +224,5 @@ def test_partition_is_named_once_and_exists() -> None:
     requested = Reassignment(topic_partition=TopicPartition("web", 0), replicas=brokers(1))
 
     assert metadata.reassign("web", 1, number=7) == "UNKNOWN_TOPIC_OR_PARTITION"
-    with pytest.raises(InvalidRequestError, match="names a partition twice"):
+    with pytest.raises(InvalidRequestError, match="has a partition twice"):
         metadata.submit(Reassign(partitions=(requested, requested)))

@@ -203,7 +203,7 @@ def test_snapshot_from_beyond_its_index_stops_the_node() -> None:
 
 
 def test_bytes_that_are_no_snapshot_stop_the_node() -> None:
-    with pytest.raises(AssertionError, match="3 bytes are no metadata snapshot"):
+    with pytest.raises(AssertionError, match="3 bytes are not a metadata snapshot"):
         MetadataStateMachine().restore(MetadataOffset(1), b"\xff\xff\xff")
 
 

@@ -266,7 +266,7 @@ def test_forgotten_batch_is_still_not_applied_twice() -> None:
 def test_bytes_that_are_no_batch_stop_the_node() -> None:
     metadata = Metadata()
 
-    with pytest.raises(AssertionError, match="an entry of 3 bytes is no batch"):
+    with pytest.raises(AssertionError, match="an entry of 3 bytes is not a batch"):
         metadata.append(b"\xff\xff\xff")
 
 
@@ -275,7 +275,7 @@ def test_unknown_kind_of_record_stops_the_node_with_advice() -> None:
     # Field 99 of MetadataRecord, which a newer version may have.
     newer = pb.MetadataRecord.FromString(b"\x9a\x06\x00")
 
-    with pytest.raises(UnsupportedVersionError, match="the version that the other brokers have"):
+    with pytest.raises(UnsupportedVersionError, match="the same version as the other brokers"):
         metadata.append(batch(metadata, newer))
 
 

@@ -168,7 +168,7 @@ def test_request_for_too_many_topics_is_refused_as_a_whole() -> None:
     metadata = Metadata(brokers=1)
     request = CreateTopics(topics=tuple(new(f"t{number}") for number in range(1_001)))
 
-    with pytest.raises(InvalidRequestError, match="about 1001 topics is too large"):
+    with pytest.raises(InvalidRequestError, match="for 1001 topics is too large"):
         metadata.controller.decide(request, 0)
 
 
@@ -323,7 +323,7 @@ def test_refusal_to_shrink_says_how_many_there_are() -> None:
     metadata.create("web", partitions=3)
 
     assert str(metadata.grow("web", 2).error) == (
-        "topic 'web' has 3 partitions already; their number can only be raised, and 2 is not more"
+        "topic 'web' already has 3 partitions; the number can only be increased, and 2 is not more"
     )
 
 

@@ -37,7 +37,7 @@ def test_first_heartbeat_without_everything_is_refused(world: ConsumerWorld, mis
 def test_member_that_joins_must_own_nothing(world: ConsumerWorld) -> None:
     request = world.request("a", 0, "orders", owned={world.topic_id("orders"): [0]})
 
-    with pytest.raises(InvalidRequestError, match="owns no partitions"):
+    with pytest.raises(InvalidRequestError, match="empty list of owned partitions"):
         world.beat(request)
 
 
@@ -66,7 +66,7 @@ def test_empty_id_is_refused(world: ConsumerWorld, field: str) -> None:
 
 
 def test_epoch_below_those_with_a_meaning_is_refused(world: ConsumerWorld) -> None:
-    with pytest.raises(InvalidRequestError, match="-3 is no member epoch"):
+    with pytest.raises(InvalidRequestError, match="-3 is not a valid member epoch"):
         world.beat(world.request("a", -3))
 
 
@@ -184,14 +184,14 @@ def _moved_on(world: ConsumerWorld) -> Client:
 def test_epoch_ahead_of_the_members_is_fenced(world: ConsumerWorld) -> None:
     Client(world, "a", "orders").join()
 
-    with pytest.raises(FencedMemberEpochError, match="is ahead of 1"):
+    with pytest.raises(FencedMemberEpochError, match="is ahead of its current epoch 1"):
         world.beat(world.request("a", 2))
 
 
 def test_epoch_before_the_previous_one_is_fenced(world: ConsumerWorld) -> None:
     client = _moved_on(world)
 
-    with pytest.raises(FencedMemberEpochError, match="is behind 3"):
+    with pytest.raises(FencedMemberEpochError, match="is behind its current epoch 3"):
         world.beat(world.request("a", 1, owned=client.owned))
 
 

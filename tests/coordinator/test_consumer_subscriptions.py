@@ -55,7 +55,7 @@ def test_expression_that_spells_out_their_underscores_means_them(
 
 @pytest.mark.parametrize("expression", ["(", "a**", "[b-a]", "(?<x", "*"], ids=str)
 def test_expression_that_is_none_is_refused(world: ConsumerWorld, expression: str) -> None:
-    with pytest.raises(InvalidRegularExpressionError, match="as RE2 has them"):
+    with pytest.raises(InvalidRegularExpressionError, match="not a valid RE2"):
         _by_expression(world, expression)
 
 

@@ -85,7 +85,7 @@ def test_random_expressions_mean_transactional_ids_as_they_do_to_re2() -> None:
         ("[b-a]", "invalid character class range: b-a"),
         ("(?=a)", r"unsupported Perl syntax"),
         ("a" * 1_001, "1001 characters is too long"),
-        ("(a{100}){11}", "too many in one another"),
+        ("(a{100}){11}", "too deeply"),
         ("(abc){1000}", "too large"),
         ("(" * 60 + ")" * 60, "nested too deeply"),
     ],

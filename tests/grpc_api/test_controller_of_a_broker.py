@@ -160,7 +160,7 @@ async def test_connection_that_breaks_meanwhile_leaves_the_outcome_open(
 
     await controlled.server.stop(0)
 
-    with pytest.raises(RequestTimedOutError, match="may still be made"):
+    with pytest.raises(RequestTimedOutError, match="may still take effect"):
         await submitting
     controlled.plane.quorum.failures.clear()
 

@@ -115,7 +115,7 @@ def test_connections_of_a_user_are_bounded_wherever_they_come_from() -> None:
     elsewhere = ANN._replace(host="10.0.0.2")
 
     connections.ended("ipv4:10.0.0.1:1", ANN)
-    with pytest.raises(ThrottlingQuotaExceededError, match="user ann has 1 connections"):
+    with pytest.raises(ThrottlingQuotaExceededError, match="user ann already has 1 connections"):
         connections.began("ipv4:10.0.0.2:1", elsewhere)
     connections.ended("ipv4:10.0.0.1:1", ANN)
     connections.began("ipv4:10.0.0.2:1", elsewhere)

@@ -111,7 +111,7 @@ async def test_call_of_a_client_beyond_the_bound_is_refused_with_a_retriable_sta
     watch.cancel()
 
     assert error.code() is grpc.StatusCode.UNAVAILABLE
-    assert "takes no more from clients" in str(error.details())
+    assert "concurrent client calls" in str(error.details())
 
 
 async def test_taken_port_is_an_address_in_use(running: Server) -> None:

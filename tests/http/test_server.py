@@ -151,7 +151,7 @@ async def test_garbage_is_400_with_a_sentence(port: Port) -> None:
     answer = await port.send(b"\x16\x03\x01\x02\x00\x01\x00\r\n\r\n")
 
     assert status(answer) == 400
-    assert "This is not HTTP as it should be" in body(answer)
+    assert "Malformed HTTP request" in body(answer)
 
 
 async def test_request_over_the_limit_is_refused_without_reading_all_of_it(port: Port) -> None:
@@ -178,7 +178,7 @@ async def test_connections_over_the_limit_get_an_error_and_others_go_on(port: Po
         open_writer.close()
 
     assert status(refused) == 503
-    assert "64 connections are open already" in body(refused)
+    assert "64 open connections is reached" in body(refused)
 
 
 async def test_stop_drops_connections_that_wait_for_their_next_request(port: Port) -> None:

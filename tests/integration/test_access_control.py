@@ -228,7 +228,7 @@ def test_grpc_client_must_say_who_it_is_where_the_broker_wants_that() -> None:
     arguments = ("--set", "grpc.authentication.required=true")
     with (
         BrokerProcess(arguments=arguments) as broker,
-        pytest.raises(AuthenticationError, match="give a user and its password"),
+        pytest.raises(AuthenticationError, match="specify a user and password"),
     ):
         Admin(broker.grpc_address).start()
 

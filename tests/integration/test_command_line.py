@@ -197,7 +197,7 @@ def test_partition_that_is_not_there_is_answered_with_how_many_are(
     )
 
     assert status == 1
-    assert "topic 'ten' has no partition 99: it has 1, from 0 on" in sentence
+    assert "topic 'ten' has no partition 99: it has 1, numbered from 0" in sentence
 
 
 def test_follow_shows_what_comes_until_interrupted(shell: Shell) -> None:
@@ -492,7 +492,7 @@ def test_topic_is_created_altered_and_deleted(shell: Shell) -> None:
 @pytest.mark.parametrize(
     ("arguments", "part"),
     [
-        (["create", "a/b"], "has a character that is none of"),
+        (["create", "a/b"], "has an invalid character; use only"),
         (["create", "x", "--config", "retention.msec=1"], "did you mean retention.ms?"),
         (["create", "x", "--config", "segment.bytes=1"], "it takes a whole number from 14"),
         (["create", "x", "--replication-factor", "3"], "3"),
@@ -665,7 +665,9 @@ def test_held_data_directory_is_refused(tmp_path: Path) -> None:
 
     assert status == 1
     assert str(tmp_path / "broker-0") in sentence
-    assert re.search(r"is held by process \d+; stop that broker, or give this one a data", sentence)
+    assert re.search(
+        r"is held by process \d+; stop that broker, or give this one its own data", sentence
+    )
 
 
 def test_taken_port_is_refused_with_a_free_one() -> None:
@@ -740,6 +742,6 @@ def test_broker_that_is_not_there_is_said_to_be_unreachable() -> None:
     status, sentence = refusal("topic", "list", "--bootstrap", f"127.0.0.1:{free_port()}")
 
     assert status == 1
-    assert "no broker answered" in sentence
+    assert "no broker responded" in sentence
     assert "'ottla up' starts one" in sentence
     assert time.monotonic() - started < 15

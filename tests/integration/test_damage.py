@@ -225,7 +225,7 @@ def test_partition_whose_file_names_another_topic_is_offline_and_kept(damaged: D
     values, error = damaged.read(TOPIC)
 
     assert values == []
-    assert "partition.metadata names topic id" in str(error)
+    assert "partition.metadata has topic id" in str(error)
     assert (damaged.partition / FIRST).exists()
     assert damaged.read(OTHER) == ([b"here"], None)
 

@@ -43,5 +43,5 @@ def test_proxy_in_between_is_named_when_no_broker_answers() -> None:
     # A name that is looked up by the proxy, if there were one.
     done = run("topic", "list", "--bootstrap", "broker.invalid:7092", **PROXY)
 
-    assert "https_proxy has broker.invalid:7092 reached through a proxy" in done.stderr
+    assert "https_proxy routes broker.invalid:7092 through a proxy" in done.stderr
     assert "NO_PROXY" in done.stderr

@@ -51,4 +51,4 @@ def test_broker_without_a_majority_is_unhealthy(cluster: ClusterProcesses) -> No
 
     status, said = health(cluster.brokers[0])
 
-    assert (status, "reaches no majority of the voters" in said) == (1, True)
+    assert (status, "cannot reach a majority of the voters" in said) == (1, True)

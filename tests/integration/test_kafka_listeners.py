@@ -67,7 +67,7 @@ def test_client_with_a_certificate_writes_to_an_encrypted_listener(
     assert offsets == [0]
 
 
-@pytest.mark.parametrize("known_as", ["plain text", "nobody"])
+@pytest.mark.parametrize("known_as", ["plaintext", "nobody"])
 def test_client_without_a_certificate_gets_nothing(
     encrypted: BrokerProcess, certificates: Path, known_as: str
 ) -> None:

@@ -43,9 +43,9 @@ def with_token(token: str) -> dict[str, Any]:
             "user or password is wrong",
         ),
         ("SASL_PLAINTEXT", {"security_protocol": "PLAINTEXT"}, DISCONNECTED, "needs SASL"),
-        ("PLAINTEXT", {"security_protocol": "SASL_PLAINTEXT"}, REFUSED, "has none"),
+        ("PLAINTEXT", {"security_protocol": "SASL_PLAINTEXT"}, REFUSED, "does not use it"),
         ("PLAINTEXT", {"security_protocol": "SSL"}, DISCONNECTED, "looks like TLS"),
-        ("SSL", {"security_protocol": "PLAINTEXT"}, DISCONNECTED, "does not speak TLS"),
+        ("SSL", {"security_protocol": "PLAINTEXT"}, DISCONNECTED, "does not use TLS"),
     ],
     ids=["password", "user", "no-sasl", "sasl-on-plain", "tls-on-plain", "plain-on-tls"],
 )

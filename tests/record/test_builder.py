@@ -225,13 +225,13 @@ def test_a_record_that_must_fit_and_does_not_is_an_error() -> None:
     builder = BatchBuilder(size_bytes_max=200)
     builder.append(key=None, value=bytes(100), timestamp_ms=5)
 
-    with pytest.raises(MessageTooLargeError, match="1 records and 170 bytes has no room"):
+    with pytest.raises(MessageTooLargeError, match="1 records and 170 bytes has no space"):
         builder.append(key=None, value=bytes(100), timestamp_ms=5)
     assert builder.record_count == 1
 
 
 def test_a_record_larger_than_any_batch_is_an_error_even_if_it_is_the_first() -> None:
-    with pytest.raises(MessageTooLargeError, match=f"{BATCH_BYTES_MAX} are allowed"):
+    with pytest.raises(MessageTooLargeError, match=f"the limit is {BATCH_BYTES_MAX}"):
         BatchBuilder().try_append(key=None, value=bytes(BATCH_BYTES_MAX), timestamp_ms=5)
 
 
@@ -270,7 +270,7 @@ def test_a_timestamp_too_far_from_the_first_is_refused() -> None:
     builder = BatchBuilder()
     builder.append(key=None, value=b"value", timestamp_ms=-1)
 
-    with pytest.raises(InvalidTimestampError, match="beside -1"):
+    with pytest.raises(InvalidTimestampError, match="base timestamp -1"):
         builder.append(key=None, value=b"value", timestamp_ms=2**63 - 1)
     assert builder.record_count == 1
 

@@ -137,5 +137,5 @@ def test_a_snappy_block_of_impossible_length_is_refused(length: int) -> None:
 def test_snappy_blocks_share_one_bound() -> None:
     framed = compress(Codec.SNAPPY, bytes(64 * 1024))
 
-    with pytest.raises(CorruptMessageError, match="32767 are allowed"):
+    with pytest.raises(CorruptMessageError, match="the limit is 32767"):
         decompress(Codec.SNAPPY, framed, size_bytes_max=64 * 1024 - 1)

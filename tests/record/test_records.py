@@ -124,7 +124,7 @@ def test_an_impossible_number_of_records_is_refused_before_anything_is_read(coun
 
 
 def test_more_records_than_there_are_end_in_an_error() -> None:
-    refuses(record(), "claims 2 records.*end within", record_count=2, last_offset_delta=1)
+    refuses(record(), "claims 2 records.*incomplete", record_count=2, last_offset_delta=1)
 
 
 def test_bytes_left_over_are_refused() -> None:
@@ -139,7 +139,7 @@ def test_records_in_an_empty_batch_are_refused() -> None:
 def test_a_record_that_does_not_end_where_it_says_is_refused(off_by: int) -> None:
     sound = record()
 
-    refuses(record(length=len(sound) - 1 + off_by), f"end {-off_by} bytes past")
+    refuses(record(length=len(sound) - 1 + off_by), f"end {-off_by} bytes after")
 
 
 @pytest.mark.parametrize("length", [-2, -(2**31)])
@@ -150,15 +150,15 @@ def test_a_negative_length_other_than_null_is_refused(length: int) -> None:
 
 @pytest.mark.parametrize("length", [100, 2**31 - 1])
 def test_a_key_or_value_past_the_end_is_refused(length: int) -> None:
-    refuses(record(key=encode(length)), "end within")
-    refuses(record(value=encode(length)), "end within")
+    refuses(record(key=encode(length)), "incomplete")
+    refuses(record(value=encode(length)), "incomplete")
 
 
 def test_a_header_value_past_the_end_is_refused_even_if_the_record_length_agrees() -> None:
     # The last bytes of the batch: nothing behind them would give the short slice away.
     headers = encode(1) + b"\x02a" + encode(50) + b"short"
 
-    refuses(record(headers=headers, length=7 + 1 + 2 + 1 + 50), "end within")
+    refuses(record(headers=headers, length=7 + 1 + 2 + 1 + 50), "incomplete")
 
 
 @pytest.mark.parametrize("count", [-1, HEADERS_PER_RECORD_MAX + 1, 2**31 - 1])

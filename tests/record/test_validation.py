@@ -160,7 +160,7 @@ def test_more_records_than_the_bytes_can_hold_are_refused() -> None:
 
 @pytest.mark.parametrize("codec", [Codec.GZIP, Codec.LZ4, Codec.ZSTD])
 def test_records_that_are_not_compressed_as_the_header_says_are_refused(codec: Codec) -> None:
-    with pytest.raises(InvalidRecordError, match=f"compressed by {codec.name.lower()}"):
+    with pytest.raises(InvalidRecordError, match=f"compressed with {codec.name.lower()}"):
         check(batch(attributes=codec))
 
 
@@ -192,12 +192,12 @@ def test_a_delete_horizon_is_refused() -> None:
 
 
 def test_a_producer_without_a_sequence_number_is_refused() -> None:
-    with pytest.raises(InvalidRecordError, match=r"producer 7.*base sequence -1"):
+    with pytest.raises(InvalidRecordError, match=r"producer id 7.*base sequence -1"):
         check(batch(producer_id=7, producer_epoch=0))
 
 
 def test_a_producer_without_an_epoch_is_refused() -> None:
-    with pytest.raises(InvalidRecordError, match="producer 7 but has epoch -1"):
+    with pytest.raises(InvalidRecordError, match="producer id 7 but epoch -1"):
         check(batch(producer_id=7, base_sequence=0))
 
 

@@ -138,8 +138,8 @@ def test_write_with_acks_all_is_refused_while_too_few_replicas_are_in_sync() -> 
         partition.leader.check_can_append(ALL)
 
     assert str(refused.value) == (
-        "2 of 3 replicas are in sync (1 3), and min.insync.replicas asks for 3; "
-        "try again when more are"
+        "2 of 3 replicas are in sync (1 3), but min.insync.replicas requires 3; retry when more "
+        "are in sync"
     )
 
 

@@ -183,7 +183,7 @@ async def test_too_many_waiters_are_refused() -> None:
     room.watch("1", ("p", 1))
     room.watch("2", ("p", 2))
 
-    with pytest.raises(ThrottlingQuotaExceededError, match="2 requests are waiting"):
+    with pytest.raises(ThrottlingQuotaExceededError, match="limit of 2 waiting requests"):
         room.watch("3", ("p", 3))
 
 

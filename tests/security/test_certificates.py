@@ -196,7 +196,7 @@ def test_authority_that_cannot_be_read_is_refused(broken: str) -> None:
 def test_authority_with_the_key_of_another_is_refused() -> None:
     one, other = (Authority.create("test", days=2).credential for _ in range(2))
 
-    with pytest.raises(InvalidConfigError, match="does not belong to its certificate"):
+    with pytest.raises(InvalidConfigError, match="does not belong to the CA certificate"):
         Authority.load(Credential(certificate=one.certificate, key=other.key))
 
 

@@ -24,11 +24,11 @@ def test_time_of_warning_is_a_month_or_a_fifth(life_days: int, warned_days: int)
 def test_certificate_that_ends_says_when() -> None:
     sentence = CertificateValidity(FILE, 0, 365 * DAY_MS).sentence(355 * DAY_MS)
 
-    assert "/c.pem ends on 1971-01-01, in 10 days" in sentence
+    assert "/c.pem expires on 1971-01-01, in 10 days" in sentence
 
 
 def test_certificate_that_has_ended_says_so() -> None:
-    assert "/c.pem ended on 1971-01-01" in CertificateValidity(FILE, 0, 365 * DAY_MS).sentence(
+    assert "/c.pem expired on 1971-01-01" in CertificateValidity(FILE, 0, 365 * DAY_MS).sentence(
         366 * DAY_MS
     )
 

@@ -147,7 +147,7 @@ async def test_scram_variant_of_a_real_client_needs_the_right_password(variant):
         ({"header": "n,bob,"}, "another user"),
         ({"header": "p=tls-unique,,"}, "channel binding"),
         ({"header": "x,,"}, "malformed"),
-        ({"final_header": "y,,"}, "another header"),
+        ({"final_header": "y,,"}, "differs from that of the first"),
         ({"extensions": ",tokenauth=true"}, "delegation tokens"),
         ({"final_nonce": "{client}"}, "nonce"),
         ({"final_nonce": "other{both}"}, "nonce"),

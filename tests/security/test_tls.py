@@ -177,4 +177,4 @@ def test_damaged_certificate_is_refused(broker: tuple[Path, Path], tmp_path: Pat
 def test_certificate_without_its_key_is_refused(client: tuple[Path, Path]) -> None:
     said = refusal(lambda: channel_credentials(ca=None, certificate=client[0]))
 
-    assert said.startswith("a certificate and its private key go together")
+    assert said.startswith("a certificate and its private key must be specified together")

@@ -98,7 +98,7 @@ def tls_error(reason):
         (tls_error("NO_SHARED_CIPHER"), "no cipher in common"),
         (tls_error("BAD_RECORD_MAC"), "TLS failed: bad record mac"),
         (ConnectionResetError("reset by peer"), "reset by peer"),
-        (ConnectionResetError(), "went away"),
+        (ConnectionResetError(), "disconnected"),
     ],
 )
 def test_failed_handshake_is_explained(error, explanation):

@@ -74,7 +74,7 @@ async def test_token_with_a_wrong_claim_is_rejected_every_time(provider, claims)
     await verifier.verify(provider.token("ann"))
 
     for _ in range(2):
-        with pytest.raises(AuthenticationError, match="not good"):
+        with pytest.raises(AuthenticationError, match="invalid"):
             await verifier.verify(token)
 
 
@@ -105,7 +105,7 @@ async def test_claims_of_an_accepted_token_are_rejected_with_another_signature(p
     resigned = f"{token.rpartition('.')[0]}.{other.rpartition('.')[2]}"
 
     for wrong in (resigned, signed(None, algorithm="none"), signed("0" * 32, algorithm="HS256")):
-        with pytest.raises(AuthenticationError, match="not good"):
+        with pytest.raises(AuthenticationError, match="invalid"):
             await verifier.verify(wrong)
 
 

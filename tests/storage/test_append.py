@@ -194,7 +194,7 @@ def test_follower_refuses_what_does_not_follow_on(offset: int) -> None:
     world = World()
     world.append(batch(b"a", b"b"))
 
-    with pytest.raises(OffsetOutOfRangeError, match="goes on at offset 2"):
+    with pytest.raises(OffsetOutOfRangeError, match="is 2, but the batch"):
         world.log.append_replicated([stamped(batch(), offset, 1)], now_ms=NOW_MS)
 
     assert world.log.log_end_offset == 2

@@ -111,8 +111,8 @@ def test_changed_offsets_are_written_again(disk: SimulatedDisk) -> None:
     [
         (b"0\n2\nweb 0 1\n", "announces 2 entries"),
         (b"0\n1\nweb 0\n", "line 3"),
-        (b"0\n1\nweb -1 1\n", "not negative"),
-        (b"0\n1\nweb 0 -1\n", "not negative"),
+        (b"0\n1\nweb -1 1\n", "not be negative"),
+        (b"0\n1\nweb 0 -1\n", "not be negative"),
         (b"7\n0\n", "version '7'"),
     ],
 )
@@ -218,9 +218,9 @@ def test_owner_of_a_directory_is_read(disk: SimulatedDisk) -> None:
 @pytest.mark.parametrize(
     ("content", "complaint"),
     [
-        (b"", "version None is not 1"),
-        (b"version=0\nbroker.id=1\n", "version 0 is not 1"),
-        (b"version=1\ncluster.id=c\nnode.id=1\n", "does not say directory.id"),
+        (b"", "version None is not supported"),
+        (b"version=0\nbroker.id=1\n", "version 0 is not supported"),
+        (b"version=1\ncluster.id=c\nnode.id=1\n", "lacks directory.id"),
         (b"version=1\ncluster.id=c\nnode.id=x\ndirectory.id=y\n", "'x' is not a number"),
         (b"version=1\ncluster.id=c\nnode.id=1\ndirectory.id=y\n", "'y' is not a UUID"),
     ],

@@ -180,7 +180,7 @@ def test_loss_of_a_missing_directory_cannot_be_accepted(disk: SimulatedDisk) -> 
     damaged(disk).abandon()
     disk.remove(DATA / "web-0")
 
-    with pytest.raises(StorageError, match="nothing is left to keep of web-0"):
+    with pytest.raises(StorageError, match="no records of web-0"):
         started(disk).accept_loss(NewLog(WEB, TOPIC, CONFIG), wall_ms=WALL_MS)
 
 

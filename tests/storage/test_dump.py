@@ -93,7 +93,7 @@ def test_missing_segment_is_found(world: World) -> None:
     world.disk.remove(world.file(second, ".log"))
 
     assert any(
-        f"the segment at {third} does not follow the one before, which ends at {second}"
+        f"the segment at {third} does not continue the previous one, which ends at {second}"
         in finding.message
         for finding in findings_of(world)
     )
@@ -120,7 +120,7 @@ def test_index_beyond_the_log_is_found(world: World) -> None:
     file = world.disk.open(world.file(0, ".log"))
     file.truncate(69)
 
-    assert any("is beyond the log" in finding.message for finding in findings_of(world))
+    assert any("is beyond the end of the log" in finding.message for finding in findings_of(world))
 
 
 def test_damaged_checkpoint_is_found(world: World) -> None:

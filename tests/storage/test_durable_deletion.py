@@ -89,7 +89,7 @@ def test_log_starts_that_cannot_be_written_are_an_error(disk: SimulatedDisk) -> 
     manager = started(disk)
     disk.fail("sync", errno.EIO, name_suffix="log-start-offset-checkpoint.tmp")
 
-    with pytest.raises(StorageError, match="writing the log starts of /var/data failed"):
+    with pytest.raises(StorageError, match="writing the log start offsets of /var/data failed"):
         manager.checkpoint_log_starts()
 
 

@@ -188,14 +188,14 @@ def test_any_white_space_parts_the_words() -> None:
 @pytest.mark.parametrize(
     ("content", "complaint"),
     [
-        (b"1\n0\n", "version '1' is not 0"),
+        (b"1\n0\n", "version '1' is not supported"),
         (b"0", "announces nothing entries, but 0 follow"),
         (b"0\n2\n0 0\n", "announces 2 entries, but 1 follow"),
         (b"0\n1\n0 0\n1 5\n", "announces 1 entries, but 2 follow"),
         (b"0\n1\n0\n", "line 3"),
         (b"0\n1\n0 0 0\n", "line 3"),
         (b"0\n1\n0 x\n", "line 3"),
-        (b"0\n1\n-1 0\n", "line 3.*not negative"),
+        (b"0\n1\n-1 0\n", "line 3.*not be negative"),
         (b"0\n2\n5 0\n5 7\n", "line 4.*does not follow"),
         (b"0\n2\n5 9\n6 9\n", "line 4.*does not follow"),
         (b"0\n1\n\xff 0\n", "byte 4 is not text"),

@@ -446,7 +446,9 @@ def test_log_of_another_topic_is_not_taken_for_ours(disk: SimulatedDisk) -> None
     manager = started(disk)
     manager.create(WEB, TOPIC, CONFIG, wall_ms=WALL_MS)
 
-    with pytest.raises(StorageError, match="restore it, else move the directory away"):
+    with pytest.raises(
+        StorageError, match="restore the file if it is wrong, otherwise move the directory away"
+    ):
         manager.create(WEB, OTHER_TOPIC, CONFIG, wall_ms=WALL_MS)
 
 
@@ -454,7 +456,7 @@ def test_too_many_logs_are_refused(disk: SimulatedDisk) -> None:
     manager = claim(disk, logs_max=1)
     manager.create(WEB, TOPIC, CONFIG, wall_ms=WALL_MS)
 
-    with pytest.raises(StorageError, match="holds 1 partitions, as many as"):
+    with pytest.raises(StorageError, match="holds 1 partitions, and this broker's limit"):
         manager.create(ORDERS, OTHER_TOPIC, CONFIG, wall_ms=WALL_MS)
 
 

@@ -101,7 +101,7 @@ def test_next_sequence_is_accepted(states: ProducerStates) -> None:
 def test_any_other_sequence_is_out_of_order(states: ProducerStates, sequence: int) -> None:
     append_five(states)
 
-    with pytest.raises(OutOfOrderSequenceError, match="50 is next"):
+    with pytest.raises(OutOfOrderSequenceError, match="50 was expected"):
         states.check(batch(sequence, 10))
 
 
@@ -146,7 +146,7 @@ def test_sequence_zero_follows_the_largest(states: ProducerStates) -> None:
     states.append(batch(SEQUENCE_MAX - 1, 2, offset=0))
 
     assert states.check(batch(0, offset=2)) is None
-    with pytest.raises(OutOfOrderSequenceError, match=" 0 is next"):
+    with pytest.raises(OutOfOrderSequenceError, match=" 0 was expected"):
         states.check(batch(1, offset=2))
 
 
@@ -214,7 +214,7 @@ def test_batches_of_one_append_follow_each_other(states: ProducerStates) -> None
 
 
 def test_gap_within_one_append_is_out_of_order(states: ProducerStates) -> None:
-    with pytest.raises(OutOfOrderSequenceError, match="5 is next"):
+    with pytest.raises(OutOfOrderSequenceError, match="5 was expected"):
         states.check_all([batch(0, 5), batch(6, 5)])
 
 
@@ -511,7 +511,7 @@ def test_loading_a_snapshot_replaces_everything(states: ProducerStates) -> None:
 
 def test_damaged_snapshot_leaves_the_states_as_they_were(states: ProducerStates) -> None:
     append_five(states)
-    with pytest.raises(ValueError, match="too few"):
+    with pytest.raises(ValueError, match="too short"):
         states.load(b"")
 
     assert len(states) == 1
@@ -534,7 +534,7 @@ def test_snapshot_cut_short_is_noticed(states: ProducerStates) -> None:
     content = states.encode()
 
     for size in range(len(content)):
-        with pytest.raises(ValueError, match=r"too few|checksum"):
+        with pytest.raises(ValueError, match=r"too short|checksum"):
             decode_entries(content[:size])
 
 
@@ -542,7 +542,7 @@ def test_snapshot_of_another_version_is_refused(states: ProducerStates) -> None:
     content = bytearray(states.encode())
     content[1] = 2
 
-    with pytest.raises(ValueError, match="version 2 is not 1"):
+    with pytest.raises(ValueError, match="version 2 is not supported"):
         decode_entries(bytes(content))
 
 

@@ -69,7 +69,7 @@ def test_batch_after_one_that_the_new_leader_lacks_is_out_of_order() -> None:
     replicas.replicate()
     replicas.first.append(sent(1))
 
-    with pytest.raises(OutOfOrderSequenceError, match="but 1 is next"):
+    with pytest.raises(OutOfOrderSequenceError, match="but 1 was expected"):
         lead(replicas.second, sent(2))
 
 

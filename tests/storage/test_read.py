@@ -66,7 +66,7 @@ def test_read_at_the_end_is_empty(world: World) -> None:
 
 @pytest.mark.parametrize("offset", [-1, 11])
 def test_offset_outside_the_log_is_refused(world: World, offset: int) -> None:
-    with pytest.raises(OffsetOutOfRangeError, match=r"web-0 is out of range.*from 0 to 10"):
+    with pytest.raises(OffsetOutOfRangeError, match=r"web-0 is out of range.*offsets 0 to 10"):
         offsets_read(world, offset)
 
 

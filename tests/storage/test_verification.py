@@ -77,7 +77,7 @@ def test_log_that_ends_before_its_checkpoint_is_found(disk: SimulatedDisk) -> No
 def test_missing_segment_is_found(disk: SimulatedDisk) -> None:
     disk.remove(PARTITION / logs(disk)[1])
 
-    assert any("does not follow on" in finding for finding in findings(disk))
+    assert any("is not contiguous: offset" in finding for finding in findings(disk))
 
 
 def test_missing_first_segment_is_found(disk: SimulatedDisk) -> None:

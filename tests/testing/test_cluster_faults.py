@@ -70,5 +70,5 @@ async def test_cluster_is_started_and_stopped_from_a_coroutine() -> None:
 
 @pytest.mark.parametrize("settings", [{"node.id": "7"}, {"listeners": "PLAINTEXT://:1"}])
 def test_settings_by_which_brokers_are_found_are_refused(settings: dict[str, str]) -> None:
-    with pytest.raises(ValueError, match="itself; leave it out"):
+    with pytest.raises(ValueError, match="itself; omit it"):
         OttlaCluster(settings=settings)

@@ -151,7 +151,7 @@ def test_name_that_is_none_is_refused_with_the_nearest() -> None:
         error_code_of("NOT_CORDINATOR")
     with pytest.raises(ValueError, match="did you mean Produce"):
         api_key_of("Prodce")
-    with pytest.raises(ValueError, match="is no error"):
+    with pytest.raises(ValueError, match="is not an error code"):
         error_code_of(0)
 
 

@@ -109,7 +109,7 @@ def test_report_says_why_there_is_no_broker_and_what_a_broker_logged(tmp_path: P
     said = run(tmp_path)
 
     assert "broker 0 of 1 did not start: ottla: num.partitions" in said
-    assert "the fixture ottla_settings is for the shared ones" in said
+    assert "the shared ones with the fixture ottla_settings" in said
     assert "Log of <OttlaBroker 0" in said
     assert "1 failed, 2 errors" in said
 

@@ -38,7 +38,7 @@ def test_transfer_in_doubt_may_be_there_or_not(records: list[tuple[int, int, byt
     ("records", "wrong"),
     [
         ([], "2 unseen"),
-        (FIRST[:1], "1 transfers are not whole"),
+        (FIRST[:1], "1 transfers are incomplete"),
         ([*FIRST, (0, 1, b"a/1 -5")], "1 duplicated"),
         ([*FIRST, (1, 1, b"a/2 -7"), (0, 1, b"a/2 7")], "2 aborted read"),
         ([(0, 4, b"a/1 -5"), (1, 0, b"a/1 5"), (0, 1, b"a/3 -9"), THIRD[1]], "1 reordered"),

@@ -140,5 +140,5 @@ def test_key_that_is_none_is_refused(content: bytes) -> None:
 
 
 def test_value_of_a_newer_version_is_refused() -> None:
-    with pytest.raises(MalformedError, match="version 5, and this broker reads 0-4"):
+    with pytest.raises(MalformedError, match="version 5, but this broker reads 0-4"):
         records.read_record_value(records.OffsetCommitValue, b"\x00\x05" + bytes(100))

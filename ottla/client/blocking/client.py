@@ -47,7 +47,7 @@ class BlockingClient:
         if self._refusal is not None:
             raise self._refusal.with_traceback(None)
         if self._is_stopped:
-            raise ClientClosedError("the client was stopped; make a new one")
+            raise ClientClosedError("the client was stopped; create a new one")
         if self._thread is not None:
             return
         forks.started.add(self)

@@ -327,7 +327,7 @@ class Producer(BlockingClient):
         with session.accumulator.lock:
             if session.accumulator.unsettled:
                 return None
-            session.accumulator.end(ClientClosedError("the producer connects again"))
+            session.accumulator.end(ClientClosedError("the producer is reconnecting"))
             # In this order: a caller that finds no session looks for the thread.
             self._thread = None
             self._session = None

@@ -121,7 +121,7 @@ class Consumer:
         if self._session is not None:
             return
         if self._is_stopped:
-            raise ClientClosedError("the consumer was stopped; make a new one")
+            raise ClientClosedError("the consumer was stopped; create a new one")
         received = None if self._spans is None else self._spans.received
         session = ConsumerSession(self._settings, self.delivered_records, received)
         try:
@@ -318,11 +318,11 @@ class Consumer:
         """
         if self._settings.group_id is None:
             raise InvalidRequestError(
-                "only a member of a group can subscribe; give the consumer a group_id, or name "
-                "the topics when it is made"
+                "subscribe() needs a group; give the consumer a group_id, or pass the topics to "
+                "its constructor"
             )
         if not topics and not pattern:
-            raise InvalidRequestError("name a topic or a pattern to subscribe to")
+            raise InvalidRequestError("specify a topic or a pattern to subscribe to")
         for topic in topics:
             check_topic_name(topic)
         self._topics, self._pattern = tuple(dict.fromkeys(topics)), pattern
@@ -371,7 +371,7 @@ class Consumer:
         """
         self._usable()
         assert self._session is not None
-        coordinator = self._session.coordinator_for("ask what is committed")
+        coordinator = self._session.coordinator_for("fetch committed offsets")
         wanted = None if partitions is None else [TopicPartition(*each) for each in partitions]
         return await stable_offsets(coordinator, wanted)
 
@@ -416,8 +416,8 @@ class Consumer:
         wanted = [TopicPartition(*partition) for partition in partitions]
         if self._topics or self._pattern:
             raise InvalidRequestError(
-                f"this consumer reads {', '.join(self._topics) or self._pattern}; make one without "
-                "topics to assign partitions"
+                f"this consumer is subscribed to {', '.join(self._topics) or self._pattern}; to "
+                "assign partitions, create a consumer without topics"
             )
         for partition in wanted:
             check_topic_name(partition.topic)
@@ -448,7 +448,7 @@ class Consumer:
         reader = self._reader(partition)
         if offset < 0:
             raise InvalidRequestError(
-                f"offset {offset} of {partition} cannot exist; offsets begin at 0 (see "
+                f"offset {offset} of {partition} is invalid; offsets begin at 0 (see "
                 "seek_to_beginning and seek_to_end)"
             )
         self._usable().seek(reader, offset)
@@ -567,7 +567,7 @@ class Consumer:
         for partition, timestamp_ms in timestamps_ms.items():
             if timestamp_ms < 0:
                 raise InvalidRequestError(
-                    f"{timestamp_ms} is not a time to look for in {partition}"
+                    f"{timestamp_ms} is not a valid timestamp to search for in {partition}"
                 )
         found = await self._session.lookup.find(timestamps_ms)
         return {
@@ -596,7 +596,7 @@ class Consumer:
         session = self._session
         if session is None:
             if self._is_stopped:
-                raise ClientClosedError("the consumer was stopped; make a new one")
+                raise ClientClosedError("the consumer was stopped; create a new one")
             raise ClientClosedError(
                 "the consumer is not running; call 'await consumer.start()' first, or use "
                 "'async with'"

@@ -85,7 +85,7 @@ us there, expected that it did; with the back-off in between this takes less tha
 FOLLOWER_LEFT: Final = "read_replica_left"
 """Log event, with partition, broker and reason: a follower did not serve; the leader is asked."""
 
-_MOVED_BACK: Final = OttlaError("a partition is to be read again from an earlier offset")
+_MOVED_BACK: Final = OttlaError("a partition was rewound to an earlier offset")
 
 
 class Fetcher:

@@ -225,7 +225,6 @@ class GroupCommits:
 
     def _fenced(self) -> FencedMemberEpochError:
         return FencedMemberEpochError(
-            f"group {self._coordinator.group_id!r} went on without this member, because it was "
-            "silent for too long or did not come back for records in time; what it had in "
-            "hand will be read again"
+            f"this member was removed from group {self._coordinator.group_id!r}, because it missed "
+            "its heartbeats or did not poll in time; its uncommitted records will be read again"
         )

@@ -206,12 +206,13 @@ def _nowhere_to_go(reader: PartitionReader, earliest: int, latest: int) -> Ottla
 def _truncated(reader: PartitionReader, earliest: int, latest: int) -> LogTruncatedError:
     assert reader.fetch_offset is not None, "nothing was read"
     return LogTruncatedError(
-        f"{reader.topic_partition} has lost records: those below offset {reader.fetch_offset} "
-        f"were read, and are gone; {_what_there_is(earliest, latest)}",
+        f"{reader.topic_partition} has lost records: the log was truncated below offset "
+        f"{reader.fetch_offset}, up to which this consumer had read; "
+        f"{_what_there_is(earliest, latest)}",
         topic_partition=reader.topic_partition,
         offset=reader.fetch_offset,
     )
 
 
 def _what_there_is(earliest: int, latest: int) -> str:
-    return f"it has records from {earliest} up to but not including {latest}; seek to one of them"
+    return f"it has offsets from {earliest} up to but not including {latest}; seek to one of them"

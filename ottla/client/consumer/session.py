@@ -85,8 +85,8 @@ class ConsumerSession:
         """
         if self.group is None and self.fetcher.readers:
             raise InvalidRequestError(
-                "this consumer reads partitions that were assigned to it; assign none before it "
-                "subscribes, or make another"
+                "this consumer has manually assigned partitions; assign an empty list before "
+                "subscribing, or create another consumer"
             )
         self.allow_creation(subscription.topics)
         self.metadata.want(subscription.topics)
@@ -108,7 +108,7 @@ class ConsumerSession:
         """Return the group's coordinator; raise :exc:`InvalidRequestError` without a group."""
         if self._coordinator is None:
             raise InvalidRequestError(
-                f"this consumer belongs to no group that it could {purpose} for; give it a group_id"
+                f"this consumer cannot {purpose} without a group; give it a group_id"
             )
         return self._coordinator
 

@@ -298,7 +298,7 @@ class RecordHandle:
         """Return what the record's batch, or part of it, ended with, and where that begins."""
         outcome = self.batch.outcome
         if outcome is None:
-            raise asyncio.InvalidStateError("the record is still on its way; await the handle")
+            raise asyncio.InvalidStateError("the record is not acknowledged yet; await the handle")
         first_index = 0
         if isinstance(outcome, SplitOutcome):
             first_index, outcome = outcome.at(self._index)

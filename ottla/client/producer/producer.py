@@ -410,7 +410,7 @@ class Producer:
         if self._session is not None and self._session.failure is not None:
             return self._session.failure.with_traceback(None)
         if self._is_stopped:
-            return ClientClosedError("the producer was stopped; make a new one")
+            return ClientClosedError("the producer was stopped; create a new one")
         return ClientClosedError(
             "the producer is not running; call 'await producer.start()' first, or use 'async with'"
         )

@@ -234,8 +234,8 @@ class Sender:
                 queue.lost(
                     batch,
                     NotLeaderOrFollowerError(
-                        f"{stream.address} leads {queue.topic_partition} no more, and does not "
-                        "say what became of its batches"
+                        f"{stream.address} no longer leads {queue.topic_partition}, and has not "
+                        "reported the outcome of its batches"
                     ),
                 )
             self._route_now(queue)

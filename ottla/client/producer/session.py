@@ -93,7 +93,9 @@ class ProducerSession(Generic[Handle]):
                 await self.transactions.leave(timeout_ms=ABORT_AT_STOP_MS)
             await self.flush()
         finally:
-            self._sender.fail(ClientClosedError("the producer was stopped before this was sent"))
+            self._sender.fail(
+                ClientClosedError("the producer was stopped before this record was sent")
+            )
             await self._sender.stop()
             await self._connections.close()
 
@@ -104,7 +106,7 @@ class ProducerSession(Generic[Handle]):
         """
         if self.transactions is None:
             raise InvalidRequestError(
-                "this producer sends without transactions; give it a transactional_id"
+                "this producer is not transactional; give it a transactional_id"
             )
         return self.transactions
 
@@ -175,9 +177,10 @@ class ProducerSession(Generic[Handle]):
                 if not isinstance(error, TimeoutError):
                     raise
                 raise BufferFullError(
-                    f"all {self._settings.buffer_memory} bytes of buffer_memory have waited for "
-                    f"acknowledgements for max_block_ms ({self._settings.max_block_ms}); send "
-                    "less at a time, raise buffer_memory, or check the brokers"
+                    f"the buffer is full: all {self._settings.buffer_memory} bytes of "
+                    "buffer_memory were still unacknowledged after max_block_ms "
+                    f"({self._settings.max_block_ms}); send less at a time, raise buffer_memory, "
+                    "or check the brokers"
                 ) from None
         if self.failure is not None:
             raise self.failure.with_traceback(None)

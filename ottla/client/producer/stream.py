@@ -257,7 +257,7 @@ class ProduceStream:
         if not correlation_id and not results:
             return  # an old broker answers the announcement of a large request
         if not self.unanswered or not _answers(correlation_id, results, self.unanswered[0]):
-            self._tasks.end(self._unavailable("answered a request that was not the next one"))
+            self._tasks.end(self._unavailable("responded out of order"))
             return
         sent = self.unanswered[0]
         self.answered_count += 1
@@ -294,7 +294,7 @@ class ProduceStream:
             if oldest_ms + timeout_ms <= now_ms:
                 self._tasks.end(
                     RequestTimedOutError(
-                        f"{self._connection.address} did not answer within {timeout_ms / 1000:g} s"
+                        f"{self._connection.address} did not respond within {timeout_ms / 1000:g} s"
                     )
                 )
                 return

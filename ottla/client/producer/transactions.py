@@ -119,10 +119,10 @@ class TransactionManager:
                 await self._end(commit=False)
             if self._state is not _State.READY:
                 raise InvalidTransactionStateError(
-                    "a transaction is open; commit or abort it before the next"
+                    "a transaction is open; commit or abort it before beginning another"
                     if self._state is _State.OPEN
-                    else "it is not known whether the last transaction is committed; call "
-                    "commit_transaction() again"
+                    else "the outcome of the last commit is unknown; call commit_transaction() "
+                    "again"
                 )
             with self._accumulator.lock:
                 self._serial_before = self._accumulator.last_serial
@@ -182,7 +182,7 @@ class TransactionManager:
         consumer = ConsumerGroupMetadata(group) if isinstance(group, str) else group
         if not isinstance(consumer, ConsumerGroupMetadata) or not consumer.group_id:
             raise InvalidRequestError(
-                f"{group!r} is no group; give the id of one, or consumer.group_metadata()"
+                f"{group!r} is not a group; pass a group id or consumer.group_metadata()"
             )
         async with self._turn:
             self._check_open(_State.OPEN)
@@ -223,7 +223,7 @@ class TransactionManager:
                 _State.COMMITTING: "the transaction may be committed already; call "
                 "commit_transaction() again to find out",
                 _State.ABORTING: "the transaction is being aborted; call abort_transaction() "
-                "again, or begin the next",
+                "again, or begin a new one",
             }[self._state]
         )
 
@@ -244,7 +244,9 @@ class TransactionManager:
     async def _abort(self, *, timeout_ms: int | None = None) -> None:
         self._state = _State.ABORTING
         with self._accumulator.lock:
-            aborted = TransactionAbortedError("the transaction was aborted before this was sent")
+            aborted = TransactionAbortedError(
+                "the transaction was aborted before this record was sent"
+            )
             self._accumulator.refuse(_outside())
             self._accumulator.abandon_transaction(aborted)
         await self._end(commit=False, timeout_ms=timeout_ms)
@@ -317,12 +319,12 @@ class TransactionManager:
         name = self._coordinator.transactional_id
         if commit:
             return RequestTimedOutError(
-                f"the coordinator of {name!r} does not say whether the transaction is committed; "
-                f"call commit_transaction() again to find out ({error})"
+                f"the coordinator of {name!r} has not confirmed whether the transaction is "
+                f"committed; call commit_transaction() again to find out ({error})"
             )
         return RequestTimedOutError(
-            f"the coordinator of {name!r} did not take the abort; the transaction is aborted when "
-            f"the next one begins, or after transaction_timeout_ms ({error})"
+            f"the coordinator of {name!r} has not confirmed the abort; the transaction is aborted "
+            f"when the next one begins, or after transaction_timeout_ms ({error})"
         )
 
 

@@ -119,7 +119,7 @@ class AuthorizedTopicsService:
         authorizer, image = self._authorizer, self._cluster.image
         name = topic if isinstance(topic, str) else image.topic_names.get(topic)
         if name is None:
-            unknown = UnknownTopicIdError(f"no topic has the id {topic}; ask for metadata again")
+            unknown = UnknownTopicIdError(f"no topic has the id {topic}; refresh the metadata")
             return None if authorizer.is_super_user() else unknown
         refusal = authorizer.refusal_of_topic(Operation.DELETE, name)
         if authorizer.allows_topic(Operation.DESCRIBE, name):

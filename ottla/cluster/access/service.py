@@ -119,7 +119,7 @@ class BrokerAccessService:
         results = await self._submit(AlterUserCredentials(changes=tuple(changes)))
         for change, result in zip(changes, results, strict=True):
             if result.error is None:
-                verb = "took away" if change.credential is None else "set"
+                verb = "deleted" if change.credential is None else "set"
                 record_change(f"{verb} a password for {change.mechanism.title}: {change.user}")
         return results
 
@@ -129,7 +129,8 @@ class BrokerAccessService:
     def _enforced(self, operation: Operation) -> Authorizer:
         if self._authorizer is None:
             raise SecurityDisabledError(
-                "this broker enforces no rules; set authorizer.enable=true on all brokers first"
+                "authorization is disabled on this broker; set authorizer.enable=true on all "
+                "brokers first"
             )
         self._authorizer.check(operation, CLUSTER)
         return self._authorizer

@@ -94,7 +94,7 @@ class Gate:
         """Return what a request gets that comes at this time, or is ended by it."""
         why = "" if self._suspension is None else f" ({self._suspension})"
         return BrokerNotAvailableError(
-            f"the broker is {self._state.value}{why}; try again, here or at another broker"
+            f"the broker is {self._state.value}{why}; retry here or on another broker"
         )
 
     async def wait_closing(self) -> None:
@@ -115,8 +115,8 @@ class SessionGate:
         if self._gate.is_closing:
             return self._gate.refusal()
         return BrokerNotAvailableError(
-            "the time is over for which the client has proved who it is; open the stream again, "
-            "with a token that has not ended"
+            "the client's authentication has expired; reopen the stream, with a token that has "
+            "not expired"
         )
 
     async def wait_closing(self) -> None:

@@ -84,7 +84,7 @@ class CompactionProcess:
                 await self.stop()
             process = await self._started()
         except OSError as error:
-            yield JobFailed(reason=f"the process that compacts could not be started: {error}")
+            yield JobFailed(reason=f"the compaction process could not be started: {error}")
             return
         self._gives_way |= job.gives_way
         process.send(encode_job(job))
@@ -98,7 +98,7 @@ class CompactionProcess:
             if not line.endswith(b"\n"):
                 await self.stop()
                 yield JobFailed(
-                    reason=f"the process that compacts ended with status {process.returncode}"
+                    reason=f"the compaction process exited with status {process.returncode}"
                 )
                 return
             report = decode_report(line)
@@ -139,7 +139,8 @@ class CompactionProcess:
             await self.stop()
         if self._killed is not None and self._killed.returncode is None:
             raise OSError(
-                f"its killed predecessor {self._killed.pid} has not exited; check the disk"
+                f"the previous compaction process {self._killed.pid} was killed but has not "
+                "exited; check the disk"
             )
         if self._process is None:
             self._process = await ChildProcess.start([sys.executable, "-P", "-m", worker.__name__])

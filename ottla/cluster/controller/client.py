@@ -194,7 +194,7 @@ class ControllerClient:
         await self._metadata.wait_for(
             lambda image: image.metadata_offset >= served.metadata_offset,
             timeout_ms=deadline.left_ms,
-            what="the change was made; its arrival here",
+            what="this broker to apply the change, which was committed",
         )
         return served.answer
 
@@ -238,14 +238,14 @@ class ControllerClient:
     def _out_of_time(self, problem: str, timeout_ms: int, *, in_doubt: bool) -> OttlaError:
         why = f"{self._why_none()} (waited {timeout_ms} ms" + (f"; {problem})" if problem else ")")
         if in_doubt:
-            return RequestTimedOutError(f"{why}; the change may still be made")
-        return NotControllerError(f"{why}; nothing was changed, try again")
+            return RequestTimedOutError(f"{why}; the change may still take effect")
+        return NotControllerError(f"{why}; nothing was changed, so you can retry")
 
     def _why_none(self) -> str:
         """Say what is missing for there to be a controller that answers."""
         leader, missing = self._role.leader, self._missing()
         if leader is not None:
-            who = f"no answer from broker {leader}, the controller"
+            who = f"no response from the controller, broker {leader}"
         elif 2 * len(self._missing_voters()) < len(self._voters):
             who = f"no controller yet, voters {_listed(self._voters)} are electing one"
         else:
@@ -279,7 +279,9 @@ class ControllerClient:
         address = self.address_of(target)
         if address is None:
             raise _NotServedError(
-                NotControllerError(f"broker {target} leads, and its address is not known yet")
+                NotControllerError(
+                    f"broker {target} is the controller, but its address is not known yet"
+                )
             )
         return await self._submit_remote(target, address, request, deadline)
 
@@ -292,7 +294,7 @@ class ControllerClient:
                 target, self._remote.connect(address), deadline, patience_ms=0
             )
         except (BrokerNotAvailableError, RequestTimedOutError) as error:
-            raise _NotServedError(NotControllerError(f"{what} is not reached: {error}")) from error
+            raise _NotServedError(NotControllerError(f"{what} is unreachable: {error}")) from error
         left_ms = deadline.left_ms
         message = encode_request(
             cast("Request", request),
@@ -346,9 +348,9 @@ class ControllerClient:
             deposed.cancel()
             call.cancel()
         leader = self._role.leader
-        since = "" if leader in {None, target} else f", and broker {leader} leads since"
+        since = "" if leader in {None, target} else f", and broker {leader} is now the controller"
         raise RequestTimedOutError(
-            f"broker {target} has not answered{since}; the change may still be made"
+            f"broker {target} has not responded{since}; the change may still take effect"
         )
 
     async def _wait_deposed(self, target: BrokerId) -> None:

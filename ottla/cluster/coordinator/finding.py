@@ -27,11 +27,11 @@ def find_coordinator(
     part = image.partition(partition)
     if part is None or part.leader == NO_BROKER:
         raise CoordinatorNotAvailableError(
-            f"{partition}, where the {coordinated} belongs, has no leader; try again"
+            f"{partition}, which stores this {coordinated}, has no leader; retry"
         )
     if shards.leads(partition.partition) and not lease.is_held:
         raise CoordinatorNotAvailableError(
-            "this broker has had no contact with the controller for a while, and does not know "
-            f"whether it still coordinates the {coordinated}; ask another, or later"
+            "this broker has lost contact with the controller and may no longer coordinate the "
+            f"{coordinated}; ask another broker, or retry later"
         )
     return part.leader

@@ -119,7 +119,7 @@ class GroupLog:
         """Raise :exc:`NotCoordinatorError` unless :attr:`is_ours`."""
         if not self.is_ours:
             raise NotCoordinatorError(
-                f"this broker leads {self.topic_partition} no more in epoch {self.leader_epoch}; "
+                f"this broker no longer leads {self.topic_partition} in epoch {self.leader_epoch}; "
                 "find the coordinator again"
             )
 
@@ -135,7 +135,7 @@ class GroupLog:
             self.partition.check_can_append(ACKS_ALL)
         except (NotEnoughReplicasError, StorageError) as error:
             raise CoordinatorNotAvailableError(
-                f"{self.topic_partition}, the log of its coordinator, takes no records: {error}"
+                f"the coordinator's partition {self.topic_partition} rejects records: {error}"
             ) from error
 
     @property

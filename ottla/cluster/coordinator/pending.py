@@ -60,13 +60,13 @@ class WaitingRequests:
         """
         if size_bytes > GROUP_REQUEST_BYTES_MAX:
             raise InvalidRequestError(
-                f"the request has {size_bytes} bytes of subscriptions, assignments or offsets; "
-                f"at most {GROUP_REQUEST_BYTES_MAX} are possible"
+                f"the request has {size_bytes} bytes of subscriptions, assignments or offsets; the "
+                f"limit is {GROUP_REQUEST_BYTES_MAX}"
             )
         if self._requests >= self._requests_max or self._bytes + size_bytes > self._bytes_max:
             raise CoordinatorNotAvailableError(
-                f"{self._requests} requests with {self._bytes} bytes wait for group coordinators "
-                "of this broker, as many as may; try again shortly"
+                "too many requests are waiting for this broker's group coordinators "
+                f"({self._requests} requests, {self._bytes} bytes); retry shortly"
             )
         self._requests += 1
         self._bytes += size_bytes

@@ -146,7 +146,8 @@ class BrokerGroupsService:
         partition = group_partition(group_id, self._metadata.image)
         if partition is None:
             raise NotCoordinatorError(
-                f"there is no topic {CONSUMER_OFFSETS} yet; find the coordinator, which makes it"
+                f"the topic {CONSUMER_OFFSETS} does not exist yet; find the coordinator first, "
+                "which creates it"
             )
         return self._shards.find(partition.partition)
 

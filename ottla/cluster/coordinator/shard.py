@@ -262,7 +262,7 @@ class HostedShard(Generic[Machine]):
         if self.log.is_ours:
             emit(SHARD_THROWN_AWAY, partition=self.log.topic_partition, reason=str(error))
             refusal: OttlaError = CoordinatorNotAvailableError(
-                f"{self._log_name}, took no record: {error}"
+                f"{self._log_name} rejected the write: {error}"
             )
         else:
             refusal = NotCoordinatorError(str(error))
@@ -314,8 +314,8 @@ class HostedShard(Generic[Machine]):
         self.log.check_ours()
         if needs_lease and not self._context.lease.is_held:
             raise CoordinatorNotAvailableError(
-                "this broker has lost contact with the controller; another may coordinate "
-                f"this {self._context.coordinated} by now: find the coordinator again"
+                "this broker has lost contact with the controller and may no longer coordinate "
+                f"this {self._context.coordinated}; find the coordinator again"
             )
         if needs_records:
             self.log.check_writable()
@@ -327,13 +327,15 @@ class HostedShard(Generic[Machine]):
 
     @property
     def _log_name(self) -> str:
-        return f"{self.log.topic_partition}, the log of this {self._context.coordinated}"
+        return f"this {self._context.coordinated}'s partition {self.log.topic_partition}"
 
     def _still_reading(self) -> OttlaError:
-        return CoordinatorLoadInProgressError(f"{self._log_name}, is being read; try again")
+        return CoordinatorLoadInProgressError(
+            f"the coordinator is still loading {self._log_name}; retry"
+        )
 
     def _takes_no_records(self) -> OttlaError:
-        return CoordinatorNotAvailableError(f"{self._log_name}, takes no records; try again")
+        return CoordinatorNotAvailableError(f"{self._log_name} is not writable; retry")
 
     # --- What follows ---
 
@@ -362,7 +364,9 @@ class HostedShard(Generic[Machine]):
 
     def _append_live(self, machine: Machine, records: Sequence[GroupRecord]) -> None:
         if self._machine is not machine:
-            raise NotCoordinatorError(f"{self.log.topic_partition} has another machine by now")
+            raise NotCoordinatorError(
+                f"the coordinator has unloaded {self.log.topic_partition} in the meantime"
+            )
         self.log.check_writable()
         # What is written again was known before: a failure takes nothing back.
         self.log.append(records)
@@ -398,8 +402,8 @@ class HostedShard(Generic[Machine]):
 
     def _not_committed_in_time(self) -> OttlaError:
         return CoordinatorNotAvailableError(
-            f"what was written to {self.log.topic_partition} was not committed within "
-            f"{self._context.commit_timeout_ms} ms; it may still be"
+            f"the write to {self.log.topic_partition} was not committed within "
+            f"{self._context.commit_timeout_ms} ms; it may still be committed"
         )
 
     # --- Ticks ---
@@ -445,7 +449,9 @@ class HostedShard(Generic[Machine]):
             self._missed_tick = True
             self._tick_by(self._now_ms() + GROUP_LOG_WRITABLE_INTERVAL_MS)
         elif self._missed_tick:
-            self._throw_away(CoordinatorNotAvailableError("it took no records for a while"))
+            self._throw_away(
+                CoordinatorNotAvailableError("the partition was temporarily not writable")
+            )
         else:
             self._perform(machine.tick(now_ms))
 

@@ -165,8 +165,8 @@ class CoordinatorShards(Generic[Shard]):
 
     def _leads_no_more(self, number: int) -> OttlaError:
         return NotCoordinatorError(
-            f"broker {self._broker_id} leads partition {number} of {self._topic} no more, or "
-            "in another epoch; find the coordinator again"
+            f"broker {self._broker_id} no longer leads partition {number} of {self._topic}, or "
+            "leads it in another epoch; find the coordinator again"
         )
 
 

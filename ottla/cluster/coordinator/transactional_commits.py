@@ -37,8 +37,8 @@ class TransactionalCommits:
         """
         if self._verifier is None:
             raise InvalidTransactionStateError(
-                f"offsets were committed in a transaction of {transaction.transactional_id!r}, and "
-                "this broker takes no transactions"
+                f"offsets were committed in a transaction of {transaction.transactional_id!r}, but "
+                "this broker does not support transactions"
             )
         log.check_ours()
         if _is_open(log, transaction):
@@ -73,7 +73,7 @@ class TransactionalCommits:
             return
         if verification is None or not verification.holds_for(log.partition):
             raise InvalidTransactionStateError(
-                f"the transaction of {transaction.transactional_id!r} has ended; begin another"
+                f"the transaction of {transaction.transactional_id!r} has ended; begin a new one"
             )
 
 

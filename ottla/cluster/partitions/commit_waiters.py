@@ -67,8 +67,8 @@ class CommitWaiters:
         """Raise :exc:`ThrottlingQuotaExceededError` unless ``count`` more may :meth:`watch`."""
         if self._waiting + count > self._waiters_max:
             raise ThrottlingQuotaExceededError(
-                f"{self._waiting} appends wait for their acknowledgement, and no more than "
-                f"{self._waiters_max} may; try again shortly"
+                f"{self._waiting} appends are waiting for acknowledgement, and the limit is "
+                f"{self._waiters_max}; retry shortly"
             )
 
     def watch(self, key: TopicPartition, end_offset: int, deadline_ms: int, done: Done) -> None:

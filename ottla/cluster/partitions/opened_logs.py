@@ -28,20 +28,23 @@ DIRECTORY_IGNORED = Event("broker.directory_ignored", Severity.WARNING)
 def report_directory(directory: Path, report: OpeningReport) -> None:
     """Log what was removed from a data directory, and what in it is not ours."""
     if report.copied_from is not None:
-        reason = "it may be older than what other brokers have, which comes first"
+        reason = "it may be out of date, so other brokers' replicas are preferred"
         emit(DIRECTORY_COPIED, path=directory, copied_from=report.copied_from, reason=reason)
     for name in report.removed:
         emit(DIRECTORY_REMOVED, path=directory / name)
     for name in report.ignored:
-        reason = "it has the name of a partition and holds something else; it is left alone"
+        reason = "it is named like a partition but contains something else; it is left untouched"
         emit(DIRECTORY_IGNORED, path=directory / name, reason=reason)
     for error in report.damaged_checkpoints:
         emit(CHECKPOINT_DAMAGED, path=error.path, reason=str(error))
     if report.journal_damage is not None:
-        reason = f"{report.journal_damage}; any log here may lack records, so others come first"
+        reason = (
+            f"{report.journal_damage}; any log on this broker may lack records, so other replicas "
+            "are preferred as leaders"
+        )
         emit(JOURNAL_DAMAGED, path=directory, reason=reason)
     for name in report.damaged:
-        reason = "it is the damaged copy of a partition, and kept until the new one is in sync"
+        reason = "it is a damaged replica, kept until its replacement is in sync"
         emit(DIRECTORY_DAMAGED, path=directory / name, reason=reason)
 
 
@@ -68,7 +71,7 @@ def report_log(topic_partition: TopicPartition, result: PartitionLog | StorageEr
             offsets=", ".join(map(str, report.lost)),
         )
     if report.condition is LogCondition.SUSPECT:
-        reason = "records that were on disk once may be missing; other replicas come first"
+        reason = "records that were synced may be missing; other replicas are preferred as leaders"
         emit(
             LOG_SUSPECT, partition=topic_partition, end_offset=result.log_end_offset, reason=reason
         )

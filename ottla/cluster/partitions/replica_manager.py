@@ -195,14 +195,14 @@ class ReplicaManager:
         if image is None:
             return UnknownTopicOrPartitionError(
                 f"there is no partition {topic_partition.partition} of topic "
-                f"{topic_partition.topic!r}; ask for metadata again"
+                f"{topic_partition.topic!r}; refresh the metadata"
             )
         offline = self._offline.get(topic_partition)
         if offline is not None:
             return StorageError(f"{topic_partition} is offline: {offline}")
         return NotLeaderOrFollowerError(
-            f"broker {self._broker_id} does not lead {topic_partition}, broker {image.leader} does "
-            "as far as it knows; ask for metadata again"
+            f"broker {self._broker_id} does not lead {topic_partition}; according to its metadata, "
+            f"broker {image.leader} does; refresh the metadata"
         )
 
     @property
@@ -314,7 +314,7 @@ class ReplicaManager:
         if partition.following is not None:
             await partition.following.truncation_finished()
         if partition.topic_id in image.topic_names:
-            moved = f"{name}-{number} was moved to other brokers; ask for metadata again"
+            moved = f"{name}-{number} was moved to other brokers; refresh the metadata"
             partition.resign(NotLeaderOrFollowerError(moved))
         else:
             partition.resign(UnknownTopicOrPartitionError("the topic was deleted"))
@@ -557,6 +557,6 @@ class ReplicaManager:
         self, topic_partition: TopicPartition, image: PartitionImage
     ) -> NotLeaderOrFollowerError:
         return NotLeaderOrFollowerError(
-            f"broker {self._broker_id} leads {topic_partition} no more: broker {image.leader} does "
-            f"in epoch {image.leader_epoch}; ask for metadata again"
+            f"broker {self._broker_id} no longer leads {topic_partition}: broker {image.leader} "
+            f"leads it in epoch {image.leader_epoch}; refresh the metadata"
         )

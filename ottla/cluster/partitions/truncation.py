@@ -101,8 +101,8 @@ class LogTruncator:
                     end_offset=kept.end_offset,
                     kept_as=kept.directory,
                     reason=(
-                        "the leader was elected while this replica was away, and lacks these "
-                        "records, which may have been acknowledged"
+                        "the leader was elected while this replica was unavailable, and lacks "
+                        "these records, which may have been acknowledged"
                     ),
                 )
             if cut.restarts:
@@ -115,7 +115,7 @@ class LogTruncator:
             removed.remove()
         except OSError as error:
             return StorageError(
-                f"removing what was cut from {cut.log.directory} failed ({error}); check the disk, "
-                "then restart the broker"
+                f"removing truncated data from {cut.log.directory} failed ({error}); check the "
+                "disk, then restart the broker"
             )
         return None

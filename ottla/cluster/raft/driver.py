@@ -259,7 +259,7 @@ class RaftDriver:
             return Proposed(Outcome.REFUSED)
         if len(self._waiting) >= METADATA_PROPOSALS_MAX:
             raise ThrottlingQuotaExceededError(
-                f"{METADATA_PROPOSALS_MAX} changes of metadata are waiting already; try again"
+                f"{METADATA_PROPOSALS_MAX} metadata changes are already waiting; retry"
             )
         future: asyncio.Future[Proposed] = self._loop.create_future()
         self._waiting.add(future)
@@ -273,8 +273,8 @@ class RaftDriver:
                 return await future
         except TimeoutError:
             raise RequestTimedOutError(
-                f"the metadata quorum did not answer within {timeout_ms} ms; the change may "
-                "still be made"
+                f"the metadata quorum did not respond within {timeout_ms} ms; the change may still "
+                "take effect"
             ) from None
         finally:
             self._waiting.discard(future)

@@ -102,13 +102,13 @@ def check_hello(
     if theirs.cluster_id and ours.cluster_id and theirs.cluster_id != ours.cluster_id:
         raise InconsistentClusterIdError(
             f"broker {theirs.node_id} belongs to cluster {theirs.cluster_id!r} and broker "
-            f"{ours.node_id} to {ours.cluster_id!r}; controller.quorum.voters of one of them names "
-            "a broker of another cluster"
+            f"{ours.node_id} to {ours.cluster_id!r}; on one of them, controller.quorum.voters "
+            "lists a broker of another cluster"
         )
     if theirs.voters != ours.voters:
         raise InconsistentVoterSetError(
-            f"broker {theirs.node_id} counts on the voters {_listed(theirs.voters)} and broker "
-            f"{ours.node_id} on {_listed(ours.voters)}; give all brokers the same "
+            f"broker {theirs.node_id} is configured with the voters {_listed(theirs.voters)} and "
+            f"broker {ours.node_id} with {_listed(ours.voters)}; give all brokers the same "
             "controller.quorum.voters"
         )
     expected = known.voters.get(theirs.node_id)
@@ -125,34 +125,34 @@ def check_hello(
             if is_copy or ours.node_id not in ours.voters:
                 return
             raise VoterHasCopyError(
-                f"the data directory of voter {theirs.node_id} is a copy, and may be older than "
-                "what it voted for and acknowledged; it votes again as soon as the other voters "
-                "have elected a controller, which readmits it. If too few of them will ever come "
-                "back, start the rest with controller.quorum.copies.enable=true"
+                f"the data directory of voter {theirs.node_id} is a copy and may lack votes and "
+                "entries that the voter acknowledged; it can vote again once the other voters have "
+                "elected a controller, which readmits it. If too few voters will ever return, "
+                "start the remaining ones with controller.quorum.copies.enable=true"
             )
         raise VoterLostDirectoryError(
-            f"voter {theirs.node_id} has lost its data directory: it comes with "
-            f"{theirs.directory_id.hex()}, and the cluster knows it with {expected.hex()}. It has "
-            "forgotten what it voted for and what it acknowledged, so it must not vote. Give it "
-            "the old directory back; if that is gone for good, run: "
-            f"ottla cluster readmit-voter {theirs.node_id}"
+            f"voter {theirs.node_id} has lost its data directory: its directory id is "
+            f"{theirs.directory_id.hex()}, but the cluster has {expected.hex()} on record. Its "
+            "votes and acknowledged entries are gone, so it must not vote. Restore the old "
+            "directory or, if that is permanently lost, run: ottla cluster readmit-voter "
+            f"{theirs.node_id}"
         )
 
 
 def _check_meant(theirs: Hello, ours: Hello) -> None:
     if ours.peer_id is not None and theirs.node_id != ours.peer_id:
         raise InconsistentVoterSetError(
-            f"at the address of voter {ours.peer_id} answers broker {theirs.node_id}; correct "
+            f"the address of voter {ours.peer_id} leads to broker {theirs.node_id}; correct "
             "controller.quorum.voters"
         )
     if theirs.peer_id is not None and theirs.peer_id != ours.node_id:
         raise InconsistentVoterSetError(
-            f"broker {theirs.node_id} means broker {theirs.peer_id}, and this is broker "
+            f"broker {theirs.node_id} tried to reach broker {theirs.peer_id}, but this is broker "
             f"{ours.node_id}; correct controller.quorum.voters"
         )
     if theirs.node_id == ours.node_id:
         raise InconsistentVoterSetError(
-            f"two brokers say that they are broker {ours.node_id}; give each a node.id of its own"
+            f"two brokers have the id {ours.node_id}; give each its own node.id"
         )
 
 

@@ -96,7 +96,7 @@ async def shake_hands(frames: Frames, ours: Hello, check: Callable[[Hello], None
             await _read_accepted(frames)
     except TimeoutError:
         raise RequestTimedOutError(
-            f"broker {_name(ours.peer_id)} did not answer within {HANDSHAKE_TIMEOUT_MS} ms"
+            f"broker {_name(ours.peer_id)} did not respond within {HANDSHAKE_TIMEOUT_MS} ms"
         ) from None
     return theirs
 
@@ -115,20 +115,22 @@ async def _refuse(frames: Frames, ours: Hello, error: OttlaError) -> None:
 async def _read_hello(frames: Frames) -> Hello:
     frame = await _read(frames)
     if not isinstance(frame, Hello):
-        raise InvalidRequestError(f"a link begins with Hello, not with {type(frame).__name__}")
+        raise InvalidRequestError(f"a link must begin with Hello, not with {type(frame).__name__}")
     return frame
 
 
 async def _read_accepted(frames: Frames) -> None:
     frame = await _read(frames)
     if not isinstance(frame, Accepted):
-        raise InvalidRequestError(f"Hello is answered Accepted, not {type(frame).__name__}")
+        raise InvalidRequestError(
+            f"the response to Hello must be Accepted, not {type(frame).__name__}"
+        )
 
 
 async def _read(frames: Frames) -> Frame:
     frame = await frames.read()
     if frame is None:
-        raise BrokerNotAvailableError("the peer ended the link before it began")
+        raise BrokerNotAvailableError("the peer closed the link during the handshake")
     if isinstance(frame, Refusal):
         raise frame.error
     return frame
@@ -162,7 +164,11 @@ class QuorumLink:
             or self._queued_bytes > RAFT_WAITING_BYTES_MAX
         ):
             waiting = f"{len(self._queue)} messages ({self._queued_bytes} bytes)"
-            self.end(BrokerNotAvailableError(f"{waiting} wait for broker {self.peer.node_id}"))
+            self.end(
+                BrokerNotAvailableError(
+                    f"the send queue for broker {self.peer.node_id} is full: {waiting}"
+                )
+            )
 
     def end(self, reason: OttlaError) -> None:
         """Let :meth:`run` raise ``reason``, unless it has ended already."""
@@ -195,7 +201,9 @@ class QuorumLink:
             if isinstance(frame, Hello | Accepted):
                 raise InvalidRequestError(f"broker {peer} sent {type(frame).__name__} twice")
             if not receive(frame):
-                raise BrokerNotAvailableError(f"broker {peer} sends faster than it can be followed")
+                raise BrokerNotAvailableError(
+                    f"broker {peer} sends messages faster than this broker can process them"
+                )
 
     async def _write(self) -> None:
         while True:

@@ -287,11 +287,11 @@ class QuorumLinks:
         if replaced is None:
             self._notify_listeners()
         else:
-            replaced.end(BrokerNotAvailableError(f"broker {peer} has made a new link"))
+            replaced.end(BrokerNotAvailableError(f"broker {peer} has opened a new link"))
 
     async def _carry(self, link: QuorumLink) -> None:
         peer, number = link.peer.node_id, link.number
-        reason = "the peer ended it"
+        reason = "the peer closed the link"
         try:
             await link.run(lambda message: self._receiver.receive(peer, number, message))
         except OttlaError as error:
@@ -337,10 +337,13 @@ class QuorumLinks:
     def _check_caller(self, caller: BrokerId) -> None:
         if self._node_id not in self._voters or caller in self._dialled:
             raise InvalidRequestError(
-                f"broker {caller} calls broker {self._node_id}, which is not to be called by it"
+                f"broker {caller} called broker {self._node_id}, which does not accept links from "
+                "it"
             )
         if caller not in self._links and len(self._links) >= BROKERS_MAX:
-            raise ThrottlingQuotaExceededError(f"{BROKERS_MAX} brokers are linked already")
+            raise ThrottlingQuotaExceededError(
+                f"the limit of {BROKERS_MAX} linked brokers is reached"
+            )
 
     def _closing(self) -> BrokerNotAvailableError:
         return BrokerNotAvailableError(f"broker {self._node_id} is stopping")

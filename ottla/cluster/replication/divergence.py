@@ -40,8 +40,9 @@ def divergence(
     start_offset, end_offset = log.log_start_offset, log.log_end_offset
     if fetch_offset < start_offset or (last_fetched_epoch is None and fetch_offset > end_offset):
         raise OffsetOutOfRangeError(
-            f"a follower's log of {log.topic_partition} ends at {fetch_offset}, and its leader's "
-            f"goes from {start_offset} to {end_offset}; begin at the leader's start"
+            f"a follower's log of {log.topic_partition} ends at {fetch_offset}, but the leader's "
+            f"log covers {start_offset} to {end_offset}; restart from the leader's log start "
+            "offset"
         )
     if last_fetched_epoch is None:
         return None

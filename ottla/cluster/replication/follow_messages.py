@@ -110,7 +110,7 @@ def decode(message: bytes) -> Response:
                 Sent(handle, generation, committed, start, replicated, retained, rest, records)
             )
     except (DecodeError, MalformedError, StructError, IndexError) as error:
-        raise CorruptMessageError(f"the leader's message cannot be read: {error}") from None
+        raise CorruptMessageError(f"the leader's message cannot be parsed: {error}") from None
     if not position == end <= len(message):
         raise CorruptMessageError("the leader's message ends in the middle of a partition")
     return response
@@ -124,7 +124,8 @@ def acknowledgements_of(request: FollowRequest) -> Iterable[Acknowledgement]:
     packed = request.packed_acknowledgements
     if len(packed) % ACKNOWLEDGEMENT.size:
         raise InvalidRequestError(
-            f"packed acknowledgements have {ACKNOWLEDGEMENT.size} bytes each; {len(packed)} came"
+            f"packed acknowledgements have {ACKNOWLEDGEMENT.size} bytes each, but {len(packed)} "
+            "bytes were received"
         )
     return ACKNOWLEDGEMENT.iter_unpack(packed) if packed else _single_acknowledgements(request)
 

@@ -89,8 +89,9 @@ class FollowerStreams:
             if broker is None or broker.broker_epoch > stream.follower.broker_epoch:
                 stream.end(
                     StaleBrokerEpochError(
-                        f"broker {stream.follower.broker_id} has registered again since it called "
-                        f"with broker epoch {stream.follower.broker_epoch}, or was unregistered"
+                        f"broker {stream.follower.broker_id} was unregistered, or has registered "
+                        "again since it connected with broker epoch "
+                        f"{stream.follower.broker_epoch}"
                     )
                 )
             else:
@@ -118,7 +119,9 @@ class FollowerStreams:
         if first is None:
             return
         if not first.HasField("identity"):
-            raise InvalidRequestError("the first message has no identity; say who follows")
+            raise InvalidRequestError(
+                "the first message does not identify the follower; set its identity"
+            )
         follower = await self._admit(first.identity, check_caller)
         if self._closed:
             raise self._stopping()
@@ -150,28 +153,31 @@ class FollowerStreams:
             image = await self._metadata.wait_for(
                 lambda image: bool(image.cluster_id) and _knows(image, member),
                 timeout_ms=self._identity_wait_ms,
-                what=f"metadata of broker {member.broker_id} with epoch {member.broker_epoch}",
+                what=f"the metadata of broker {member.broker_id} with epoch {member.broker_epoch}",
             )
         except RequestTimedOutError as error:
-            raise BrokerNotAvailableError(f"{error}; try again") from error
+            raise BrokerNotAvailableError(f"{error}; retry") from error
         self._check_cluster(identity, image)
         present = image.brokers[member.broker_id].broker_epoch
         if present > member.broker_epoch:
             raise StaleBrokerEpochError(
-                f"broker {member.broker_id} calls with broker epoch {member.broker_epoch}, and has "
-                f"registered again since with {present}"
+                f"broker {member.broker_id} connected with broker epoch {member.broker_epoch}, but "
+                f"has since registered again with epoch {present}"
             )
         return member
 
     def _check_cluster(self, identity: FollowerIdentity, image: ClusterImage) -> None:
         if image.cluster_id and identity.cluster_id != image.cluster_id:
             raise InconsistentClusterIdError(
-                f"broker {identity.broker_id} is of cluster {identity.cluster_id!r}, and broker "
-                f"{self._broker_id} of {image.cluster_id!r}; check the addresses of the voters"
+                f"broker {identity.broker_id} belongs to cluster {identity.cluster_id!r} and "
+                f"broker {self._broker_id} to {image.cluster_id!r}; check the addresses of the "
+                "voters"
             )
 
     def _stopping(self) -> OttlaError:
-        return BrokerNotAvailableError(f"broker {self._broker_id} stops; follow who leads next")
+        return BrokerNotAvailableError(
+            f"broker {self._broker_id} is stopping; follow the next leader"
+        )
 
     # --- For the streams ---
 
@@ -180,7 +186,7 @@ class FollowerStreams:
         if partition is not None:
             return partition
         if topic_id not in self._metadata.image.topic_names:
-            raise UnknownTopicIdError(f"broker {self._broker_id} knows no topic with id {topic_id}")
+            raise UnknownTopicIdError(f"broker {self._broker_id} has no topic with id {topic_id}")
         raise NotLeaderOrFollowerError(
             f"broker {self._broker_id} does not serve partition {number} of topic "
             f"{self._metadata.image.topic_names[topic_id]!r}"

@@ -153,8 +153,8 @@ class SendProgress:
         self.partition.check_leader_epoch(self._leader_epoch)
         if self._acknowledged < 0:
             raise InvalidRequestError(
-                f"a follower has {self._acknowledged} as its durable end of "
-                f"{self.partition.topic_partition}; it is 0 or more"
+                f"a follower reported {self._acknowledged} as its durable end offset of "
+                f"{self.partition.topic_partition}; it must be 0 or more"
             )
         parts_at = divergence(
             self.partition.log,
@@ -174,8 +174,8 @@ class SendProgress:
         """
         if end_offset > self._next_offset:
             raise OffsetOutOfRangeError(
-                f"a follower acknowledges {self.partition.topic_partition} up to {end_offset}, and "
-                f"has been sent what is below {self._next_offset}"
+                f"a follower acknowledged {self.partition.topic_partition} up to offset "
+                f"{end_offset}, but was only sent records below {self._next_offset}"
             )
         if end_offset > self._acknowledged:  # noqa: PLR1730 -- no call
             self._acknowledged = end_offset

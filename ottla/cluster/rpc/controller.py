@@ -51,7 +51,7 @@ class GrpcRemoteControllers:
                 grpc.ChannelConnectivity.TRANSIENT_FAILURE,
                 grpc.ChannelConnectivity.SHUTDOWN,
             }:
-                raise BrokerNotAvailableError("the connection is refused or broken")
+                raise BrokerNotAvailableError("the connection was refused or lost")
             await channel.wait_for_state_change(state)
 
     async def submit(
@@ -64,7 +64,7 @@ class GrpcRemoteControllers:
             reason = _reason(address, error)
             if error.code() in _NEVER_SERVED:
                 raise BrokerNotAvailableError(reason) from error
-            raise RequestTimedOutError(f"{reason}; the change may still be made") from error
+            raise RequestTimedOutError(f"{reason}; the change may still take effect") from error
 
     async def open_session(self, address: Address) -> GrpcSession:
         """Open a session with the controller at ``address``; nothing is sent yet.
@@ -133,7 +133,9 @@ class GrpcSession:
     async def _why_ended(self) -> RetriableError:
         code = await self._call.code()
         if code is grpc.StatusCode.OK:
-            return NotControllerError(f"{self._address} ended the session: it is not controller")
+            return NotControllerError(
+                f"{self._address} closed the session: it is not the controller"
+            )
         return BrokerNotAvailableError(
             f"{self._address}: {code.name}: {await self._call.details()}"
         )

@@ -163,6 +163,6 @@ def _heartbeat(message: controller_pb2.SessionHeartbeat) -> Heartbeat:
 def _check_speaks_for_itself(sender: BrokerId, request: Request) -> None:
     if isinstance(request, _OF_THE_SENDER) and request.broker_id != sender:
         raise ClusterAuthorizationError(
-            f"broker {sender} asks for {type(request).__name__} in the name of broker "
-            f"{request.broker_id}; each broker speaks for itself"
+            f"broker {sender} sent {type(request).__name__} on behalf of broker "
+            f"{request.broker_id}; a broker may send it only for itself"
         )

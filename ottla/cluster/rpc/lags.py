@@ -71,11 +71,11 @@ class LagsServicer(pb_grpc.LagsServicer):
 
 def _positions(request: pb.MeasureLagsRequest) -> list[Position]:
     if len(request.positions) > GROUP_LAG_SERIES_MAX:
-        raise InvalidRequestError(f"ask for the lags of at most {GROUP_LAG_SERIES_MAX} positions")
+        raise InvalidRequestError(f"request the lags of at most {GROUP_LAG_SERIES_MAX} positions")
     try:
         return [
             Position(TopicId(UUID(bytes=each.topic_id)), each.partition, each.offset)
             for each in request.positions
         ]
     except ValueError:
-        raise InvalidRequestError("give each topic by the 16 bytes of its id") from None
+        raise InvalidRequestError("specify each topic by its 16-byte id") from None

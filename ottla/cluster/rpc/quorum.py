@@ -86,7 +86,7 @@ class Served:
         except DecodeError:
             message = None
         except grpc.aio.BaseError as error:
-            raise BrokerNotAvailableError(f"the caller has gone: {error}") from error
+            raise BrokerNotAvailableError(f"the caller has disconnected: {error}") from error
         return None if message is _END_OF_STREAM else _decoded(message)
 
     async def write(self, frame: Frame) -> None:
@@ -94,7 +94,7 @@ class Served:
         try:
             await self._context.write(frame_to_message(frame))
         except grpc.aio.BaseError as error:
-            raise BrokerNotAvailableError(f"the caller has gone: {error}") from error
+            raise BrokerNotAvailableError(f"the caller has disconnected: {error}") from error
 
     def close(self) -> None:
         """See :class:`Frames`."""
@@ -102,7 +102,7 @@ class Served:
 
 def _decoded(message: quorum_pb2.QuorumFrame | None) -> Frame:
     if message is None:  # what gRPC makes of bytes that are no protobuf
-        raise InvalidRequestError("a frame of the quorum is not a protobuf message")
+        raise InvalidRequestError("a quorum frame is not a protobuf message")
     return frame_from_message(message)
 
 

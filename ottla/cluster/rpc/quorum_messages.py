@@ -77,11 +77,11 @@ def frame_from_message(message: quorum_pb2.QuorumFrame) -> Frame:
     """
     kind = message.WhichOneof("kind")
     if kind not in _DECODERS:
-        raise InvalidRequestError("a frame of the quorum is of no kind that this version knows")
+        raise InvalidRequestError("a quorum frame has a type that this version does not know")
     try:
         return _DECODERS[kind](message)
     except ValueError as error:
-        raise InvalidRequestError(f"a frame of the quorum is invalid: {error}") from error
+        raise InvalidRequestError(f"a quorum frame is invalid: {error}") from error
 
 
 # --- Handshake ------------------------------------------------------------------------------

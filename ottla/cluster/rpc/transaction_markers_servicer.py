@@ -81,6 +81,6 @@ class TransactionMarkersServicer(pb_grpc.TransactionMarkersServicer):
             self._latest.popitem(last=False)
         if request.number <= latest:
             raise TransactionCoordinatorFencedError(
-                f"request {request.number} of broker {request.broker_id} for markers comes after "
-                f"request {latest}; it was given up"
+                f"marker request {request.number} of broker {request.broker_id} arrived after "
+                f"request {latest}, so it is obsolete"
             )

@@ -39,8 +39,8 @@ def marker(message: pb.WriteMarkersRequest.Marker) -> TransactionMarker:
         len(each.topic_id) != _TOPIC_ID_BYTES for each in message.leaderships
     ):
         raise InvalidRequestError(
-            f"a marker for {len(message.partitions)} partitions needs as many leaderships, each "
-            f"with a topic id of {_TOPIC_ID_BYTES} bytes, or none"
+            f"a marker for {len(message.partitions)} partitions needs either no leaderships or one "
+            f"per partition, each with a topic id of {_TOPIC_ID_BYTES} bytes"
         )
     return TransactionMarker(
         producer=producer(message.producer_id, message.producer_epoch),

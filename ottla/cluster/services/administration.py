@@ -211,7 +211,9 @@ def _with_draining(image: ClusterImage, draining: Collection[BrokerId]) -> Clust
     for broker_id in draining:
         if broker_id not in brokers:
             known = ", ".join(map(str, sorted(brokers)))
-            raise BrokerIdNotRegisteredError(f"there is no broker {broker_id}; there are {known}")
+            raise BrokerIdNotRegisteredError(
+                f"there is no broker {broker_id}; the brokers are {known}"
+            )
         brokers[broker_id] = replace(brokers[broker_id], draining=True)
     return replace(image, brokers=brokers)
 
@@ -234,7 +236,7 @@ def _plan(image: ClusterImage) -> list[PlannedMove]:
 def _check_count(count: int) -> None:
     if count > PARTITIONS_PER_REQUEST_MAX:
         raise InvalidRequestError(
-            f"the request names {count} partitions; name at most {PARTITIONS_PER_REQUEST_MAX}"
+            f"the request has {count} partitions; specify at most {PARTITIONS_PER_REQUEST_MAX}"
         )
 
 

@@ -166,7 +166,9 @@ class BrokerConfigsService:
 
     def _of_group(self, name: str) -> Iterator[DescribedConfig]:
         if not name:
-            raise InvalidRequestError("settings are of one group; name it")
+            raise InvalidRequestError(
+                "the group id is empty; specify the group whose settings to describe"
+            )
         own = self._metadata.image.group_configs.get(name, {})
         for key, row in OF_ONE_GROUP.items():
             synonyms = list(self._synonyms(row.key))
@@ -182,8 +184,8 @@ class BrokerConfigsService:
             return
         if name != str(self._node_id):
             raise ResourceNotFoundError(
-                f"this is broker {self._node_id}, which knows its own settings only; ask broker "
-                f"{_shown(name)} itself, if there is one"
+                f"this is broker {self._node_id}, which can describe only its own settings; send "
+                f"the request to broker {_shown(name)}, if it exists"
             )
         for setting in SETTINGS.values():
             default = ConfigSynonym(setting.key, setting.default, ConfigSource.DEFAULT_CONFIG)
@@ -247,7 +249,7 @@ def _entry(
 def _check_resource_count(count: int) -> None:
     if count > TOPICS_PER_REQUEST_MAX:
         raise InvalidRequestError(
-            f"the request names {count} resources; name at most {TOPICS_PER_REQUEST_MAX}"
+            f"the request has {count} resources; specify at most {TOPICS_PER_REQUEST_MAX}"
         )
 
 

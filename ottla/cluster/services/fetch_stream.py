@@ -83,7 +83,8 @@ class BrokerFetchStream:
         check_partitions(named)
         if len(self._cursors.keys() | set(named)) > PARTITIONS_PER_REQUEST_MAX:
             raise InvalidRequestError(
-                f"a stream reads at most {PARTITIONS_PER_REQUEST_MAX} partitions; open another"
+                f"a stream can read at most {PARTITIONS_PER_REQUEST_MAX} partitions; open another "
+                "stream"
             )
         cursors = [Cursor(requested, self._watchlist) for requested in partitions]
         self.remove(named)
@@ -108,8 +109,8 @@ class BrokerFetchStream:
         total = self._credit_bytes + credit_bytes
         if credit_bytes < 0 or total > FETCH_CREDIT_BYTES_MAX:
             raise InvalidRequestError(
-                f"credit of {credit_bytes} bytes on top of {self._credit_bytes} is not possible; "
-                f"grant 0 or more, and at most {FETCH_CREDIT_BYTES_MAX} in all"
+                f"cannot add {credit_bytes} bytes of credit to {self._credit_bytes}; grant 0 or "
+                f"more, and at most {FETCH_CREDIT_BYTES_MAX} in total"
             )
         self._credit_bytes = total
         self._watchlist.wake()

@@ -147,8 +147,8 @@ class BrokerOffsetsService:
             assert isinstance(position, int), position
             if position < 0:
                 raise UnsupportedVersionError(
-                    f"{position} is no timestamp; use earliest, latest or max_timestamp for a "
-                    "special position, and milliseconds since 1970 for a time"
+                    f"{position} is not a valid timestamp; use milliseconds since 1970, or one of "
+                    "earliest, latest and max_timestamp"
                 )
             look_up = partial(log.offset_for_timestamp, position, end_offset=end_offset)
         found: FoundRecord | None = await self._read(partition, look_up)
@@ -227,13 +227,14 @@ class BrokerOffsetsService:
             partition = self._partitions.led(topic_partition)
             if topic_partition.topic in INTERNAL_TOPICS:
                 raise InvalidTopicError(
-                    f"{topic_partition} is the broker's own; it deletes there what it needs no more"
+                    f"{topic_partition} belongs to an internal topic; only the broker deletes its "
+                    "records"
                 )
             settings = partition.settings
             if settings.is_compacted and not settings.deletes:
                 raise PolicyViolationError(
-                    f"{topic_partition} is compacted: records go when others with their keys come; "
-                    "add delete to its cleanup.policy to delete them"
+                    f"{topic_partition} is compacted, so records are removed only when newer ones "
+                    "have the same key; add delete to its cleanup.policy to delete records"
                 )
             high_watermark = partition.served_high_watermark
             if offset == HIGH_WATERMARK:
@@ -241,8 +242,8 @@ class BrokerOffsetsService:
             log = partition.log
             if not 0 <= offset <= high_watermark:
                 raise OffsetOutOfRangeError(
-                    f"{topic_partition}: offset {offset} is not committed; records below offsets "
-                    f"{log.log_start_offset} to {high_watermark} can be deleted"
+                    f"{topic_partition}: offset {offset} is not committed; specify an offset from "
+                    f"{log.log_start_offset} to {high_watermark} to delete the records before it"
                 )
             if offset > log.log_start_offset:
                 removed = partition.delete_records_before(offset)
@@ -265,9 +266,9 @@ class BrokerOffsetsService:
                 )
                 if outcome is Outcome.EXPIRED:
                     raise RequestTimedOutError(
-                        f"records of {topic_partition} below {offset} are hidden here, and not all "
-                        "replicas that are in sync have deleted them yet; until then they may come "
-                        "back with another leader, so ask again"
+                        f"records of {topic_partition} below {offset} are deleted on the leader, "
+                        "but not yet on all in-sync replicas, so they could reappear after a "
+                        "leader change; retry"
                     )
         except OttlaError as error:
             return error

@@ -53,8 +53,8 @@ class BrokerProducerIdsService:
             producer_id, epoch = current
             if producer_id < 0 or not 0 <= epoch <= PRODUCER_EPOCH_MAX:
                 raise InvalidRequestError(
-                    f"producer id {producer_id} with epoch {epoch} was never given away; "
-                    "ask without both to get a new one"
+                    f"producer id {producer_id} with epoch {epoch} was never issued; omit both to "
+                    "get a new id"
                 )
             if epoch < PRODUCER_EPOCH_MAX:
                 return producer_id, ProducerEpoch(epoch + 1)

@@ -92,7 +92,7 @@ class RatedTopicsService:
                 refusals.append(
                     ThrottlingQuotaExceededError(
                         "nothing was changed: the client creates and deletes partitions faster "
-                        f"than its quota (controller_mutation_rate) allows; wait {wait_ms} ms",
+                        f"than its quota (controller_mutation_rate) allows; retry in {wait_ms} ms",
                         wait_ms=wait_ms,
                     )
                 )

@@ -414,9 +414,8 @@ class ConsumerReader:
 
 def _created_again(requested: PartitionToFetch, partition: Partition) -> UnknownTopicIdError:
     return UnknownTopicIdError(
-        f"no topic has the id {requested.topic_id}; "
-        f"{requested.topic_partition.topic!r}, which had it, was created again and is "
-        f"{partition.topic_id} now; ask for metadata again"
+        f"no topic has the id {requested.topic_id}: topic {requested.topic_partition.topic!r} was "
+        f"recreated and now has the id {partition.topic_id}; refresh the metadata"
     )
 
 
@@ -435,18 +434,20 @@ def _check_follower(partition: Partition, leader_epoch: LeaderEpoch | None, offs
     log_end_offset = partition.log.log_end_offset
     if leader_epoch is not None and leader_epoch < following.leader_epoch:
         raise FencedLeaderEpochError(
-            f"{partition.topic_partition} is followed here in epoch {following.leader_epoch}, and "
-            f"the request is of epoch {leader_epoch}; ask for metadata again"
+            f"this follower of {partition.topic_partition} is at leader epoch "
+            f"{following.leader_epoch}, but the request has the older epoch {leader_epoch}; "
+            "refresh the metadata"
         )
     if leader_epoch is not None and leader_epoch > following.leader_epoch:
         raise UnknownLeaderEpochError(
-            f"{partition.topic_partition} is followed here in epoch {following.leader_epoch} as "
-            f"far as this broker knows, and the request is of epoch {leader_epoch}; try again"
+            f"this follower of {partition.topic_partition} is at leader epoch "
+            f"{following.leader_epoch}, but the request has the newer epoch {leader_epoch}; retry"
         )
     if partition.is_truncating or offset > log_end_offset:
         raise OffsetNotAvailableError(
-            f"this follower of {partition.topic_partition} has what is below {log_end_offset}, and "
-            f"offset {offset} is asked for; try again, or ask the leader"
+            f"this follower of {partition.topic_partition} has records below offset "
+            f"{log_end_offset} only, and offset {offset} was requested; retry, or fetch from the "
+            "leader"
         )
 
 

@@ -156,7 +156,9 @@ class BrokerTopicsService:
         failure = self._hosted.directory_failure
         if failure is None or len(self._metadata.image.brokers) > 1:
             return None
-        return StorageError(f"nothing was created, for the only broker has no disk: {failure}")
+        return StorageError(
+            f"nothing was created, because the only broker's disk has failed: {failure}"
+        )
 
     def _why_too_many(self, new: int) -> PolicyViolationError | None:
         """Say why so many new replicas cannot be had; ``None`` if there is room for them.
@@ -171,9 +173,9 @@ class BrokerTopicsService:
         if held + new <= most:
             return None
         return PolicyViolationError(
-            f"nothing was created: with {new} more replicas of partitions there would be "
-            f"{held + new}, and the brokers ({brokers}) take {most}; add one, delete topics, or "
-            "raise the limit of open files (`ulimit -n`) if it is low"
+            f"nothing was created: {new} more partition replicas would make {held + new}, but the "
+            f"brokers ({brokers}) can hold only {most}; add a broker, delete topics, or raise the "
+            "limit of open files (`ulimit -n`) if it is low"
         )
 
     def _new_replicas(self, topics: Sequence[NewPartitions]) -> int:
@@ -216,7 +218,7 @@ def check_topic_count(count: int) -> None:
     """Raise :exc:`InvalidRequestError` if a request names too many topics."""
     if count > TOPICS_PER_REQUEST_MAX:
         raise InvalidRequestError(
-            f"the request names {count} topics; name at most {TOPICS_PER_REQUEST_MAX}"
+            f"the request has {count} topics; specify at most {TOPICS_PER_REQUEST_MAX}"
         )
 
 
@@ -237,8 +239,8 @@ def _is_led(image: ClusterImage, name: str) -> bool:
 
 def _late(name: str) -> RequestTimedOutError:
     return RequestTimedOutError(
-        f"the change of topic {name!r} was made, but some of its partitions had no leader in time; "
-        "describe the topic to see which"
+        f"the change of topic {name!r} was made, but some of its partitions did not get a leader "
+        "in time; describe the topic to see which"
     )
 
 
@@ -249,7 +251,7 @@ def why_unknown(name: str) -> InvalidTopicError | UnknownTopicOrPartitionError:
     except InvalidTopicError as error:
         return error
     return UnknownTopicOrPartitionError(
-        f"there is no topic {name!r}; `ottla topic list` shows those there are"
+        f"there is no topic {name!r}; `ottla topic list` shows the existing topics"
     )
 
 

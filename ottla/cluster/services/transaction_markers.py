@@ -130,7 +130,7 @@ class BrokerTransactionMarkersService:
         if leadership is not None and leadership != current:
             raise NotLeaderOrFollowerError(
                 f"a marker for {partition.topic_partition} was sent to leader epoch "
-                f"{leadership.leader_epoch} of topic {leadership.topic_id}, and this is epoch "
+                f"{leadership.leader_epoch} of topic {leadership.topic_id}, but this is epoch "
                 f"{current.leader_epoch} of {current.topic_id}; refresh the metadata and retry"
             )
         if marker.coordinator_partition is None:
@@ -139,8 +139,8 @@ class BrokerTransactionMarkersService:
         state = self._image().partition(name)
         if state is not None and state.leader_epoch > marker.coordinator_epoch:
             raise TransactionCoordinatorFencedError(
-                f"a marker comes from coordinator epoch {marker.coordinator_epoch}, and {name} is "
-                f"at leader epoch {state.leader_epoch}; its current leader writes the marker"
+                f"a marker has coordinator epoch {marker.coordinator_epoch}, but {name} is at "
+                f"leader epoch {state.leader_epoch}; only its current leader may write the marker"
             )
 
 
@@ -151,7 +151,7 @@ async def _committed(topic_partition: TopicPartition, commit: _Commit | Outcome)
     if outcome is purgatory.Outcome.REACHED:
         return None
     return RequestTimedOutError(
-        f"a marker is in the log of {topic_partition} but was not committed within "
+        f"a marker was appended to {topic_partition} but not committed within "
         f"{MARKER_COMMIT_TIMEOUT_MS} ms; write it again"
     )
 

@@ -125,7 +125,7 @@ def _as_producers_know(error: OttlaError) -> OttlaError:
     if error.retriable:
         # That the coordinator is elsewhere, or busy, is nothing that a producer could act upon.
         return NotEnoughReplicasError(
-            f"the coordinator of the transaction could not be asked, so nothing was appended; try "
-            f"again: {error}"
+            "nothing was appended, because the transaction could not be verified with its "
+            f"coordinator; retry: {error}"
         )
     return error

@@ -92,15 +92,15 @@ class TransactionalAppends:
         if self._verifier is None:
             # Once in the log it would hold back the last stable offset for ever.
             raise InvalidTransactionStateError(
-                f"a batch for {part.topic_partition} belongs to a transaction of {producer}, and "
-                "this broker takes no transactions; send it without"
+                f"a batch for {part.topic_partition} belongs to a transaction of {producer}, but "
+                "this broker does not support transactions; send it outside a transaction"
             )
         if not header.is_transactional:
             return
         if part.transaction is None:
             raise InvalidTransactionStateError(
-                f"a batch for {part.topic_partition} belongs to a transaction of {producer}, and "
-                "the request does not say of which transactional id"
+                f"a batch for {part.topic_partition} belongs to a transaction of {producer}, but "
+                "the request has no transactional id"
             )
         if _is_open(partition, header):
             return
@@ -112,14 +112,14 @@ class TransactionalAppends:
         ):
             raise InvalidTransactionStateError(
                 f"the transaction of {producer} at epoch {header.producer_epoch} has ended in "
-                f"{part.topic_partition}; abort it, and begin another"
+                f"{part.topic_partition}; abort it and begin a new one"
             )
         states = partition.log.producer_states
         is_first = part.transaction.adds_partitions and not states.knows(header.producer_id)
         if is_first and header.base_sequence != 0:
             raise OutOfOrderSequenceError(
                 f"the first batch of {producer} for {part.topic_partition} has sequence "
-                f"{header.base_sequence}; those before it are missing"
+                f"{header.base_sequence}; the earlier batches are missing"
             )
 
 

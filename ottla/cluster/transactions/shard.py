@@ -105,7 +105,9 @@ class HostedTransactions(HostedShard[TransactionShard]):
                 task.add_done_callback(begun.discard)
             position = prepared.position
             if self._machine is not machine:
-                raise NotCoordinatorError(f"{self.log.topic_partition} has another machine by now")
+                raise NotCoordinatorError(
+                    f"the coordinator has unloaded {self.log.topic_partition} in the meantime"
+                )
 
     async def _end(self, transaction: PreparedTransaction) -> None:
         await self._markers.write(

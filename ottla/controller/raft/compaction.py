@@ -54,8 +54,8 @@ class Compaction:
         state = self._take_snapshot()
         if len(state) > self._settings.snapshot_bytes_max:
             self._fatal(
-                f"the metadata takes {len(state)} bytes, more than the "
-                f"{self._settings.snapshot_bytes_max} that a snapshot may have"
+                f"the metadata has {len(state)} bytes, more than the snapshot limit of "
+                f"{self._settings.snapshot_bytes_max}"
             )
         term = self._journal.term_at(applied_index)
         self._snapshots.write(SnapshotId(applied_index, term), state)

@@ -35,9 +35,9 @@ def stop_on_disk_error(fatal: Fatal, doing: str) -> Iterator[None]:
         yield
     except OSError as error:
         advice = (
-            "the disk is full: free some space, then start the node again"
+            "the disk is full: free some space, then restart the broker"
             if error.errno == errno.ENOSPC
-            else "the node stops, because what is on the disk is unknown"
+            else "the broker stops, because the state of the disk is unknown"
         )
         fatal(f"{doing} failed: {error}; {advice}")
 
@@ -57,4 +57,4 @@ def stop_on_any_error(fatal: Fatal, doing: str) -> Iterator[None]:
         fatal(str(error))
     finally:
         if not finished:
-            fatal(f"{doing} raised; the node stops before it can differ from the others")
+            fatal(f"{doing} raised an exception; the broker stops before its metadata can diverge")

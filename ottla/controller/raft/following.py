@@ -193,8 +193,8 @@ class Following:
         known = raft.leader if term == raft.term else None
         if known not in (None, sender):
             self._fatal(
-                f"brokers {known} and {sender} both lead term {term}; two voters run "
-                "with one id, or a voter lost its journal"
+                f"brokers {known} and {sender} both lead term {term}; two voters have the same id, "
+                "or a voter lost its journal"
             )
         raft.follow(sender, term)
         self._elections.note_leader_contact()

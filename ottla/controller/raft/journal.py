@@ -93,8 +93,8 @@ class Journal:
             journal._replay(file_system.read(path))
         elif snapshot is not None:
             raise StorageError(
-                f"{path} is missing beside a snapshot of entry {snapshot.index}: this node has "
-                "forgotten its vote; give it an empty directory and a new id"
+                f"{path} is missing, but there is a snapshot of entry {snapshot.index}: this node "
+                "has lost its vote; give it an empty directory and a new id"
             )
         journal._align_with(snapshot)
         journal._rewrite()
@@ -337,7 +337,7 @@ class Journal:
         except StorageError as error:
             raise StorageError(f"the metadata journal {self._path} {error}") from error
         if not payloads:
-            raise StorageError(f"the metadata journal {self._path} holds nothing; it was cut off")
+            raise StorageError(f"the metadata journal {self._path} is empty; it was truncated")
         self._commit_index = min(max(self._commit_index, self.base_index), self.last_index)
 
     def _replay_record(self, record: Record) -> None:
@@ -346,11 +346,13 @@ class Journal:
                 self._begin_after(SnapshotId(index, term))
             case Entry(_, index, _):
                 if index != self.end_index:
-                    raise StorageError(f"has entry {index} where {self.end_index} belongs")
+                    raise StorageError(
+                        f"has entry {index} where entry {self.end_index} was expected"
+                    )
                 self._push(record)
             case Truncated(index):
                 if not self.base_index < index <= self.last_index:
-                    raise StorageError(f"takes back entry {index}, which it does not have")
+                    raise StorageError(f"truncates at entry {index}, which it does not have")
                 self._drop_from(index)
             case TermBegan(term, voted_for):
                 self._term, self._voted_for = term, voted_for
@@ -368,7 +370,7 @@ class Journal:
         if self.base_index > base.index:
             raise StorageError(
                 f"the metadata journal {self._path} begins after entry {self.base_index}, but the "
-                f"snapshot ends with {base.index}: entries between them are gone; restore the "
+                f"snapshot ends with {base.index}: the entries in between are missing; restore the "
                 "snapshot, or give this node an empty directory and a new id"
             )
         same_history = base.index <= self.last_index and self.term_at(base.index) == base.term

@@ -104,7 +104,7 @@ def decode_records(payload: memoryview) -> Iterator[Record]:
             position += size
             yield record
     except struct.error as error:
-        raise StorageError(f"a record of the journal ends too early: {error}") from error
+        raise StorageError(f"a journal record is incomplete: {error}") from error
 
 
 def _decode_record(payload: memoryview, position: int) -> tuple[Record, int]:
@@ -131,8 +131,8 @@ def _decode_record(payload: memoryview, position: int) -> tuple[Record, int]:
             return Committed(index), _COMMITTED.size
         case kind:
             raise StorageError(
-                f"the journal has a record of kind {kind}, which this version does not know; "
-                "start the version that wrote it"
+                f"the journal has a record of type {kind}, which this version does not know; start "
+                "the version that wrote it"
             )
 
 
@@ -150,7 +150,9 @@ def split_groups(content: bytes) -> tuple[list[memoryview], int]:
     """
     view = memoryview(content)
     if content[: len(FILE_HEADER)] != FILE_HEADER:
-        raise StorageError(f"begins with {content[:8]!r}; a journal begins with {FILE_HEADER!r}")
+        raise StorageError(
+            f"begins with {content[:8]!r}, but a journal must begin with {FILE_HEADER!r}"
+        )
     payloads = []
     position = len(FILE_HEADER)
     while (payload := _sound_group_at(view, position)) is not None:
@@ -180,8 +182,8 @@ def _refuse_damage(content: bytes, damaged_at: int) -> None:
     while found >= 0:
         if _sound_group_at(view, found) is not None:
             raise StorageError(
-                f"is damaged at byte {damaged_at}: a sound group follows at byte {found}, so "
-                "something that was durable is gone; give this node an empty directory and a "
-                "new id, and let the other voters bring it up to date"
+                f"is damaged at byte {damaged_at}: valid records follow at byte {found}, so "
+                "durable data was lost; give this node an empty directory and a new id, and let "
+                "the other voters bring it up to date"
             )
         found = content.find(GROUP_MARKER, found + 1)

@@ -74,7 +74,7 @@ class AppendRequest(Struct, frozen=True, kw_only=True):
         for index, entry in enumerate(self.entries, self.previous_index + 1):
             if entry.index != index or not term <= entry.term <= self.term or not entry.command:
                 raise ValueError(
-                    f"entry {entry.index} of term {entry.term} cannot stand at {index} after "
+                    f"entry {entry.index} of term {entry.term} is invalid at index {index} after "
                     f"term {term} in a message of term {self.term}"
                 )
             term = entry.term
@@ -106,7 +106,8 @@ class SnapshotChunk(Struct, frozen=True, kw_only=True):
     def __post_init__(self) -> None:
         if not 0 <= self.offset <= self.offset + len(self.data) <= self.total_bytes:
             raise ValueError(
-                f"{len(self.data)} bytes at {self.offset} are not part of {self.total_bytes}"
+                f"{len(self.data)} bytes at offset {self.offset} do not fit in a total of "
+                f"{self.total_bytes}"
             )
 
 

@@ -93,7 +93,9 @@ class Snapshot(Struct, frozen=True):
     def parse(cls, content: bytes) -> Snapshot:
         """Check a file. Raises :exc:`StorageError` unless it is a whole, undamaged snapshot."""
         if content[: len(FILE_HEADER)] != FILE_HEADER or len(content) < _STATE_AT:
-            raise StorageError(f"{len(content)} bytes beginning {content[:8]!r} are no snapshot")
+            raise StorageError(
+                f"{len(content)} bytes beginning with {content[:8]!r} are not a snapshot"
+            )
         covered = memoryview(content)[len(FILE_HEADER) + CHECKSUM_BYTES :]
         snapshot = cls(SnapshotId(*_IDENTITY.unpack_from(covered)), content)
         if sha256(covered).digest() != snapshot.checksum:

@@ -52,4 +52,4 @@ def _verify(path: Path, *, file_system: FileSystem) -> Iterator[VerifiedFile]:
 
 
 def _never(reason: str) -> NoReturn:
-    raise AssertionError(f"nothing is written here: {reason}")
+    raise AssertionError(f"this file system is read-only: {reason}")

@@ -232,7 +232,7 @@ class ClassicGroup:
 
     def _prepare(self, now_ms: int, effects: Effects) -> None:
         if self.state is ClassicState.COMPLETING_REBALANCE:
-            error = RebalanceInProgressError(f"Group {self.group_id!r} rebalances again.")
+            error = RebalanceInProgressError(f"Group {self.group_id!r} is rebalancing again.")
             for member in self.members:
                 self.members.assign(member, b"")
                 if member.sync_token is not None:
@@ -326,9 +326,9 @@ class ClassicGroup:
 
     def _cannot_store(self, now_ms: int, effects: Effects) -> None:
         error = GroupMaxSizeReachedError(
-            f"The subscriptions and assignments of group {self.group_id!r} take more than the"
-            f" {GROUP_RECORD_BYTES_MAX} bytes that a record can hold. Use fewer members, or"
-            " subscribe to fewer topics."
+            f"The subscriptions and assignments of group {self.group_id!r} exceed the record size "
+            f"limit of {GROUP_RECORD_BYTES_MAX} bytes. Use fewer members, or subscribe to fewer "
+            "topics."
         )
         for member in self.members:
             self.release(member, error, effects)
@@ -400,7 +400,7 @@ class ClassicGroup:
     def unknown(self, member_id: str) -> UnknownMemberIdError:
         """Return the error for a member that is one no longer."""
         return UnknownMemberIdError(
-            f"Member {member_id!r} was taken out of group {self.group_id!r}: join again."
+            f"Member {member_id!r} was removed from group {self.group_id!r}: rejoin the group."
         )
 
     # --- The log ---

@@ -104,7 +104,7 @@ class ClassicJoining:
         if has_room:
             return
         error = GroupMaxSizeReachedError(
-            f"Group {group.group_id!r} has {size_max} members, as many as group.max.size allows."
+            f"Group {group.group_id!r} has reached group.max.size, {size_max} members."
         )
         if known is not None:
             group.drop(known, error, self._effects)
@@ -117,11 +117,11 @@ class ClassicJoining:
         group = self._group
         if len(self._members.pending) >= CLASSIC_PENDING_MEMBERS_MAX:
             raise GroupMaxSizeReachedError(
-                f"{CLASSIC_PENDING_MEMBERS_MAX} members of group {group.group_id!r} were given an"
-                " id and have not joined with it yet. Try again after their session timeout."
+                f"{CLASSIC_PENDING_MEMBERS_MAX} members of group {group.group_id!r} were given an "
+                "id and have not joined with it yet. Retry after their session timeout."
             )
         group.expect(member_id, self._request.session_timeout_ms, self._now_ms)
-        message = f"Join group {group.group_id!r} again, with the id {member_id!r}."
+        message = f"Rejoin group {group.group_id!r} with the member id {member_id!r}."
         raise MemberIdRequiredError(message, member_id)
 
     def _add(self, member_id: str) -> None:
@@ -146,7 +146,7 @@ class ClassicJoining:
         group, request = self._group, self._request
         member = self._members.identified(request.member_id, request.group_instance_id)
         superseded = RebalanceInProgressError(
-            f"Member {member.member_id!r} of group {group.group_id!r} has asked again since."
+            f"Member {member.member_id!r} of group {group.group_id!r} has sent a newer request."
         )
         group.release(member, superseded, self._effects)
         if self._may_stay(member):
@@ -170,8 +170,9 @@ class ClassicJoining:
         leader_before = self._members.leader_id
         member_id = group.new_member_id(request.group_instance_id or "")
         fenced = FencedInstanceIdError(
-            f"Member {member.member_id!r} of group {group.group_id!r} is replaced by {member_id!r},"
-            f" which has joined with the same group.instance.id {request.group_instance_id!r}."
+            f"Member {member.member_id!r} of group {group.group_id!r} was replaced by "
+            f"{member_id!r}, which joined with the same group.instance.id "
+            f"{request.group_instance_id!r}."
         )
         group.release(member, fenced, self._effects)
         group.rename(member, member_id)
@@ -221,14 +222,15 @@ def check_protocols(
     """Raise if a member with these protocols cannot be in a group."""
     if not protocol_type or not protocols or len(protocols) > CLASSIC_PROTOCOLS_PER_MEMBER_MAX:
         raise InconsistentGroupProtocolError(
-            f"A member that joins group {group.group_id!r} must name a protocol type and 1 to"
-            f" {CLASSIC_PROTOCOLS_PER_MEMBER_MAX} protocols."
+            f"A member that joins group {group.group_id!r} must specify a protocol type and 1 to "
+            f"{CLASSIC_PROTOCOLS_PER_MEMBER_MAX} protocols."
         )
     if group.is_empty:
         return
     if group.protocol_type != protocol_type or not group.members.know_one_of(protocols):
         names = ", ".join(one.name for one in protocols)
         raise InconsistentGroupProtocolError(
-            f"The members of group {group.group_id!r}, of type {group.protocol_type!r}, do not all"
-            f" know one of {names} of type {protocol_type!r}. Configure the same assignors in all."
+            f"None of the protocols {names} of type {protocol_type!r} is supported by all members "
+            f"of group {group.group_id!r}, which has type {group.protocol_type!r}. Configure the "
+            "same assignors in all members."
         )

@@ -85,17 +85,17 @@ class ClassicMembers:
             holder = self.of_instance(group_instance_id)
             if holder is not None and holder.member_id != member_id:
                 raise FencedInstanceIdError(
-                    f"Member {member_id!r} of group {self._group_id!r} was replaced by"
-                    f" {holder.member_id!r}, which has joined with the same group.instance.id"
-                    f" {group_instance_id!r} since. Give every consumer an id of its own."
+                    f"Member {member_id!r} of group {self._group_id!r} was replaced by "
+                    f"{holder.member_id!r}, which joined with the same group.instance.id "
+                    f"{group_instance_id!r}. Give every consumer its own id."
                 )
         member = self._by_id.get(member_id)
         if member is None or (
             group_instance_id is not None and member.group_instance_id != group_instance_id
         ):
             raise UnknownMemberIdError(
-                f"Group {self._group_id!r} has no member {member_id!r}. It was removed, or the"
-                " group began again: join again, without a member id."
+                f"Group {self._group_id!r} has no member {member_id!r}. It was removed, or the "
+                "group was recreated: rejoin without a member id."
             )
         return member
 

@@ -39,7 +39,7 @@ def sync(
         effects.answer(token, group.synced(member))
         return
     superseded = RebalanceInProgressError(
-        f"Member {member.member_id!r} of group {group.group_id!r} has asked again since."
+        f"Member {member.member_id!r} of group {group.group_id!r} has sent a newer request."
     )
     group.release(member, superseded, effects)
     group.await_sync(member, token, now_ms)
@@ -99,8 +99,8 @@ def check_commit(group: ClassicGroup, request: CommitOffsets, now_ms: int) -> No
         return  # Clients before KIP-447 do not say it; their transactional ids fence them.
     if generation_id < 0 and not request.member_id and request.group_instance_id is None:
         raise UnknownMemberIdError(
-            f"Group {group.group_id!r} has members: only they can commit offsets. Stop them first,"
-            " or use a group of your own."
+            f"Group {group.group_id!r} has active members, and only they can commit offsets. Stop "
+            "them first, or use another group."
         )
     member = group.members.identified(request.member_id, request.group_instance_id)
     _check_generation(group, generation_id)
@@ -144,8 +144,8 @@ def listing(group: ClassicGroup) -> GroupListing:
 def _check_generation(group: ClassicGroup, generation_id: int) -> None:
     if generation_id != group.generation_id:
         raise IllegalGenerationError(
-            f"Group {group.group_id!r} is in generation {group.generation_id}, the member in"
-            f" {generation_id}: join again."
+            f"Group {group.group_id!r} is in generation {group.generation_id}, but the member is "
+            f"in generation {generation_id}: rejoin the group."
         )
 
 
@@ -162,4 +162,4 @@ def _check_protocol(group: ClassicGroup, request: SyncGroup) -> None:
 
 
 def _rebalancing(group: ClassicGroup) -> RebalanceInProgressError:
-    return RebalanceInProgressError(f"Group {group.group_id!r} rebalances: join it again.")
+    return RebalanceInProgressError(f"Group {group.group_id!r} is rebalancing: rejoin the group.")

@@ -384,7 +384,7 @@ class ConsumerGroup:
             raise UnreleasedInstanceIdError(
                 f"group instance id {instance_id!r} of group {self.group_id!r} belongs to member "
                 f"{holder.member_id!r}, which has not left; {request.member_id!r} must wait until "
-                "its session ends"
+                "that member's session expires"
             )
         return holder
 
@@ -392,8 +392,8 @@ class ConsumerGroup:
         most = min(self._state.settings.consumer_group_size_max, CONSUMER_GROUP_MEMBERS_MAX)
         if len(self._members) >= most and self._members.get(member_id) is None:
             raise GroupMaxSizeReachedError(
-                f"group {self.group_id!r} has {len(self._members)} members, and may have {most}; "
-                "raise group.consumer.max.size"
+                f"group {self.group_id!r} has {len(self._members)} members, and the limit is "
+                f"{most}; raise group.consumer.max.size"
             )
 
     def _check_new_expression(self, before: MemberProfile, after: MemberProfile) -> None:
@@ -403,9 +403,9 @@ class ConsumerGroup:
         check_expression(expression)
         if not self._state.subscriptions.has_room_for(expression):
             raise InvalidRequestError(
-                f"members of group {self.group_id!r} subscribe by "
-                f"{TOPIC_EXPRESSIONS_PER_GROUP_MAX} different regular expressions, which is as "
-                "many as may be; let them use the same"
+                f"the members of group {self.group_id!r} have reached the limit of "
+                f"{TOPIC_EXPRESSIONS_PER_GROUP_MAX} different regular expressions; subscribe with "
+                "the same expression"
             )
 
     # --- Leaving --------------------------------------------------------------------------
@@ -477,6 +477,6 @@ def _are_others(before: CurrentAssignment, after: CurrentAssignment) -> bool:
 
 def _stale(member: ConsumerMember, epoch: int) -> StaleMemberEpochError:
     return StaleMemberEpochError(
-        f"epoch {epoch} of member {member.member_id!r} is not {member.current.member_epoch}, which "
-        "is its own; the answer to its next heartbeat says so"
+        f"member {member.member_id!r} sent epoch {epoch}, but its current epoch is "
+        f"{member.current.member_epoch}; the response to its next heartbeat has the current epoch"
     )

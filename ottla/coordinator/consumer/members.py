@@ -61,7 +61,7 @@ class ConsumerMembers:
         member = self._members.get(member_id)
         if member is None:
             raise UnknownMemberIdError(
-                f"group {self._group_id!r} has no member {member_id!r}, or not any more; join again"
+                f"group {self._group_id!r} has no member {member_id!r}; rejoin the group"
             )
         return member
 
@@ -76,12 +76,13 @@ class ConsumerMembers:
         if member is None:
             raise UnknownMemberIdError(
                 f"group {self._group_id!r} has no member with the group instance id "
-                f"{group_instance_id!r}; join again"
+                f"{group_instance_id!r}; rejoin the group"
             )
         if member_id not in {None, member.member_id}:
             raise FencedInstanceIdError(
                 f"group instance id {group_instance_id!r} of group {self._group_id!r} belongs to "
-                f"member {member.member_id!r}, not to {member_id!r}; run one process with it"
+                f"member {member.member_id!r}, not to {member_id!r}; run only one process with "
+                "this id"
             )
         return member
 
@@ -171,8 +172,8 @@ def check_epoch(member: ConsumerMember, epoch: int, owned: Partitions | None) ->
 
 def _fenced(member: ConsumerMember, epoch: int, how: str) -> OttlaError:
     return FencedMemberEpochError(
-        f"epoch {epoch} of member {member.member_id!r} {how} {member.current.member_epoch}, which "
-        "is its own; it must give up its partitions and join again"
+        f"epoch {epoch} of member {member.member_id!r} {how} its current epoch "
+        f"{member.current.member_epoch}; it must give up its partitions and rejoin the group"
     )
 
 

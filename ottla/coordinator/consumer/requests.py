@@ -19,22 +19,22 @@ from ottla.model.limits import (
 def check_heartbeat(request: ConsumerHeartbeat, settings: GroupSettings) -> None:
     """Raise :exc:`InvalidRequestError` or :exc:`UnsupportedAssignorError` for a bad heartbeat."""
     if not request.member_id and _must_have_member_id(request):
-        raise InvalidRequestError("a heartbeat has no member id; make one, and keep it")
+        raise InvalidRequestError("the heartbeat has no member id; generate one and keep using it")
     if request.group_id == "" or request.group_instance_id == "" or request.rack_id == "":
         raise InvalidRequestError(
-            "the group id, the group instance id or the rack id of a heartbeat is empty; "
-            "leave out what there is none of"
+            "the group id, group instance id or rack id of the heartbeat is empty; omit optional "
+            "ids instead"
         )
     if request.member_epoch == ConsumerJoin.JOIN:
         _check_join(request)
     elif request.member_epoch == ConsumerJoin.LEAVE_FOR_A_WHILE:
         if request.group_instance_id is None:
             raise InvalidRequestError(
-                f"member {request.member_id!r} leaves for a while without a group instance id to "
-                f"come back with; leave with epoch {ConsumerJoin.LEAVE}"
+                f"member {request.member_id!r} cannot leave temporarily without a group instance "
+                f"id; leave with epoch {ConsumerJoin.LEAVE}"
             )
     elif request.member_epoch < ConsumerJoin.LEAVE_FOR_A_WHILE:
-        raise InvalidRequestError(f"{request.member_epoch} is no member epoch")
+        raise InvalidRequestError(f"{request.member_epoch} is not a valid member epoch")
     assignor = request.server_assignor
     if assignor is not None and assignor not in settings.consumer_assignors:
         raise UnsupportedAssignorError(
@@ -54,14 +54,14 @@ def _must_have_member_id(request: ConsumerHeartbeat) -> bool:
 
 def _check_join(request: ConsumerHeartbeat) -> None:
     if request.rebalance_timeout_ms is None:
-        raise InvalidRequestError("a member joins without saying its rebalance timeout")
+        raise InvalidRequestError("a joining member must specify its rebalance timeout")
     if request.owned is None or any(request.owned.values()):
         raise InvalidRequestError(
-            "a member joins without saying that it owns no partitions; it must give up what it "
-            "has, and say so"
+            "a joining member must give up its partitions and send an empty list of owned "
+            "partitions"
         )
     if request.subscribed_topic_names is None and request.subscribed_topic_regex is None:
-        raise InvalidRequestError("a member joins without saying which topics it subscribes to")
+        raise InvalidRequestError("a joining member must specify the topics that it subscribes to")
 
 
 def _check_sizes(request: ConsumerHeartbeat) -> None:
@@ -87,6 +87,6 @@ def _check_sizes(request: ConsumerHeartbeat) -> None:
     names = request.subscribed_topic_names
     if names is not None and sum(map(len, names)) > CONSUMER_SUBSCRIPTION_BYTES_MAX // 4:
         raise InvalidRequestError(
-            f"a subscription to {len(names)} topics by name is too large; subscribe to them by a "
+            f"a subscription to {len(names)} topics by name is too large; subscribe with a "
             "regular expression"
         )

@@ -113,7 +113,7 @@ class Parser:
 
     def _refuse(self, reason: str) -> NoReturn:
         raise InvalidRegularExpressionError(
-            f"{self._text!r} is no regular expression as RE2 has them: {reason}"
+            f"{self._text!r} is not a valid RE2 regular expression: {reason}"
         )
 
     def _peek(self) -> str:
@@ -163,10 +163,10 @@ class Parser:
                 least, most = repetition
                 node = Repeat(parts.pop(), least, most)
                 if _counts(node) > REPETITIONS_MAX:
-                    self._refuse("bad repetition operator: too many in one another")
+                    self._refuse("bad repetition operator: nested too deeply")
                 parts.append(node)
                 if self._repetition() is not None:
-                    self._refuse("bad repetition operator: two of them in a row")
+                    self._refuse("bad repetition operator: two in a row")
             elif (atom := self._atom()) is not _FLAGS:
                 parts.append(atom)
         return parts[0] if len(parts) == 1 else Sequence(tuple(parts))
@@ -285,7 +285,7 @@ class Parser:
         name = name.removeprefix("^")
         found = frozenset(each for each in self._all if _is_of_class(each, name))
         if not found and name[:1] not in {"C", "L", "M", "N", "P", "S", "Z"}:
-            self._refuse(f"no name has characters of the class {name!r}")
+            self._refuse(f"topic names have no characters of the class {name!r}")
         found = self._folded(found)
         return self._all - found if negated else found
 

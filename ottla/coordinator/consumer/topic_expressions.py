@@ -211,8 +211,8 @@ class TopicPattern:
         count = _positions(self._tree)
         if count > TOPIC_EXPRESSION_POSITIONS_MAX:
             raise InvalidRegularExpressionError(
-                f"{expression!r} is too large: with its repetitions written out it has "
-                f"{count} characters, and {TOPIC_EXPRESSION_POSITIONS_MAX} are allowed"
+                f"{expression!r} is too large: with its repetitions expanded it has {count} "
+                f"characters, and the limit is {TOPIC_EXPRESSION_POSITIONS_MAX}"
             )
         self._places: dict[tuple[str, str], _Place] = {}
         self._came: dict[tuple[int, str], _Came] = {}

@@ -118,7 +118,7 @@ def add_partitions(
     if len(request.partitions | known.partitions) > TRANSACTION_PARTITIONS_MAX:
         raise PolicyViolationError(
             f"the transaction of {request.transactional_id!r} has {len(known.partitions)} "
-            f"partitions and can have {TRANSACTION_PARTITIONS_MAX}; commit more often"
+            f"partitions, and the limit is {TRANSACTION_PARTITIONS_MAX}; commit more often"
         )
     return known.with_partitions(request.partitions, now_ms=now_ms)
 
@@ -139,7 +139,7 @@ def end_transaction(
         raise _still_ending(request.transactional_id)
     is_open = known.state is TransactionState.ONGOING
     if not is_open and (request.commit or not request.raise_epoch):
-        raise _not_possible(request, "no partition takes part in any")
+        raise _not_possible(request, "no partition was added to it")
     if not request.raise_epoch:
         return known.ended(commit=request.commit, now_ms=now_ms)
     if known.has_used_up_epochs and request.fresh_id is None:
@@ -165,13 +165,12 @@ def check_producer(
     producer_id, epoch = request.producer
     if known is None:
         raise InvalidProducerIdMappingError(
-            f"transactional id {request.transactional_id!r} is unknown; begin by initialising a "
-            "producer"
+            f"transactional id {request.transactional_id!r} is unknown; initialise a producer first"
         )
     if producer_id not in (known.identity.producer_id, known.producer.producer_id):
         raise InvalidProducerIdMappingError(
             f"transactional id {request.transactional_id!r} has producer id "
-            f"{known.identity.producer_id} and not {producer_id}"
+            f"{known.identity.producer_id}, not {producer_id}"
         )
     if request.producer != known.identity or known.needs_fresh_id:
         raise _fenced(request.transactional_id, epoch, known)
@@ -182,9 +181,9 @@ def _fenced(
     transactional_id: str, epoch: ProducerEpoch, known: TransactionMetadata
 ) -> ProducerFencedError:
     return ProducerFencedError(
-        f"epoch {epoch} of transactional id {transactional_id!r} is over, and epoch "
-        f"{known.identity.epoch} has begun: another producer took over, the transaction was open "
-        f"for longer than {known.timeout_ms} ms, or an operator aborted it; end this producer"
+        f"epoch {epoch} of transactional id {transactional_id!r} was fenced by epoch "
+        f"{known.identity.epoch}: another producer took over, the transaction was open for longer "
+        f"than {known.timeout_ms} ms, or an operator aborted it; close this producer"
     )
 
 
@@ -193,13 +192,13 @@ def _aborted_already(
 ) -> TransactionAbortableError:
     return TransactionAbortableError(
         f"the transaction of {transactional_id!r} was aborted, by its producer or because it was "
-        f"open for longer than {known.timeout_ms} ms; abort it and begin another"
+        f"open for longer than {known.timeout_ms} ms; abort it and begin a new one"
     )
 
 
 def _still_ending(transactional_id: str) -> ConcurrentTransactionsError:
     return ConcurrentTransactionsError(
-        f"the last transaction of {transactional_id!r} is still being ended; try again in a moment"
+        f"the previous transaction of {transactional_id!r} is still completing; retry shortly"
     )
 
 

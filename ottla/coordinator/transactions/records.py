@@ -69,7 +69,7 @@ def read_transaction(content: bytes) -> TransactionMetadata:
     """Read the value of a record. Raises :exc:`~ottla.wire.malformed.MalformedError`."""
     value = read_record_value(TransactionLogValue, content)
     if not 0 <= value.transaction_status < len(_STATES):
-        raise MalformedError(f"{value.transaction_status} is no state of a transactional id")
+        raise MalformedError(f"{value.transaction_status} is not a valid transaction state")
     return TransactionMetadata(
         producer=ProducerIdentity(
             ProducerId(value.producer_id), ProducerEpoch(value.producer_epoch)

@@ -276,8 +276,8 @@ class TransactionShard:
         self._check_timeout(request.timeout_ms)
         if known is None and len(self._known) >= TRANSACTIONAL_IDS_PER_SHARD_MAX:
             raise PolicyViolationError(
-                f"there are {len(self._known)} transactional ids, as many as there can be; use "
-                "the same one again when a producer restarts"
+                f"the limit of {len(self._known)} transactional ids is reached; reuse the same id "
+                "when a producer restarts"
             )
         begun = init_producer(known, request, now_ms)
         self._change(request.transactional_id, begun, now_ms, effects)
@@ -286,16 +286,15 @@ class TransactionShard:
         if begun.is_prepared:
             return ConcurrentTransactionsError(
                 f"a transaction of {request.transactional_id!r} was left open and is being "
-                "aborted; try again in a moment"
+                "aborted; retry shortly"
             )
         return begun.identity
 
     def _check_timeout(self, timeout_ms: int) -> None:
         if not 0 < timeout_ms <= self._settings.timeout_max_ms:
             raise InvalidTransactionTimeoutError(
-                f"a transaction cannot be open for up to {timeout_ms} ms: transaction.timeout.ms "
-                f"must be from 1 to {self._settings.timeout_max_ms}, which is "
-                "transaction.max.timeout.ms"
+                f"transaction.timeout.ms cannot be {timeout_ms}: it must be from 1 to "
+                f"{self._settings.timeout_max_ms} (transaction.max.timeout.ms)"
             )
 
     def _change(
@@ -353,10 +352,10 @@ class TransactionShard:
 
 def _check_id(transactional_id: str) -> None:
     if not transactional_id:
-        raise InvalidRequestError("the transactional id is empty; give one, or none at all")
+        raise InvalidRequestError("the transactional id is empty; specify one, or omit it")
     if len(transactional_id.encode(errors="surrogatepass")) > GROUP_STRING_BYTES_MAX:
         raise InvalidRequestError(
-            f"a transactional id has at most {GROUP_STRING_BYTES_MAX} bytes; use a shorter one"
+            f"a transactional id can have at most {GROUP_STRING_BYTES_MAX} bytes; use a shorter one"
         )
 
 
@@ -367,7 +366,7 @@ def _aborted(
         return known
     if known.state is not TransactionState.ONGOING:
         raise InvalidTransactionStateError(
-            f"{request.transactional_id!r} has no transaction that could be aborted: its state is "
+            f"{request.transactional_id!r} has no transaction to abort: its state is "
             f"{known.state.value}"
         )
     return known.fenced(now_ms=now_ms)
@@ -379,7 +378,7 @@ def _described(
     if known is None:
         raise TransactionalIdNotFoundError(
             f"transactional id {request.transactional_id!r} is unknown: no producer has used it, "
-            "or none for long"
+            "or it has expired"
         )
     return known
 
@@ -390,14 +389,14 @@ def _verify(
     known = check_producer(known, request)
     if known.is_prepared:
         raise ConcurrentTransactionsError(
-            f"the last transaction of {request.transactional_id!r} is still being ended"
+            f"the previous transaction of {request.transactional_id!r} is still completing"
         )
     return [
         None
         if one in known.partitions
         else TransactionAbortableError(
-            f"{one} does not take part in the transaction of {request.transactional_id!r}; abort "
-            "it and begin another"
+            f"{one} is not part of the transaction of {request.transactional_id!r}; abort it and "
+            "begin a new one"
         )
         for one in request.partitions
     ]

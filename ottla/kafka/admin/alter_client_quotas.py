@@ -63,7 +63,9 @@ def _changes(entry: RequestEntryData) -> QuotaChanges:
     # Kafka accepts host names too. Whatever is stored can be removed.
     is_set = any(value is not None for value in changes.values())
     if is_set and entity.ip and not parse_address(entity.ip) and not _HOST.fullmatch(entity.ip):
-        raise InvalidRequestError(f"{entity.ip[:100]!r} is not an IP address; name one address")
+        raise InvalidRequestError(
+            f"{entity.ip[:100]!r} is not an IP address; specify a single address"
+        )
     return QuotaChanges(entity=entity, changes=changes)
 
 

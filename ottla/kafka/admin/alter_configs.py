@@ -161,5 +161,5 @@ async def _alter(
 def _check_once(requested: Alteration, count: int) -> None:
     if count > 1:
         raise InvalidRequestError(
-            f"the request names {requested.name[:100]!r} {count} times; name it once"
+            f"the request has {requested.name[:100]!r} {count} times; specify it once"
         )

@@ -71,5 +71,5 @@ class AlterPartitionReassignmentsHandler:
 
 def _nowhere(name: TopicPartition) -> InvalidReplicaAssignmentError:
     return InvalidReplicaAssignmentError(
-        f"{name} would have no replicas; name some brokers, or send null to cancel a move"
+        f"{name} would have no replicas; specify brokers, or send null to cancel a reassignment"
     )

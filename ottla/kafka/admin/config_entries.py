@@ -40,7 +40,7 @@ def resource_of(type_code: int, name: str) -> ConfigResource:
         return ConfigResource(ConfigResourceType(type_code), name)
     except ValueError:
         raise InvalidRequestError(
-            f"{name[:100]!r} is of type {type_code}, which has no settings; ask for a topic "
+            f"{name[:100]!r} has resource type {type_code}, which has no settings; specify a topic "
             f"({ConfigResourceType.TOPIC.value}) or a broker ({ConfigResourceType.BROKER.value})"
         ) from None
 
@@ -48,9 +48,7 @@ def resource_of(type_code: int, name: str) -> ConfigResource:
 def check_alterable(type_code: int, name: str) -> ConfigResource:
     """Return the resource whose settings are to change; raises if it has none that can."""
     if type_code == BROKER_LOGGER:
-        raise InvalidRequestError(
-            "how much a broker logs is set when it starts, by diagnostics.level"
-        )
+        raise InvalidRequestError("a broker's log level is set at startup, with diagnostics.level")
     if type_code in WITHOUT_SETTINGS:
         raise InvalidConfigError(
             f"{WITHOUT_SETTINGS[type_code]} have no settings in this version, so nothing can be "
@@ -75,4 +73,4 @@ def change_of(key: str, operation: int, value: str | None) -> ConfigChange:
 
 def without_value(key: str) -> str:
     """Say that a setting was given no value."""
-    return f"{key[:100]} has no value; give it one, or delete it to have the default"
+    return f"{key[:100]} has no value; specify one, or delete the setting to use the default"

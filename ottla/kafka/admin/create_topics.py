@@ -111,7 +111,7 @@ def _refusal(topic: CreatableTopic) -> OttlaError | None:
     values = {config.name: config.value for config in topic.configs}
     if len(values) != len(topic.configs):
         return InvalidRequestError(
-            f"the request sets a setting of topic {topic.name[:100]!r} twice; set it once"
+            f"the request has a setting of topic {topic.name[:100]!r} twice; specify it once"
         )
     without = next((key for key, value in values.items() if value is None), None)
     return None if without is None else InvalidConfigError(without_value(without))

@@ -69,10 +69,10 @@ class DeleteTopicsHandler:
 
 def _refusal(topic: DeleteTopicState) -> InvalidRequestError | None:
     if topic.name is None and topic.topic_id == NO_UUID:
-        return InvalidRequestError("a topic has neither name nor id; give it one")
+        return InvalidRequestError("a topic has neither name nor id; specify one of them")
     if topic.name is not None and topic.topic_id != NO_UUID:
         return InvalidRequestError(
-            f"topic {topic.name[:100]!r} has an id besides its name; give either"
+            f"topic {topic.name[:100]!r} has both a name and an id; specify only one"
         )
     return None
 

@@ -78,7 +78,7 @@ def _matches(names: _Names, component: ComponentData) -> bool:
 def _check_filter(components: list[ComponentData]) -> None:
     kinds = [component.entity_type for component in components]
     if len(set(kinds)) != len(kinds):
-        raise InvalidRequestError("the filter has two components of a type; use one")
+        raise InvalidRequestError("the filter has two components of the same type; use one")
     if IP in kinds and len(kinds) > 1:
         raise InvalidRequestError(f"a filter for {IP} can have no other component")
     for component in components:
@@ -86,13 +86,13 @@ def _check_filter(components: list[ComponentData]) -> None:
             raise InvalidRequestError("a component of the filter has an empty type")
         if component.entity_type not in KINDS:
             raise UnsupportedVersionError(
-                f"there are no quotas of {component.entity_type[:100]!r}; ask for "
-                f"{', '.join(KINDS)}"
+                f"there are no quotas for entity type {component.entity_type[:100]!r}; specify one "
+                f"of {', '.join(KINDS)}"
             )
         if component.match_type not in {_EXACT, _DEFAULT, _ANY}:
-            raise InvalidRequestError(f"there is no match of type {component.match_type}")
+            raise InvalidRequestError(f"unknown match type {component.match_type}")
         if (component.match is None) == (component.match_type == _EXACT):
             raise InvalidRequestError(
-                f"a component for {component.entity_type} has a name only if that is to match "
-                f"exactly (type {_EXACT})"
+                f"a component for {component.entity_type} must have a name if, and only if, its "
+                f"match type is exact ({_EXACT})"
             )

@@ -87,7 +87,7 @@ class DescribeConfigsHandler:
         if requested.resource_type in WITHOUT_SETTINGS:
             self._access.check(Operation.DESCRIBE_CONFIGS, CLUSTER)
             if not requested.resource_name:
-                raise InvalidRequestError("the name of the resource is empty; give it one")
+                raise InvalidRequestError("the resource name is empty; specify a name")
             return []
         keys = requested.configuration_keys
         if requested.resource_type == BROKER_LOGGER:
@@ -99,7 +99,7 @@ class DescribeConfigsHandler:
         self, broker: str, keys: Sequence[str] | None
     ) -> Iterable[DescribeConfigsResourceResult]:
         if not broker:
-            raise InvalidRequestError("a log is one broker's; name the broker by its id")
+            raise InvalidRequestError("loggers belong to one broker; specify its id")
         (level,) = self._entries(ConfigResource(ConfigResourceType.BROKER, broker), [_LOG_LEVEL])
         if not keys or _ROOT_LOGGER in keys:
             yield DescribeConfigsResourceResult(
@@ -118,7 +118,7 @@ class DescribeConfigsHandler:
 def _too_many(requested: DescribeConfigsResource) -> DescribeConfigsResult:
     return DescribeConfigsResult(
         error_code=InvalidRequestError.code,
-        error_message=f"ask for at most {DESCRIBED_RESOURCES_MAX} resources at a time",
+        error_message=f"specify at most {DESCRIBED_RESOURCES_MAX} resources at a time",
         resource_type=requested.resource_type,
         resource_name=requested.resource_name,
     )

@@ -59,7 +59,8 @@ class DescribeQuorumHandler:
         if count > 1:
             return DescribeQuorumResponse(
                 error_code=InvalidRequestError.code,
-                error_message=f"the request names {count} partitions, and there is one",
+                error_message=f"the request has {count} partitions, but the metadata log has only "
+                "one",
             )
         return DescribeQuorumResponse(
             topics=[self._topic(topic, image) for topic in request.topics],

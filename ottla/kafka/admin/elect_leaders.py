@@ -42,8 +42,8 @@ class ElectLeadersHandler:
         try:
             if request.election_type not in {_PREFERRED, _UNCLEAN}:
                 raise InvalidRequestError(
-                    f"there is no election of type {request.election_type}; use {_PREFERRED} "
-                    f"(preferred) or {_UNCLEAN} (unclean)"
+                    f"unknown election type {request.election_type}; use {_PREFERRED} (preferred) "
+                    f"or {_UNCLEAN} (unclean)"
                 )
             if named is not None and not partitions:
                 self._access.check(Operation.ALTER, CLUSTER)

@@ -24,12 +24,14 @@ def entity_of(pairs: Iterable[tuple[str, str | None]]) -> QuotaEntity:
     for kind, name in pairs:
         if kind not in KINDS:
             raise InvalidRequestError(
-                f"{kind[:100]!r} cannot have quotas; name one of {', '.join(KINDS)}"
+                f"{kind[:100]!r} cannot have quotas; specify one of {', '.join(KINDS)}"
             )
         if kind in names:
-            raise InvalidRequestError(f"the entity has two of {kind}; name one")
+            raise InvalidRequestError(f"the entity has {kind} twice; specify it once")
         if name == DEFAULT_ENTITY:
-            raise InvalidRequestError(f"the {kind} is empty; name one, or null for the default")
+            raise InvalidRequestError(
+                f"the {kind} is empty; specify a name, or null for the default"
+            )
         names[kind] = DEFAULT_ENTITY if name is None else name
     return QuotaEntity(*map(names.get, KINDS))
 

@@ -85,7 +85,7 @@ class UpdateFeaturesHandler:
         """Set one, or only check it; return what is wrong with it."""
         if context.api_version >= _UPGRADE_TYPE_FROM and update.upgrade_type not in _UPGRADE_TYPES:
             return InvalidUpdateVersionError(
-                f"feature {update.feature[:100]!r}: there is no kind of upgrade "
+                f"feature {update.feature[:100]!r}: unsupported upgrade type "
                 f"{update.upgrade_type}; use 1 (upgrade)"
             )
         if update.feature == GROUP_FEATURE:

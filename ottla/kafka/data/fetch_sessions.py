@@ -99,18 +99,18 @@ class Session:
         """Raise unless the request is the next one of this session."""
         if request.epoch != self.epoch:
             raise InvalidFetchSessionEpochError(
-                f"fetch session {self.session_id} goes on at epoch {self.epoch}, and the request "
-                f"is of epoch {request.epoch}; begin another"
+                f"fetch session {self.session_id} expects epoch {self.epoch}, but the request has "
+                f"epoch {request.epoch}; start a new session"
             )
         if self.is_busy:
             raise InvalidFetchSessionEpochError(
                 f"fetch session {self.session_id} has not responded to its last request yet; wait "
-                "for the response, or begin another"
+                "for the response, or start a new session"
             )
         if request.by_topic_id != self.by_topic_id:
             raise FetchSessionTopicIdError(
-                f"fetch session {self.session_id} was begun by a request of another version, which "
-                "named topics in another way; begin another"
+                f"fetch session {self.session_id} was started by a request version that identifies "
+                "topics differently; start a new session"
             )
 
     def update(self, request: SessionRequest) -> None:
@@ -269,5 +269,5 @@ class FetchSessions:
 
 def _not_found(session_id: int) -> OttlaError:
     return FetchSessionIdNotFoundError(
-        f"there is no fetch session {session_id}, or not any more; begin another"
+        f"there is no fetch session {session_id}; start a new session"
     )

@@ -61,7 +61,7 @@ class InitProducerIdHandler:
         if request.transactional_id is None:
             return await self._producer_ids.init_producer_id(current)
         if not request.transactional_id:
-            raise InvalidRequestError("the transactional id is empty; give one, or none at all")
+            raise InvalidRequestError("the transactional id is empty; specify one, or omit it")
         return await self._transactions.init_producer(
             request.transactional_id,
             timeout_ms=request.transaction_timeout_ms,
@@ -83,8 +83,8 @@ def _current(request: InitProducerIdRequest) -> tuple[ProducerId, ProducerEpoch]
     has_id = request.producer_id != NO_PRODUCER_ID
     if has_id != (request.producer_epoch != NO_PRODUCER_EPOCH):
         raise InvalidRequestError(
-            f"producer id {request.producer_id} with epoch {request.producer_epoch}: give both, or "
-            "neither of them"
+            f"producer id {request.producer_id} with epoch {request.producer_epoch}: specify both "
+            "or neither"
         )
     if not has_id:
         return None

@@ -106,7 +106,7 @@ def _query(
         )
         if version < since:
             return UnsupportedVersionError(
-                f"{partition}: version {version} of ListOffsets has no timestamp "
+                f"{partition}: version {version} of ListOffsets does not support the timestamp "
                 f"{requested.timestamp}"
             )
     epoch = requested.current_leader_epoch
@@ -133,4 +133,4 @@ def _code(error: OttlaError, version: int) -> int:
 
 
 def _named_twice(partition: TopicPartition) -> InvalidRequestError:
-    return InvalidRequestError(f"the request names {partition} more than once; name it once")
+    return InvalidRequestError(f"the request has {partition} more than once; specify it once")

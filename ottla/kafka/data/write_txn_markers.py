@@ -80,5 +80,5 @@ def _check_count(markers: list[TransactionMarker]) -> None:
     count = sum(len(marker.partitions) for marker in markers)
     if count > PARTITIONS_PER_REQUEST_MAX:
         raise InvalidRequestError(
-            f"the request names {count} partitions; name at most {PARTITIONS_PER_REQUEST_MAX}"
+            f"the request has {count} partitions; specify at most {PARTITIONS_PER_REQUEST_MAX}"
         )

@@ -96,14 +96,14 @@ async def of_each(
     """
     if len(requested) > GROUPS_PER_REQUEST_MAX:
         error = InvalidRequestError(
-            f"the request names {len(requested)} groups; name at most {GROUPS_PER_REQUEST_MAX}"
+            f"the request has {len(requested)} groups; specify at most {GROUPS_PER_REQUEST_MAX}"
         )
         return [refuse(one, error) for one in requested]
 
     async def result(number: int, one: Requested) -> Answered:
         try:
             if first[group_of(one)] != number:
-                raise InvalidRequestError(f"the request names {group_of(one)} twice; name it once")
+                raise InvalidRequestError(f"the request has {group_of(one)} twice; specify it once")
             return await answer(one)
         except OttlaError as error:
             return refuse(one, error)

@@ -83,8 +83,8 @@ class FindCoordinatorHandler:
             broker_id = await self._groups.coordinator_of(key)
         else:
             raise InvalidRequestError(
-                f"nothing of the type {key_type} is coordinated here; use 0 for a group, or 1 for "
-                "a transactional id"
+                f"unsupported coordinator type {key_type}; use 0 for a group, or 1 for a "
+                "transactional id"
             )
         address = self._reachable(context, broker_id)
         return Coordinator(key=key, node_id=broker_id, host=address.host, port=address.port)
@@ -96,8 +96,8 @@ class FindCoordinatorHandler:
             address = self._address_of(broker, context.connection)
         if address is None:
             raise CoordinatorNotAvailableError(
-                f"broker {broker_id} coordinates it and cannot be reached through listener "
-                f"{context.connection.listener} at the moment"
+                f"the coordinator, broker {broker_id}, is currently not reachable through "
+                f"listener {context.connection.listener}"
             )
         return address
 

@@ -67,8 +67,9 @@ class AddressAdvice:
             listener=connection.listener,
             client=connection.client,
             told=address,
-            advice=f"this client is on another machine and gets the address {address}, which is "
-            "that machine itself; set advertised.listeners to an address by which clients reach "
-            f"this broker, e.g. advertised.listeners={connection.listener}://"
-            f"{connection.local.host}:{address.port}, or give them a listener of their own",
+            advice="this client is on another machine, but the broker advertises the loopback "
+            f"address {address}; set advertised.listeners to an address at which clients can reach "
+            "this broker, e.g. "
+            f"advertised.listeners={connection.listener}://{connection.local.host}:{address.port}, "
+            "or give them their own listener",
         )

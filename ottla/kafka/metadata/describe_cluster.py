@@ -93,9 +93,9 @@ def _wrong_endpoint_type(version: int, endpoint_type: int) -> OttlaError | None:
         return None
     if endpoint_type == _CONTROLLERS:
         return MismatchedEndpointTypeError(
-            "this is a broker; controllers take no requests of clients here, so ask for brokers "
+            "Ottla's controllers do not serve client requests; connect to brokers "
             "(bootstrap.servers, not bootstrap.controllers)"
         )
     return UnsupportedEndpointTypeError(
-        f"there are no endpoints of type {endpoint_type}; ask for brokers, type {_BROKERS}"
+        f"there are no endpoints of type {endpoint_type}; request brokers, type {_BROKERS}"
     )

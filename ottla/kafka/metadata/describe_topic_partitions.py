@@ -80,8 +80,8 @@ class DescribeTopicPartitionsHandler:
         """Return the topics asked for that are not on an earlier page."""
         if cursor.partition_index < 0:
             raise InvalidRequestError(
-                f"the cursor is at partition {cursor.partition_index}; pass the one that the page "
-                "before gave"
+                f"the cursor has the invalid partition {cursor.partition_index}; pass the cursor "
+                "from the previous page"
             )
         if not request.topics:
             everything = sorted(self._cluster.image.topics.items())
@@ -89,8 +89,8 @@ class DescribeTopicPartitionsHandler:
         names = {topic.name for topic in request.topics}
         if request.cursor is not None and cursor.topic_name not in names:
             raise InvalidRequestError(
-                f"the cursor is at topic {cursor.topic_name[:100]!r}, which is none of those asked "
-                "for; ask for the same topics for every page"
+                f"the cursor is at topic {cursor.topic_name[:100]!r}, which is not among the "
+                "requested topics; request the same topics for every page"
             )
         return await self._cluster.find_topics(
             sorted(name for name in names if name >= cursor.topic_name), allow_auto_creation=False

@@ -150,11 +150,11 @@ class MetadataHandler:
 def _check_topics(topics: Iterable[MetadataRequestTopic], version: int, *, by_id: bool) -> None:
     if version < _TOPIC_IDS_FROM and (by_id or any(topic.name is None for topic in topics)):
         raise InvalidRequestError(
-            f"topics are asked for by id from version {_TOPIC_IDS_FROM} on, and this is version "
-            f"{version}; give names"
+            f"requesting topics by id needs version {_TOPIC_IDS_FROM} or later, but this is "
+            f"version {version}; specify topic names"
         )
     if not by_id and any(topic.name is None for topic in topics):
-        raise InvalidRequestError("a topic has neither name nor id; give it one")
+        raise InvalidRequestError("a topic has neither name nor id; specify one of them")
 
 
 def _named_by_id(image: ClusterImage, topic_id: UUID) -> TopicImage | MetadataResponseTopic:

@@ -27,8 +27,8 @@ class ConnectedUsers:
         connections_max = self._quotas.connections_max(user)
         if connections_max is not None and self._counts[user] >= connections_max:
             raise DisconnectError(
-                f"user {user} has {connections_max} connections already, and its quota "
-                "(max_connections) allows no more"
+                f"user {user} already has {connections_max} connections, the limit of its quota "
+                "(max_connections)"
             )
         self._by_number[number] = user
         self._counts[user] += 1

@@ -45,7 +45,7 @@ _BARE_TOKEN: Final = (int(ApiKey.SASL_AUTHENTICATE), BARE_TOKEN_VERSION)
 _CAPACITY_MIN: Final = 2_048
 
 _OF_OTHER_PROTOCOLS: Final = (
-    (b"\x16\x03", "TLS, and this listener speaks plain text"),
+    (b"\x16\x03", "TLS, but this listener is plaintext"),
     (b"GET ", "HTTP, which is served on another port"),
     (b"POST", "HTTP, which is served on another port"),
     (b"PRI ", "gRPC, which is served on another port"),
@@ -194,7 +194,7 @@ class FrameReader:
                 f"a SASL token of {size} bytes is larger than {KAFKA_UNKNOWN_CLIENT_BYTES_MAX}"
             )
         if len(token) > size:
-            raise DisconnectError("the client sent more before its SASL token had a response")
+            raise DisconnectError("the client sent more data before the response to its SASL token")
         if len(token) < size:
             return self._begin(size, _BARE_TOKEN, token)
         self._claim.add(size)
@@ -237,5 +237,5 @@ def _refusal(size: int, start: memoryview) -> DisconnectError:
     content = bytes(start)
     for prefix, what in _OF_OTHER_PROTOCOLS:
         if content.startswith(prefix):
-            return DisconnectError(f"what the client sends looks like {what}")
-    return DisconnectError(f"a request cannot have {size} bytes")
+            return DisconnectError(f"the client's data looks like {what}")
+    return DisconnectError(f"invalid request size of {size} bytes")

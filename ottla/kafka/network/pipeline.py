@@ -269,7 +269,7 @@ class Pipeline:
         if task.cancelled() and task.cancelling():
             request.abandon()
         elif task.cancelled():
-            self._failed(request, RuntimeError("a handler awaited what was cancelled"))
+            self._failed(request, RuntimeError("a handler awaited a cancelled task or future"))
         elif (error := task.exception()) is not None:
             self._failed(request, error)
 

@@ -46,16 +46,16 @@ _BEFORE: Final = frozenset({ApiKey.API_VERSIONS, ApiKey.SASL_HANDSHAKE, ApiKey.S
 def check_session(session: SaslSession, api_key: int) -> None:
     """Raise :exc:`DisconnectError` for a request that the client may not send yet."""
     if session.has_failed:
-        raise DisconnectError("the client did not prove who it is, and goes on")
+        raise DisconnectError("the client sent another request after its authentication failed")
     if session.principal is None and api_key not in _BEFORE:
         raise DisconnectError(
-            "the client has not said who it is; this listener needs SASL "
+            "the client has not authenticated; this listener needs SASL "
             "(security.protocol=SASL_PLAINTEXT or SASL_SSL)"
         )
     if session.ends_s is not None and api_key not in _BEFORE and session.ends_s < time.time():
         raise DisconnectError(
-            "the client's time is over (connections.max.reauth.ms, or its token's end), and it has "
-            "not proved again who it is"
+            "the client's session has expired (connections.max.reauth.ms, or the expiry of its "
+            "token), and it has not re-authenticated"
         )
 
 
@@ -70,16 +70,16 @@ class SaslHandshakeHandler:
         if session is None:
             _failed(
                 context,
-                "the client wants SASL, and this listener has none; give the client the port of a "
-                "listener with SASL, or security.protocol=PLAINTEXT or SSL",
+                "the client requested SASL, but this listener does not use it; connect to a SASL "
+                "listener, or set security.protocol=PLAINTEXT or SSL",
             )
             return SaslHandshakeResponse(error_code=IllegalSaslStateError.code)
         if context.api_version == 0 and session.principal is not None:
-            _failed(context, "logging in again on a connection needs SaslHandshake version 1")
+            _failed(context, "re-authentication needs SaslHandshake version 1")
             return SaslHandshakeResponse(error_code=IllegalSaslStateError.code)
         begin = session.mechanisms.get(request.mechanism)
         if begin is None:
-            _failed(context, f"mechanism {request.mechanism[:50]!r} is not served")
+            _failed(context, f"SASL mechanism {request.mechanism[:50]!r} is not enabled")
             session.has_failed = True
             return SaslHandshakeResponse(
                 error_code=UnsupportedMechanismError.code, mechanisms=list(session.mechanisms)
@@ -98,7 +98,9 @@ class SaslAuthenticateHandler:
         """Take the next message of the proof."""
         session = context.connection.sasl
         if session is None or session.exchange is None:
-            error = IllegalSaslStateError("SaslHandshake comes first, on a listener with SASL")
+            error = IllegalSaslStateError(
+                "SaslAuthenticate needs a preceding SaslHandshake, on a SASL listener"
+            )
             return _refused(context, error)
         try:
             answer = await session.exchange.step(bytes(request.auth_bytes))
@@ -130,7 +132,7 @@ class SaslAuthenticateHandler:
 
     def _proved(self, session: SaslSession, principal: str) -> None:
         if session.principal not in (None, principal):
-            raise AuthenticationError("a connection cannot become another user's")
+            raise AuthenticationError("a connection cannot re-authenticate as a different user")
         session.principal = principal
         session.ends_s = session_end_s(
             time.time(),

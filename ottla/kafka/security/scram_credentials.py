@@ -116,7 +116,7 @@ def _described(
 ) -> DescribeUserScramCredentialsResult:
     error: OttlaError | None = None
     if count > 1:
-        error = DuplicateResourceError(f"the request names user {user[:100]!r} {count} times")
+        error = DuplicateResourceError(f"the request has user {user[:100]!r} {count} times")
     elif mechanisms is None:
         error = ResourceNotFoundError(f"user {user[:100]!r} has no SCRAM credentials")
     if error is not None:
@@ -137,12 +137,13 @@ def _change(wanted: ScramCredentialDeletion | ScramCredentialUpsertion) -> Crede
         mechanism = ScramMechanism(wanted.mechanism)
     except ValueError:
         raise UnsupportedMechanismError(
-            f"{wanted.mechanism} is no SCRAM mechanism; 1 is SCRAM-SHA-256, 2 SCRAM-SHA-512"
+            f"{wanted.mechanism} is not a SCRAM mechanism; use 1 (SCRAM-SHA-256) or 2 "
+            "(SCRAM-SHA-512)"
         ) from None
     if isinstance(wanted, ScramCredentialDeletion):
         return CredentialChange(user=wanted.name, mechanism=mechanism)
     if not wanted.salt:
-        raise UnacceptableCredentialError("a salt has at least one byte")
+        raise UnacceptableCredentialError("the salt must not be empty")
     return CredentialChange(
         user=wanted.name,
         mechanism=mechanism,

@@ -35,7 +35,7 @@ def partitions_of(
     partitions = [TopicPartition(name, number) for name, numbers in topics for number in numbers]
     if len(partitions) > PARTITIONS_PER_REQUEST_MAX:
         raise InvalidRequestError(
-            f"the request names {len(partitions)} partitions; name at most "
+            f"the request has {len(partitions)} partitions; specify at most "
             f"{PARTITIONS_PER_REQUEST_MAX}"
         )
     return list(dict.fromkeys(partitions))

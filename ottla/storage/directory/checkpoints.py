@@ -101,9 +101,9 @@ class OffsetCheckpoint:
         if not self._file_system.exists(self._path):
             return {}
         content = self._file_system.read(self._path)
-        remedy = "it can be removed; what it says is then found out by reading the logs"
+        remedy = "you can remove it; the broker then reads the logs instead"
         if checksum is not None and crc32c(content) != checksum:
-            reason = "it is not what the last clean stop wrote"
+            reason = "it differs from what the last clean shutdown wrote"
             raise DamagedCheckpointError(self._path, reason, remedy)
         try:
             self._offsets = decode_offsets(content)
@@ -144,7 +144,7 @@ def decode_offsets(content: bytes) -> dict[TopicPartition, Offset]:
     else:  # written by 0.2.0, which may have carried along an entry that is outdated by now
         is_sound = older == crc32c(_encode_offsets(entries))
     if not is_sound:
-        raise ValueError("its entries do not have the checksum that it names")
+        raise ValueError("its entries do not match its checksum")
     return offsets
 
 
@@ -162,7 +162,7 @@ def _encode_offsets(offsets: Mapping[TopicPartition, Offset]) -> bytes:
 def _as_offset(words: Sequence[str]) -> tuple[TopicPartition, Offset]:
     topic, partition, offset = words
     if int(partition) < 0 or int(offset) < 0:
-        raise ValueError("partitions and offsets are not negative")
+        raise ValueError("partitions and offsets must not be negative")
     return TopicPartition(topic, int(partition)), Offset(int(offset))
 
 
@@ -173,10 +173,10 @@ def decode_clean_shutdown(content: bytes) -> BrokerEpoch:
     """Read the marker's content; :exc:`ValueError` with the reason, if it is damaged."""
     document = json.loads(content)
     if not isinstance(document, dict) or document.get("version") != _CLEAN_SHUTDOWN_VERSION:
-        raise ValueError(f"it is not of version {_CLEAN_SHUTDOWN_VERSION}, the only one known")
+        raise ValueError(f"its version is not {_CLEAN_SHUTDOWN_VERSION}, the only supported one")
     epoch = document.get("brokerEpoch")
     if not isinstance(epoch, int):
-        raise ValueError("it does not say brokerEpoch")  # noqa: TRY004 -- what a file says
+        raise ValueError("it has no brokerEpoch")  # noqa: TRY004 -- what a file says
     return BrokerEpoch(epoch)
 
 
@@ -293,12 +293,11 @@ class MetaProperties(Struct, frozen=True, kw_only=True):
         fields = dict(_properties(content.decode("utf-8", "replace")))
         if fields.get("version") != _META_PROPERTIES_VERSION:
             raise ValueError(
-                f"version {fields.get('version')} is not {_META_PROPERTIES_VERSION}, the only one "
-                "known"
+                f"version {fields.get('version')} is not supported, only {_META_PROPERTIES_VERSION}"
             )
         missing = {"node.id", "directory.id"} - fields.keys()
         if missing:
-            raise ValueError(f"it does not say {', '.join(sorted(missing))}")
+            raise ValueError(f"it lacks {', '.join(sorted(missing))}")
         if not fields["node.id"].isdecimal():
             raise ValueError(f"node.id {fields['node.id'][:20]!r} is not a number")
         broker_epoch = fields.get("broker.epoch", "")
@@ -327,7 +326,7 @@ def read_meta_properties(file_system: FileSystem, directory: Path) -> MetaProper
     try:
         return MetaProperties.decode(file_system.read(path))
     except ValueError as error:
-        remedy = "write down cluster.id, node.id and directory.id again as they were"
+        remedy = "restore the original cluster.id, node.id and directory.id in it"
         raise DamagedCheckpointError(path, str(error), remedy) from None
 
 
@@ -393,7 +392,7 @@ class DirectoryCheckpoints:
         present = [file.exists() for file in self._files]
         for file, field in zip(self._files, PartitionOffsets._fields, strict=True):
             if any(present) and not file.exists():
-                damaged.append(DamagedCheckpointError(file.path, "it is missing", "look for it"))
+                damaged.append(DamagedCheckpointError(file.path, "it is missing", "restore it"))
                 continue
             try:
                 offsets = file.read(checksums.get(file.path.name))

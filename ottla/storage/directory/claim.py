@@ -67,8 +67,8 @@ def claim_directory(
             lock = file_system.lock(directory)
         except BlockingIOError as error:
             raise DirectoryInUseError(
-                f"{directory} is {error.strerror}; stop that broker, or give this one a data "
-                "directory of its own"
+                f"{directory} is {error.strerror}; stop that broker, or give this one its own "
+                "data directory"
             ) from None
     claimed = False
     try:
@@ -128,8 +128,8 @@ def _refuse_orphaned_partitions(directory: Path, file_system: FileSystem) -> Non
     for name in file_system.list(directory):
         if parse_partition_directory(name) is not None:
             raise ForeignDirectoryError(
-                f"{directory} has partitions ({name}) but no {META_PROPERTIES_FILE}, so it is "
-                "not known whose they are; restore that file, or use another data directory"
+                f"{directory} has partitions ({name}) but no {META_PROPERTIES_FILE}, so their "
+                "broker and cluster are unknown; restore that file, or use another data directory"
             )
 
 

@@ -49,7 +49,7 @@ def keep_records(
     try:
         return _copy(log, offset, directory, file_system)
     except OSError as error:
-        doing = f"keeping what {log.topic_partition} is to lose"
+        doing = f"saving the records to be truncated from {log.topic_partition}"
         raise storage_error(doing, directory.parent, error) from error
 
 

@@ -32,9 +32,9 @@ class UnidentifiedLogError(StorageError):
         """``topic_id`` is that of the topic which has the name today."""
         ours = "the topic's id" if topic_id is None else f"topic_id: {uuid_to_text(topic_id)}"
         super().__init__(
-            f"{path} {reason}, so the broker cannot know which topic's records these are. Where "
-            "another replica is in sync, this copy is made again from it; if none is, restore the "
-            f"file with {ours}, or move the directory away, and restart the broker"
+            f"{path} {reason}, so the broker cannot tell which topic these records belong to. If "
+            "another replica is in sync, this one is rebuilt from it; otherwise restore the file "
+            f"with {ours}, or move the directory away, and restart the broker"
         )
         self.path = path
         self.reason = reason
@@ -52,7 +52,7 @@ def decode_partition_metadata(content: bytes) -> TopicId:
         name, _, value = line.partition(":")
         fields[name.strip()] = value.strip()
     if fields.get("version") != str(_VERSION):
-        raise ValueError(f"version {fields.get('version')} is not {_VERSION}, the only one known")
+        raise ValueError(f"version {fields.get('version')} is not supported, only {_VERSION}")
     if "topic_id" not in fields:
         raise ValueError("it has no line with topic_id")
     return TopicId(uuid_from_text(fields["topic_id"]))
@@ -81,7 +81,7 @@ def other_topic(directory: Path, topic_id: TopicId | None, wanted: TopicId) -> S
     if topic_id is None:
         return UnidentifiedLogError(path, "is missing", wanted)
     return StorageError(
-        f"{path} names topic id {uuid_to_text(topic_id)}, and the topic of this name has "
-        f"{uuid_to_text(wanted)}; if the file is wrong, restore it, else move the directory away, "
-        "and restart the broker"
+        f"{path} has topic id {uuid_to_text(topic_id)}, but the topic of this name has "
+        f"{uuid_to_text(wanted)}; restore the file if it is wrong, otherwise move the directory "
+        "away; then restart the broker"
     )

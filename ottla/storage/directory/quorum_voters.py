@@ -44,8 +44,8 @@ def read_voters(directory: Path, *, file_system: FileSystem) -> frozenset[Broker
         try:
             return _decode(file_system.read(path))
         except ValueError:
-            remedy = "write down the ids of the voters again as they were"
-            reason = f"it is not {_HEADER}, {_PREFIX}ID,ID,ID"
+            remedy = "restore the original voter ids in it"
+            reason = f"it does not have the format {_HEADER}, {_PREFIX}ID,ID,ID"
             raise DamagedCheckpointError(path, reason, remedy) from None
     if not file_system.exists(directory / METADATA_DIRECTORY):
         return None

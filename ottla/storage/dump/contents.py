@@ -109,8 +109,8 @@ def _dump_segments(
                 yield Finding(
                     directory,
                     None,
-                    f"the segment at {base_offset} does not follow the one before, which ends at "
-                    f"{expected}",
+                    f"the segment at {base_offset} does not continue the previous one, which ends "
+                    f"at {expected}",
                 )
             expected = segment.next_offset
 
@@ -127,7 +127,11 @@ def _dump_file(path: Path, *, file_system: FileSystem, records: bool) -> Iterato
     file.close()
     yield FileItem(path, size)
     if size > _TEXT_BYTES_MAX:
-        yield Finding(path, None, f"{size} bytes are too many for a file of text; it is not ours")
+        yield Finding(
+            path,
+            None,
+            f"{size} bytes is too large for this text file; it was not written by a broker",
+        )
         return
     content = file_system.read(path)
     for number, line in enumerate(content.decode("utf-8", "replace").splitlines(), start=1):

@@ -127,9 +127,9 @@ class SegmentDump:
             while header is not None and at < entry.position:
                 at, header = next(headers, _END)
             if header is not None and (at, header.last_offset) != (entry.position, entry.offset):
-                yield Finding(path, position, f"no batch begins and ends where {entry} says")
+                yield Finding(path, position, f"no batch matches the index entry {entry}")
             elif header is None and self._comparable:
-                yield Finding(path, position, f"{entry} is beyond the log")
+                yield Finding(path, position, f"{entry} is beyond the end of the log")
 
     def _time_index(self, path: Path) -> Iterator[Item]:
         headers = self._headers()
@@ -168,7 +168,7 @@ class SegmentDump:
         finally:
             index.close()
         if damage is not None:
-            yield Finding(path, None, f"{damage}; the next start writes it anew")
+            yield Finding(path, None, f"{damage}; it is rebuilt at the next start")
 
     def _entries(self, path: Path, entry: Struct) -> Iterator[tuple[int, tuple[int, ...]]]:
         """Yield (position, entry) of a file of entries of one size."""

@@ -82,7 +82,7 @@ def verify(path: Path, *, file_system: FileSystem) -> Iterator[Verified]:
     yield Verified(
         path,
         findings=[
-            Finding(path / str(partition), None, "it is missing, and had records")
+            Finding(path / str(partition), None, "it is missing, but it had records")
             for partition in sorted(missing)
             if not was_deleted(partition, names)
         ],
@@ -147,7 +147,9 @@ def _verify_partition(
         if end_offset is None:
             continue  # removed meanwhile, or not to be read to its end
         if next_offset not in {None, base_offset}:
-            reason = f"the segment at {base_offset} does not follow on: {next_offset} comes next"
+            reason = (
+                f"the segment at {base_offset} is not contiguous: offset {next_offset} was expected"
+            )
             whole.findings.append(Finding(directory, None, reason))
         next_offset = end_offset
     if CUT_MARK_FILE not in file_system.list(directory):

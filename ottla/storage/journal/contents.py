@@ -79,7 +79,7 @@ def read_journal(data_directory: Path, *, file_system: FileSystem) -> JournalCon
     end = max((entry.number - (entry.body is None) for entry in entries), default=0)
     missing = next((number for number in range(first, end) if number not in bodies), None)
     if missing is not None:
-        contents.damage = f"entry {missing} in {directory} is damaged, and later ones are sound"
+        contents.damage = f"entry {missing} in {directory} is damaged, but later ones are intact"
     return contents
 
 

@@ -122,7 +122,9 @@ class Journal:
         """Make the entries below ``number`` void, durably. Raises :exc:`OSError`."""
         assert self._first_needed <= number <= self.next_number, (number, self)
         if self._is_pinned:
-            raise OSError(errno.ENOSPC, "it had no room at the start, so restart the broker, too")
+            raise OSError(
+                errno.ENOSPC, "there was no free space at startup, so also restart the broker"
+            )
         self._append(b"", number)
         self._first_needed = number
         while self._used[0].end_number <= number:

@@ -40,9 +40,9 @@ def append(
     config, total = state.config, _measure(batches, state.end_offset)
     if total.size_bytes > config.segment_bytes and leader_epoch is not None:
         raise RecordListTooLargeError(
-            f"{len(batches)} batches of {total.size_bytes} bytes together do not fit into a "
-            f"segment of {state.topic_partition}, which holds {config.segment_bytes} "
-            "bytes; send fewer or smaller ones"
+            f"{len(batches)} batches with a total of {total.size_bytes} bytes do not fit into a "
+            f"segment of {state.topic_partition}, which holds {config.segment_bytes} bytes; send "
+            "fewer or smaller batches"
         )
     is_held = (
         state.writes_behind

@@ -67,5 +67,5 @@ def remove_compacted_to(directory: Path, *, file_system: FileSystem) -> None:
 def _as_numbers(words: Sequence[str]) -> tuple[int, int, int]:
     offset, horizon_ms, finished_at_ms, checksum = map(int, words)
     if checksum != crc32c(" ".join(words[:-1]).encode()):
-        raise ValueError("it does not have its checksum")
+        raise ValueError("it does not match its checksum")
     return offset, horizon_ms, finished_at_ms

@@ -53,17 +53,17 @@ def decode_earlier(content: bytes, *, snapshot: bytes | None) -> Sequence[Earlie
     if not content:
         return ()
     if len(content) < _PREFIX.size + _SNAPSHOT.size:
-        raise ValueError(f"{len(content)} bytes are too few for the batches of producers")
+        raise ValueError(f"{len(content)} bytes is too short for a file of producer batches")
     version, crc = _PREFIX.unpack_from(content)
     if version != VERSION:
-        raise ValueError(f"version {version} is not {VERSION}, the only one known")
+        raise ValueError(f"version {version} is not supported, only {VERSION}")
     body = memoryview(content)[_PREFIX.size :]
     if crc32c(body) != crc:
         raise ValueError(f"the checksum is {crc32c(body):#010x}, but the file says {crc:#010x}")
     (of_snapshot,) = _SNAPSHOT.unpack_from(body)
     if snapshot is not None and crc32c(snapshot) != of_snapshot:
-        raise ValueError("it belongs to another snapshot than the one beside it")
+        raise ValueError("it does not belong to the snapshot next to it")
     entries = body[_SNAPSHOT.size :]
     if len(entries) % _ENTRY.size:
-        raise ValueError(f"{len(entries)} bytes are no whole entries of {_ENTRY.size}")
+        raise ValueError(f"{len(entries)} bytes is not a multiple of the entry size, {_ENTRY.size}")
     return [EarlierBatch._make(fields) for fields in _ENTRY.iter_unpack(entries)]

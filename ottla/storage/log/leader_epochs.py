@@ -158,7 +158,7 @@ class LeaderEpochs:
 def _as_entry(words: Sequence[str]) -> EpochStart:
     epoch, start_offset = map(int, words)
     if epoch < 0 or start_offset < 0:
-        raise ValueError("epochs and offsets are not negative")
+        raise ValueError("epochs and offsets must not be negative")
     return EpochStart(LeaderEpoch(epoch), Offset(start_offset))
 
 

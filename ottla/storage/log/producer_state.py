@@ -196,7 +196,7 @@ class ProducerStates:
         if known.transaction_first_offset != NO_OFFSET and not header.is_transactional:
             raise InvalidTransactionStateError(
                 f"producer {header.producer_id} has had a transaction open since offset "
-                f"{known.transaction_first_offset}, and this batch is outside of it; commit or "
+                f"{known.transaction_first_offset}, but this batch is not transactional; commit or "
                 "abort first"
             )
         return None
@@ -263,9 +263,9 @@ class ProducerStates:
             return True
         if coordinator_epoch < known.coordinator_epoch:
             raise TransactionCoordinatorFencedError(
-                f"a marker for producer {producer_id} comes from coordinator epoch "
-                f"{coordinator_epoch}, and one of epoch {known.coordinator_epoch} has been here; "
-                "another broker coordinates its transactions by now"
+                f"a marker for producer {producer_id} has coordinator epoch {coordinator_epoch}, "
+                f"but this partition has seen epoch {known.coordinator_epoch}; another broker now "
+                "coordinates its transactions"
             )
         _check_epoch(producer_id, epoch, known)
         if epoch > known.epoch:
@@ -471,10 +471,10 @@ class ProducerStates:
 def decode_entries(content: bytes) -> list[ProducerEntry]:
     """Read a snapshot file; :exc:`ValueError` as of :meth:`ProducerStates.load`."""
     if len(content) < _PREFIX.size + _COUNT.size:
-        raise ValueError(f"{len(content)} bytes are too few for a producer snapshot")
+        raise ValueError(f"{len(content)} bytes is too short for a producer snapshot")
     version, crc = _PREFIX.unpack_from(content)
     if version != SNAPSHOT_VERSION:
-        raise ValueError(f"version {version} is not {SNAPSHOT_VERSION}, the only one known")
+        raise ValueError(f"version {version} is not supported, only {SNAPSHOT_VERSION}")
     body = memoryview(content)[_PREFIX.size :]
     if crc32c(body) != crc:
         raise ValueError(f"the checksum is {crc32c(body):#010x}, but the file says {crc:#010x}")
@@ -515,10 +515,9 @@ def _check_epoch_and_sequence(header: BatchHeader, known: _Producer) -> None:
     expected = 0 if known.last_sequence == SEQUENCE_MAX else known.last_sequence + 1
     if header.base_sequence != expected:
         raise OutOfOrderSequenceError(
-            f"producer {producer_id} at epoch {epoch} sends sequences {header.base_sequence} to "
-            f"{header.last_sequence}, but {expected} is next; batches between are missing, or "
-            "this is a retry older than the last "
-            f"{BATCHES_REMEMBERED_PER_PRODUCER} batches"
+            f"producer {producer_id} at epoch {epoch} sent sequences {header.base_sequence} to "
+            f"{header.last_sequence}, but {expected} was expected; batches in between are missing, "
+            f"or this is a retry older than the last {BATCHES_REMEMBERED_PER_PRODUCER} batches"
         )
 
 

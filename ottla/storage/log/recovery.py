@@ -101,12 +101,12 @@ class TailTruncation(Struct, frozen=True, kw_only=True):
 
     def __str__(self) -> str:
         return (
-            f"{self.path} was cut at position {self.position} (offset {self.offset}), "
-            f"{self.removed_bytes} bytes in all: {self.reason}"
+            f"{self.path} was truncated at position {self.position} (offset {self.offset}), "
+            f"removing {self.removed_bytes} bytes: {self.reason}"
             + (
                 ""
                 if self.sound_end is None
-                else f"; sound records up to {self.sound_end} went, too"
+                else f"; intact records up to {self.sound_end} were removed, too"
             )
         )
 

@@ -90,7 +90,7 @@ class LogState(Struct, kw_only=True):
     def failed_midway(self, error: OSError, doing: str) -> StorageError:
         """As :meth:`failed`, but something was done, and how much is not known: it is final."""
         self.failure = StorageError(
-            f"{doing} {self.topic_partition} in {self.directory} failed half way ({error}); see to "
+            f"{doing} {self.topic_partition} in {self.directory} failed partway ({error}); check "
             "the disk, then restart the broker"
         )
         return self.failure

@@ -45,7 +45,7 @@ def read_bytes(file: File, position: int, size: int, *, cached_only: bool = Fals
         raise WouldWaitError
     if len(content) != size:
         raise CorruptMessageError(
-            f"{file.path} gave {len(content)} bytes at position {position}, not {size}"
+            f"{file.path} returned {len(content)} bytes at position {position}, not {size}"
         )
     return content
 
@@ -141,7 +141,8 @@ class BatchScan:
         batch = RecordBatch(header, self._at(header.size_bytes))
         if not crc_matches(batch):
             raise CorruptMessageError(
-                f"the batch at offset {header.base_offset} does not have the checksum in its header"
+                f"the batch at offset {header.base_offset} does not match the checksum in its "
+                "header"
             )
         return batch
 
@@ -160,7 +161,7 @@ class BatchScan:
 def _parse(content: memoryview) -> BatchHeader:
     """Like ``read_header``, with reasons that leave the position to the caller."""
     if len(content) < HEADER_BYTES:
-        raise CorruptMessageError(f"{len(content)} bytes are too few for a batch header")
+        raise CorruptMessageError(f"{len(content)} bytes is too short for a batch header")
     header = BatchHeader._make(HEADER.unpack_from(content))
     if header.magic != MAGIC:
         raise CorruptMessageError(f"the batch has magic {header.magic}, not {MAGIC}")

@@ -40,8 +40,8 @@ class DamagedLogError(StorageError):
 
     def __init__(self, damage: Damage) -> None:
         super().__init__(
-            f"{damage}; what was there had been on disk. Where another replica is in sync, this "
-            "copy is made again from it; if none is, restore the file"
+            f"{damage}; that data had been synced. If another replica is in sync, this one is "
+            "rebuilt from it; otherwise restore the file"
         )
         self.damage = damage
 
@@ -57,7 +57,7 @@ def find_damage(log: File, base_offset: int, *, end: int, end_offset: int) -> Da
         next_offset = batch.header.next_offset
     reason = scan.unsound
     if reason is None and next_offset != end_offset:
-        reason = f"it ends there, but what follows it begins at offset {end_offset}"
+        reason = f"it ends there, but the next segment begins at offset {end_offset}"
     if reason is None:
         return None
     return Damage(path=log.path, position=scan.position, offset=next_offset, reason=reason)

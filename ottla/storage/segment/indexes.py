@@ -231,7 +231,7 @@ class SegmentIndexes:
             return "the offset index has no entries"
         if largest is not None:
             if self._has_later_batch(log, size_bytes, largest):
-                return "the time index has lost its end"
+                return "the end of the time index is missing"
             return self._largest_is_wrong(log, size_bytes, largest)
         if size_bytes and read_header(read_bytes(log, 0, HEADER_BYTES)).newest_record_ms >= 0:
             return "the time index has no entries"

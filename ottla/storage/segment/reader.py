@@ -135,8 +135,8 @@ class SegmentReader:
             if header.next_offset > offset:
                 return position, header.base_offset
         raise CorruptMessageError(
-            f"{self._segment.log.path} has no batch with offset {offset}, although it should go "
-            f"from {self._segment.base_offset} to {self._extent.next_offset}"
+            f"{self._segment.log.path} has no batch with offset {offset}, although it should cover "
+            f"offsets {self._segment.base_offset} to {self._extent.next_offset}"
         )
 
     def headers_from(self, offset: int) -> Iterator[tuple[int, BatchHeader]]:
@@ -189,7 +189,7 @@ class SegmentReader:
 
     def _ends_early(self, offset: int) -> CorruptMessageError:
         return CorruptMessageError(
-            f"{self._segment.log.path} ends at offset {offset}, but what follows it begins at "
+            f"{self._segment.log.path} ends at offset {offset}, but the next segment begins at "
             f"offset {self._extent.next_offset}"
         )
 

@@ -78,7 +78,7 @@ class TimeIndex:
             return "it is missing, or its size is not a multiple of 12"
         last = self.last()
         if last is not None and (last.offset < self._base_offset or last.timestamp_ms < 0):
-            return f"its last entry {last} is not of the segment at {self._base_offset}"
+            return f"its last entry {last} does not belong to the segment at {self._base_offset}"
         return None
 
     def truncate_to(self, end_offset: int) -> None:

@@ -96,10 +96,10 @@ class TransactionIndex:
         if not self._exists:
             return None
         if not all(map(self._file_system.exists, self.paths)):
-            return self._damage(0, "it or the file with its checksums is missing")
+            return self._damage(0, "it or its checksum file is missing")
         entries, checksums = map(self._file_system.read, self.paths)
         if len(entries) % TRANSACTION_ENTRY.size or _checksums_of(entries) != checksums:
-            return self._damage(0, "its entries do not have their checksums")
+            return self._damage(0, "its entries do not match their checksums")
         return None
 
     def replace(self, transactions: Sequence[AbortedTransaction]) -> None:
@@ -179,7 +179,7 @@ class TransactionIndex:
             (checksum,) = self._checksums.at(index, cached_only=cached_only)
             if checksum == crc32c(TRANSACTION_ENTRY.pack(*entry)):
                 return AbortedTransaction._make(entry[1:])
-        raise DamagedLogError(self._damage(index, "the entry does not have its checksum"))
+        raise DamagedLogError(self._damage(index, "the entry does not match its checksum"))
 
     def _damage(self, index: int, reason: str) -> Damage:
         return Damage(

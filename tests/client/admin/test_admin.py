@@ -194,7 +194,7 @@ async def test_broker_that_is_named_is_the_one_that_is_asked(trio: FakeCluster) 
     async with Admin(trio.bootstrap) as admin:
         for number in (1, 2, 3):
             assert (await admin.describe_broker(number)).broker_id == number
-        with pytest.raises(BrokerIdNotRegisteredError, match="there are 1, 2, 3"):
+        with pytest.raises(BrokerIdNotRegisteredError, match="the brokers are 1, 2, 3"):
             await admin.describe_broker(4)
 
 

@@ -432,7 +432,7 @@ async def test_consumer_that_was_stopped_does_not_start_again(cluster: FakeClust
     consumer: Consumer = member(cluster, "web")
     await consumer.start()
     await consumer.stop()
-    with pytest.raises(ClientClosedError, match="make a new one"):
+    with pytest.raises(ClientClosedError, match="create a new one"):
         await consumer.start()
 
 

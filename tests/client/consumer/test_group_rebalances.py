@@ -237,7 +237,7 @@ async def test_topic_that_is_deleted_is_given_up(cluster: FakeCluster) -> None:
 async def test_consumer_of_assigned_partitions_cannot_subscribe(cluster: FakeCluster) -> None:
     async with member(cluster) as consumer:
         consumer.assign([WEB_0])
-        with pytest.raises(InvalidRequestError, match="were assigned"):
+        with pytest.raises(InvalidRequestError, match="manually assigned"):
             consumer.subscribe("web")
 
 

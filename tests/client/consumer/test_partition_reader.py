@@ -265,7 +265,7 @@ def test_altered_base_offset_within_an_answer_is_an_error_after_what_came_before
 def test_batch_beyond_what_is_committed_is_an_error() -> None:
     reader = reader_at(0)
     reader.high_watermark = 20
-    with pytest.raises(CorruptMessageError, match="20 is the end of what is committed"):
+    with pytest.raises(CorruptMessageError, match="the high watermark is 20"):
         reader.receive(batch(0) + batch(50))
 
     assert reader.fetch_offset == 10
@@ -273,7 +273,7 @@ def test_batch_beyond_what_is_committed_is_an_error() -> None:
 
 def test_batches_before_one_that_is_not_whole_are_kept() -> None:
     reader = reader_at(0)
-    with pytest.raises(CorruptMessageError, match="web-0 is not sound after offset 10"):
+    with pytest.raises(CorruptMessageError, match="corrupt data for web-0 after offset 10"):
         reader.receive(batch(0) + batch(10)[:-1])
 
     assert offsets(reader) == list(range(10))

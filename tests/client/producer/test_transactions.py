@@ -342,7 +342,7 @@ async def test_commit_without_an_answer_may_be_asked_for_again_and_not_be_aborte
             await send(producer)
         with pytest.raises(InvalidTransactionStateError, match="may be committed"):
             await producer.abort_transaction()
-        with pytest.raises(InvalidTransactionStateError, match="not known"):
+        with pytest.raises(InvalidTransactionStateError, match="is unknown"):
             await producer.begin_transaction()
         cluster.transactions.plan = iter(())
 
@@ -408,10 +408,10 @@ async def test_offsets_are_committed_with_the_transaction(cluster: FakeCluster) 
 @pytest.mark.parametrize(
     ("offsets", "group", "words"),
     [
-        ([WEB], "g", "offsets are list; give a dictionary"),
-        ({"web": 3}, "g", "offsets are {'web': 3}; give a dictionary"),
-        ({WEB: 3}, "", "'' is no group"),
-        ({WEB: 3}, None, "None is no group"),
+        ([WEB], "g", "offsets are list; pass a dictionary"),
+        ({"web": 3}, "g", "offsets are {'web': 3}; pass a dictionary"),
+        ({WEB: 3}, "", "'' is not a group"),
+        ({WEB: 3}, None, "None is not a group"),
     ],
 )
 async def test_what_is_no_offset_or_no_group_is_refused_at_once(

@@ -334,7 +334,7 @@ def test_broker_whose_id_was_taken_fails_with_a_sentence() -> None:
 
         await cluster[0].client.submit(registration(1, incarnation=99), timeout_ms=LONG_MS)
 
-        with pytest.raises(StaleBrokerEpochError, match=r"must not have one node\.id"):
+        with pytest.raises(StaleBrokerEpochError, match=r"must not use the same node\.id"):
             await session
 
     with_cluster(scenario)
@@ -351,7 +351,7 @@ def test_broker_that_was_unregistered_fails_with_a_sentence() -> None:
 
         thaw.set()
 
-        with pytest.raises(BrokerIdNotRegisteredError, match="unregistered it"):
+        with pytest.raises(BrokerIdNotRegisteredError, match="was unregistered"):
             await session
 
     with_cluster(scenario)

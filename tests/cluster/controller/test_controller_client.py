@@ -83,7 +83,7 @@ def test_change_that_does_not_arrive_here_in_time_was_made_all_the_same() -> Non
         await cluster.start(leader=0)
         cluster[1].lags = True
 
-        with pytest.raises(RequestTimedOutError, match="the change was made"):
+        with pytest.raises(RequestTimedOutError, match="the change, which was committed"):
             await submit_create(cluster, 1, timeout_ms=500)
 
     with_cluster(scenario)
@@ -212,7 +212,7 @@ def test_lost_answer_of_a_request_that_may_not_be_repeated_is_reported() -> None
         await cluster.start(leader=0)
         cluster.network.mute.add(BrokerId(0))
 
-        with pytest.raises(RequestTimedOutError, match="may still be made"):
+        with pytest.raises(RequestTimedOutError, match="may still"):
             await cluster[1].client.submit(DeleteTopics(names=("web",)), timeout_ms=LONG_MS)
 
         assert cluster.network.submitted.count((BrokerId(0), "delete_topics")) == 1
@@ -245,7 +245,7 @@ def test_hung_controller_is_given_up_soon_after_another_is_known() -> None:
         cluster.elect(2, term=2)
         begun_ms = now_ms()
 
-        with pytest.raises(RequestTimedOutError, match="broker 2 leads since"):
+        with pytest.raises(RequestTimedOutError, match="broker 2 is now the controller"):
             await creating
 
         return now_ms() - begun_ms
@@ -295,7 +295,7 @@ def test_dead_controller_with_no_successor_is_named() -> None:
         await cluster.start(leader=0)
         cluster.network.kill(0)
 
-        with pytest.raises(NotControllerError, match=r"broker 0, the controller: 1 of 3 voters"):
+        with pytest.raises(NotControllerError, match=r"the controller, broker 0: 1 of 3 voters"):
             await submit_create(cluster, 1, timeout_ms=1_000)
 
     with_cluster(scenario)

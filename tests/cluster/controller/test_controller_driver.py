@@ -199,7 +199,7 @@ async def test_large_decision_is_applied_in_several_entries(node: Node) -> None:
 async def test_follower_refuses_and_names_the_leader(node: Node) -> None:
     node.follow(term=3, leader=2)
 
-    with pytest.raises(NotControllerError, match="ask broker 2"):
+    with pytest.raises(NotControllerError, match="send the request to broker 2"):
         await node.create_topics("web")
 
 
@@ -231,7 +231,7 @@ async def test_lost_leadership_leaves_the_outcome_unknown(node: Node) -> None:
     await node.be_active()
     node.quorum.failures = [Proposed(Outcome.UNKNOWN)]
 
-    with pytest.raises(RequestTimedOutError, match="may still be made"):
+    with pytest.raises(RequestTimedOutError, match="may still take effect"):
         await node.create_topics("web")
 
 

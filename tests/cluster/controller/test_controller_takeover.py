@@ -132,7 +132,7 @@ def test_request_that_was_begun_may_still_be_served() -> None:
         await cluster.start(leader=0)
         cluster[0].proposing.clear()
 
-        with pytest.raises(RequestTimedOutError, match="it may still be"):
+        with pytest.raises(RequestTimedOutError, match="it may still take effect"):
             await cluster[0].driver.serve(create("first"), timeout_ms=100)
 
         cluster[0].proposing.set()

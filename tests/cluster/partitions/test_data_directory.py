@@ -40,7 +40,9 @@ def test_records_are_refused_that_would_take_the_reserve(disk: Disk) -> None:
     disk.directory.check_writable(1 * MIB)
     disk.free_mib = 80
 
-    with pytest.raises(DiskFullError, match=r"has 80\.0 MiB left, 80\.0 MiB are kept .* 100\.0 "):
+    with pytest.raises(
+        DiskFullError, match=r"has 80\.0 MiB left, 80\.0 MiB are reserved .* 100\.0 "
+    ):
         disk.directory.check_writable(1 * MIB)
 
 

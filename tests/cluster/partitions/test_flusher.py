@@ -375,7 +375,7 @@ async def test_entries_stay_when_the_sync_of_their_log_fails():
     async def failing(world):
         await three_more(world)
         world.disk.fail("sync", errno.EMFILE, name_suffix=".log")
-        with pytest.raises(StorageError, match="files open"):
+        with pytest.raises(StorageError, match="open files"):
             await world.flusher.checkpoint()
 
     assert await end_after_start(without_unsynced_records(await crashed_after(failing))) == 4

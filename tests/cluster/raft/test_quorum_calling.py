@@ -115,7 +115,7 @@ async def test_wrong_broker_that_answers_is_refused_by_the_caller() -> None:
         [_, refusal] = calls.made[0][1].said
         assert isinstance(refusal, Refusal)
         assert isinstance(refusal.error, InconsistentVoterSetError)
-        assert "at the address of voter 0 answers broker 7" in str(refusal.error)
+        assert "the address of voter 0 leads to broker 7" in str(refusal.error)
         assert not links.present
         assert not listening.told
 

@@ -182,7 +182,7 @@ def decode(content: bytes) -> None:
     ],
 )
 def test_frame_that_makes_no_sense_is_refused(message: quorum_pb2.QuorumFrame) -> None:
-    with pytest.raises(InvalidRequestError, match="a frame of the quorum"):
+    with pytest.raises(InvalidRequestError, match="a quorum frame"):
         frame_from_message(message)
 
 

@@ -54,9 +54,9 @@ def test_nodes_of_two_clusters_do_not_agree() -> None:
 @pytest.mark.parametrize(
     ("theirs", "said"),
     [
-        (replace(THEIRS, voters=VOTERS - {THIRD}), "voters 1, 2 and broker 1 on 1, 2, 3"),
-        (replace(THEIRS, node_id=THIRD), "at the address of voter 2 answers broker 3"),
-        (replace(THEIRS, peer_id=THIRD), "broker 2 means broker 3, and this is broker 1"),
+        (replace(THEIRS, voters=VOTERS - {THIRD}), "voters 1, 2 and broker 1 with 1, 2, 3"),
+        (replace(THEIRS, node_id=THIRD), "the address of voter 2 leads to broker 3"),
+        (replace(THEIRS, peer_id=THIRD), "broker 2 tried to reach broker 3, but this is broker 1"),
     ],
 )
 def test_contradiction_names_both_sides(theirs: Hello, said: str) -> None:
@@ -65,7 +65,7 @@ def test_contradiction_names_both_sides(theirs: Hello, said: str) -> None:
 
 
 def test_two_nodes_of_one_id_do_not_agree() -> None:
-    with pytest.raises(InconsistentVoterSetError, match="two brokers say that they are broker 1"):
+    with pytest.raises(InconsistentVoterSetError, match="two brokers have the id 1"):
         check_hello(replace(THEIRS, node_id=ME), ours=CALLED, known=KNOWN)
 
 

@@ -164,7 +164,7 @@ async def test_new_call_of_a_peer_replaces_its_link(
     assert await answer_to(first, said, Accepted()) == Accepted()
     assert await answer_to(second, said, Accepted()) == Accepted()
 
-    with pytest.raises(BrokerNotAvailableError, match="has made a new link"):
+    with pytest.raises(BrokerNotAvailableError, match="has opened a new link"):
         await first.read()
 
     await second.write(a_message(1))
@@ -267,7 +267,7 @@ async def test_node_that_counts_on_other_voters_is_refused(
     error = await refusal_of(await call(quorum, channels, VOTER_0), said)
 
     assert isinstance(error, InconsistentVoterSetError)
-    assert "voters 0, 1 and broker 0 on 0, 1, 2" in str(error)
+    assert "voters 0, 1 and broker 0 with 0, 1, 2" in str(error)
 
 
 async def test_node_that_means_another_node_is_refused(
@@ -279,7 +279,7 @@ async def test_node_that_means_another_node_is_refused(
         await call(quorum, channels, VOTER_0), hello(quorum, VOTER_2, to=VOTER_1)
     )
 
-    assert "broker 2 means broker 1, and this is broker 0" in str(error)
+    assert "broker 2 tried to reach broker 1, but this is broker 0" in str(error)
 
 
 async def test_node_with_our_own_id_is_refused(quorum: Quorum, channels: BrokerChannels) -> None:
@@ -289,7 +289,7 @@ async def test_node_with_our_own_id_is_refused(quorum: Quorum, channels: BrokerC
         await call(quorum, channels, VOTER_0), hello(quorum, VOTER_0, to=VOTER_0)
     )
 
-    assert "two brokers say that they are broker 0" in str(error)
+    assert "two brokers have the id 0" in str(error)
 
 
 async def test_voter_that_is_to_be_called_may_not_call(
@@ -318,7 +318,7 @@ async def test_wrong_broker_at_the_address_of_a_voter_is_not_linked(
 @pytest.mark.parametrize(
     "said",
     [
-        pytest.param(quorum_pb2.QuorumFrame(), id="of no kind"),
+        pytest.param(quorum_pb2.QuorumFrame(), id="a type that this version does not know"),
         pytest.param(
             quorum_pb2.QuorumFrame(vote_request=quorum_pb2.VoteRequest()), id="before Hello"
         ),

@@ -182,7 +182,7 @@ async def test_engine_is_called_on_one_thread_that_is_not_the_event_loops(node: 
 async def test_proposal_without_an_outcome_times_out(node: Node) -> None:
     node.engine.commits = False
 
-    with pytest.raises(RequestTimedOutError, match="may still be made"):
+    with pytest.raises(RequestTimedOutError, match="may still take effect"):
         await node.driver.propose(b"x", timeout_ms=1)
 
 

@@ -72,7 +72,9 @@ async def test_first_message_says_who_follows(leading: Leading) -> None:
     async def said() -> AsyncIterator[FollowRequest]:
         yield FollowRequest(alive=True)
 
-    with pytest.raises(InvalidRequestError, match="has no identity"):
+    with pytest.raises(
+        InvalidRequestError, match="does not identify the follower; set its identity"
+    ):
         await leading.streams.serve(said(), write=_nobody, check_caller=lambda _: None)
 
 

@@ -71,14 +71,14 @@ async def test_follower_below_the_leaders_start_has_to_begin_there(world: World)
     log = log_of(world, (3, 5), (5, 4))
     log.delete_records_before(Offset(5))
 
-    with pytest.raises(OffsetOutOfRangeError, match="goes from 5 to 9"):
+    with pytest.raises(OffsetOutOfRangeError, match="log covers 5 to 9"):
         compared(log, 4, 3)
 
 
 async def test_empty_follower_beyond_the_leaders_end_has_to_begin_at_its_start(
     world: World,
 ) -> None:
-    with pytest.raises(OffsetOutOfRangeError, match="goes from 0 to 5"):
+    with pytest.raises(OffsetOutOfRangeError, match="log covers 0 to 5"):
         compared(log_of(world, (3, 5)), 8, None)
 
 

@@ -97,7 +97,7 @@ async def test_request_that_comes_after_a_later_one_is_refused(other: OtherBroke
     await sent_later.at(OTHER).write_markers([MARKER])
     await sent_later.at(OTHER).write_markers([MARKER])
 
-    with pytest.raises(BrokerNotAvailableError, match="given up"):
+    with pytest.raises(BrokerNotAvailableError, match="obsolete"):
         await sent_first.at(OTHER).write_markers([MARKER])
 
     assert len(other.leader.written) == 2

@@ -206,7 +206,7 @@ async def test_plan_for_a_broker_to_be_drained_leaves_it_nothing(controller: Con
 async def test_broker_that_is_not_there_cannot_be_planned_for(controller: Controller) -> None:
     service = service_of(controller, cluster_of(partitions=1))
 
-    with pytest.raises(BrokerIdNotRegisteredError, match="there are 1, 2, 3"):
+    with pytest.raises(BrokerIdNotRegisteredError, match="the brokers are 1, 2, 3"):
         await service.plan_rebalancing([BrokerId(9)])
 
 
@@ -231,7 +231,7 @@ async def test_too_many_partitions_are_refused(
 ) -> None:
     many = [TopicPartition("web", n) for n in range(PARTITIONS_PER_REQUEST_MAX + 1)]
 
-    with pytest.raises(InvalidRequestError, match="name at most"):
+    with pytest.raises(InvalidRequestError, match="specify at most"):
         await service.elect_leaders(many, unclean=False)
     assert not controller.requests
 

@@ -560,7 +560,7 @@ async def test_more_partitions_than_brokers_take_are_refused_before_any_is_made(
         grown = await alone.grow(("web", alone.partition_count("web") + 3))
 
         assert codes([*created]) + grown == ["POLICY_VIOLATION"] * 2
-        assert "3 more replicas" in str(created[0])
+        assert "3 more partition replicas" in str(created[0])
         assert list(plane.image.topics) == ["web"]
 
 

@@ -358,7 +358,7 @@ def test_d13_change_of_voters_in_the_log_stops_the_node() -> None:
     journal = engine._journal
     journal.append(Entry(b"\x02add", journal.end_index, journal.term))
 
-    with pytest.raises(NodeStoppedError, match="of kind 2"):
+    with pytest.raises(NodeStoppedError, match="type 2"):
         engine.tick()
 
 
@@ -417,7 +417,7 @@ def test_d16_entry_of_an_unknown_kind_stops_the_node_and_nothing_is_applied_twic
     journal.append(Entry(b"\x03version 7", journal.end_index, journal.term))
     cluster.propose(1, "b")
 
-    with pytest.raises(NodeStoppedError, match="of kind 3"):
+    with pytest.raises(NodeStoppedError, match="type 3"):
         engine.tick()
 
     assert cluster.machines[1].texts() == ["a"]

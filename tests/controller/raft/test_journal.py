@@ -326,7 +326,7 @@ def test_flipped_bit_in_the_last_group_looks_like_a_torn_tail(position: int) -> 
 def test_hole_in_the_middle_is_refused() -> None:
     content = CONTENT[: ENDS[0]] + bytes(ENDS[1] - ENDS[0]) + CONTENT[ENDS[1] :]
 
-    with pytest.raises(StorageError, match="a sound group follows"):
+    with pytest.raises(StorageError, match="valid records follow"):
         reopen_bytes(content)
 
 
@@ -356,10 +356,10 @@ def sealed(*records: Record | bytes) -> bytes:
 @pytest.mark.parametrize(
     ("content", "reason"),
     [
-        pytest.param(sealed(Base(1, 0), Entry(b"x", 9, 1)), "has entry 9 where 2", id="gap"),
-        pytest.param(sealed(Base(1, 0), Truncated(5)), "takes back entry 5", id="truncation"),
-        pytest.param(sealed(Base(1, 0), b"\x09"), "of kind 9", id="newer version"),
-        pytest.param(sealed(Base(1, 0), b"\x04\x01"), "ends too early", id="short record"),
+        pytest.param(sealed(Base(1, 0), Entry(b"x", 9, 1)), "has entry 9 where entry 2", id="gap"),
+        pytest.param(sealed(Base(1, 0), Truncated(5)), "truncates at entry 5", id="truncation"),
+        pytest.param(sealed(Base(1, 0), b"\x09"), "type 9", id="newer version"),
+        pytest.param(sealed(Base(1, 0), b"\x04\x01"), "incomplete", id="short record"),
         pytest.param(
             sealed(Base(1, 0), encode_record(Entry(b"xyz", 2, 1))[:-1]), "2 of 3", id="short entry"
         ),
@@ -491,14 +491,14 @@ def test_log_that_begins_after_its_snapshot_ends_is_refused() -> None:
     disk = journal_of(1, 1, 1, commit=4)
     open_journal(disk).compact(4)
 
-    with pytest.raises(StorageError, match="entries between them are gone"):
+    with pytest.raises(StorageError, match="entries in between are missing"):
         open_journal(disk, SnapshotId(3, 1))
-    with pytest.raises(StorageError, match="entries between them are gone"):
+    with pytest.raises(StorageError, match="entries in between are missing"):
         open_journal(disk, None)
 
 
 def test_missing_journal_beside_a_snapshot_is_refused() -> None:
-    with pytest.raises(StorageError, match="forgotten its vote"):
+    with pytest.raises(StorageError, match="lost its vote"):
         open_journal(new_disk(), SnapshotId(3, 1))
 
 

@@ -489,5 +489,5 @@ def test_metadata_that_outgrows_a_snapshot_stops_the_node() -> None:
     cluster.elect(1)
     cluster.commit(1, "x" * 200)
 
-    with pytest.raises(NodeStoppedError, match="more than the 100"):
+    with pytest.raises(NodeStoppedError, match="snapshot limit of 100"):
         cluster.engines[1].begin_snapshot()

@@ -156,13 +156,13 @@ def test_link_that_is_replaced_without_a_report_starts_over() -> None:
     ],
 )
 def test_append_that_contradicts_itself_cannot_be_made(entries: tuple[Entry, ...]) -> None:
-    with pytest.raises(ValueError, match="cannot stand at"):
+    with pytest.raises(ValueError, match="is invalid at"):
         AppendRequest(term=3, previous_index=5, previous_term=1, entries=entries, commit_index=0)
 
 
 @pytest.mark.parametrize(("offset", "data"), [(-1, b""), (11, b""), (8, b"abc")])
 def test_part_outside_its_snapshot_cannot_be_made(offset: int, data: bytes) -> None:
-    with pytest.raises(ValueError, match="are not part of 10"):
+    with pytest.raises(ValueError, match="do not fit in a total of 10"):
         SnapshotChunk(
             term=1,
             index=1,

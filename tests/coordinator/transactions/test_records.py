@@ -61,7 +61,7 @@ def test_record_of_a_cluster_without_versions_of_transactions_is_read() -> None:
 
 
 def test_unknown_state_is_malformed() -> None:
-    with pytest.raises(MalformedError, match="9 is no state"):
+    with pytest.raises(MalformedError, match="9 is not"):
         read_transaction(struct.pack(">hqhibiqq", 0, 7, 3, 60_000, 9, -1, 2_000, -1))
 
 

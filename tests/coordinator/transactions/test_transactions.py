@@ -128,7 +128,7 @@ def test_second_version_can_abort_what_no_partition_knows(coordinator: Coordinat
 def test_first_version_cannot_end_what_has_not_begun(coordinator: Coordinator) -> None:
     producer = coordinator.init()
 
-    with pytest.raises(InvalidTransactionStateError, match="no partition takes part"):
+    with pytest.raises(InvalidTransactionStateError, match="no partition was added"):
         coordinator.end(producer, commit=False)
 
 
@@ -529,7 +529,7 @@ def test_producer_of_another_id_is_refused(coordinator: Coordinator) -> None:
     with pytest.raises(InvalidProducerIdMappingError, match="unknown"):
         coordinator.add(stranger)
     coordinator.init()
-    with pytest.raises(InvalidProducerIdMappingError, match="and not 5"):
+    with pytest.raises(InvalidProducerIdMappingError, match=", not 5"):
         coordinator.add(stranger)
 
 

@@ -318,7 +318,7 @@ async def test_without_acknowledgement_there_is_no_answer(kafka_server: DataServ
 async def test_what_fails_without_acknowledgement_ends_the_connection(
     kafka_server: DataServer, version: int
 ) -> None:
-    with pytest.raises(DisconnectError, match="no acknowledgement"):
+    with pytest.raises(DisconnectError, match="no response"):
         await kafka_server.begin(("gone", 0, batch()), acks=0, version=version)
 
 

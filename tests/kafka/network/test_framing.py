@@ -92,7 +92,7 @@ def test_size_is_checked_as_soon_as_kind_and_version_are_there() -> None:
 def test_size_that_no_request_has_is_refused(size: int) -> None:
     receiving = Receiving()
 
-    with pytest.raises(DisconnectError, match=f"cannot have {size} bytes"):
+    with pytest.raises(DisconnectError, match=f"size of {size} bytes"):
         receiving.feed(struct.pack(">ihh", size, 0, 0))
 
     assert receiving.memory.used_bytes == 0
@@ -101,7 +101,7 @@ def test_size_that_no_request_has_is_refused(size: int) -> None:
 @pytest.mark.parametrize(
     ("sent", "what"),
     [
-        (b"\x16\x03\x01\x02\x00\x01\x00\x01", "TLS, and this listener speaks plain text"),
+        (b"\x16\x03\x01\x02\x00\x01\x00\x01", "TLS, but this listener is plaintext"),
         (b"GET / HTTP/1.1\r\n", "HTTP"),
         (b"PRI * HTTP/2.0\r\n", "gRPC"),
     ],
