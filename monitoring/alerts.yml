@@ -161,7 +161,7 @@ groups:
           severity: warning
         annotations:
           summary: "A certificate expires within thirty days; after that no client can connect."
-          description: "Renew it (docs/networking.md#when-certificates-end)."
+          description: "Renew it (docs/networking.md#when-certificates-expire)."
       - alert: OttlaBrokersNotAuthenticated
         expr: 'ottla_accepts_unauthenticated_brokers{job=~"ottla.*"} > 0'
         for: 1m

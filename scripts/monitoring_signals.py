@@ -396,7 +396,7 @@ ROWS: Final = {
                 "5m",
                 WARNING,
                 "a certificate expires within thirty days; after that no client can connect",
-                "[renew it](networking.md#when-certificates-end)",
+                "[renew it](networking.md#when-certificates-expire)",
             ),
         ),
         Signal(
