@@ -21,7 +21,7 @@ from compat.group_survival.watching import Watching, Writing, ends_of, logged_of
 from ottla.config.addresses import Address
 from ottla.model.topic_names import CONSUMER_OFFSETS
 from ottla.testing.cluster_processes import ClusterProcesses
-from ottla.testing.cluster_questions import ClusterQuestions
+from ottla.testing.cluster_queries import ClusterQueries
 
 PARTITIONS: Final = 8
 RECORDS_PER_SECOND: Final = 150.0
@@ -160,8 +160,8 @@ class Trial:
         for kind in self.kinds:
             self.add(kind)
 
-    def _questions(self) -> ClusterQuestions:
-        return ClusterQuestions(
+    def _questions(self) -> ClusterQueries:
+        return ClusterQueries(
             lambda: [Address("127.0.0.1", broker.kafka_port) for broker in self.cluster.running]
         )
 

@@ -9,7 +9,7 @@ from ottla.cluster.access.markers import AbortOnlyMarkersService
 from ottla.cluster.api.services import QuotasService, Services
 from ottla.cluster.api.transactions import TransactionMarkersService
 from ottla.cluster.metadata_cache import MetadataCache
-from ottla.cluster.services.shaped import ShapedFetchService, ShapedProduceService
+from ottla.cluster.services.throttled_records import ThrottledFetchService, ThrottledProduceService
 from ottla.config.broker_config import BrokerConfig
 from ottla.grpc_api.callers import Callers
 from ottla.grpc_api.calls import Calls
@@ -81,8 +81,8 @@ def for_grpc(services: Services) -> Services:
     """Return the services with produce and fetch at the rates of quotas."""
     return replace(
         services,
-        produce=ShapedProduceService(services.produce, services.quotas),
-        fetch=ShapedFetchService(services.fetch, services.quotas),
+        produce=ThrottledProduceService(services.produce, services.quotas),
+        fetch=ThrottledFetchService(services.fetch, services.quotas),
     )
 
 

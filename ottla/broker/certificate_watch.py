@@ -24,11 +24,11 @@ from ottla.security.expiry import DAY_MS, CertificateValidity, day, validities
 if TYPE_CHECKING:
     from ottla.security.certificate_checks import Defect
 
-CERTIFICATE_ENDS: Final = Event("tls.certificate_ends", Severity.WARNING)
-CERTIFICATE_ENDED: Final = Event("tls.certificate_ended", Severity.ERROR)
+CERTIFICATE_ENDS: Final = Event("tls.certificate_expiring", Severity.WARNING)
+CERTIFICATE_ENDED: Final = Event("tls.certificate_expired", Severity.ERROR)
 CERTIFICATES_RENEWED: Final = Event("tls.certificates_renewed")
 """New connections get them from now on."""
-CERTIFICATES_REFUSED: Final = Event("tls.certificates_refused", Severity.ERROR)
+CERTIFICATES_REJECTED: Final = Event("tls.certificates_rejected", Severity.ERROR)
 """There are new files, and they cannot be used."""
 CERTIFICATE_DEFECTIVE: Final = Event("tls.certificate_defective", Severity.ERROR)
 
@@ -147,7 +147,7 @@ class CertificateWatch:
                 return False
             self.validities = await asyncio.to_thread(read_validities, files)
         except InvalidConfigError as error:
-            emit(CERTIFICATES_REFUSED, about=str(error), reason=str(error))
+            emit(CERTIFICATES_REJECTED, about=str(error), reason=str(error))
             return False
         emit(CERTIFICATES_RENEWED, end=day(self.ends_ms))
         if self._renewed is not None:

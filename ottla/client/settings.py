@@ -60,13 +60,13 @@ REQUIRED_ACKS: Final[Mapping[object, int]] = {
 }
 
 
-class _Unchosen(str):
+class _DefaultValue(str):
     """A default that can be told from the same text given by the user, which outranks a profile."""
 
     __slots__ = ()
 
 
-BOOTSTRAP_DEFAULT: Final = _Unchosen("127.0.0.1:7092")
+BOOTSTRAP_DEFAULT: Final = _DefaultValue("127.0.0.1:7092")
 
 DAY_MS: Final = 86_400_000
 

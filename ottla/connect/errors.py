@@ -7,7 +7,7 @@ class ConnectError(Exception):
     """The message has the reason and the remedy in one sentence."""
 
 
-class WorkerAwayError(ConnectError):
+class WorkerUnavailableError(ConnectError):
     """No worker answers at the address."""
 
 

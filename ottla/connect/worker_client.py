@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 from urllib.parse import quote, urlsplit
 
-from ottla.connect.errors import ConnectError, UnknownConnectorError, WorkerAwayError
+from ottla.connect.errors import ConnectError, UnknownConnectorError, WorkerUnavailableError
 from ottla.connect.secrets import redact
 from ottla.connect.tasks import ConnectorStatus, TaskId, read_status
 from ottla.model.limits import (
@@ -44,7 +44,7 @@ class WorkerClient:
         """Whether the worker knows its connectors and takes requests."""
         try:
             return self._send("GET", "/health", None)[0] == http.client.OK
-        except WorkerAwayError:
+        except WorkerUnavailableError:
             return False
 
     def statuses(self) -> list[ConnectorStatus]:
@@ -172,7 +172,7 @@ class WorkerClient:
             content = response.read(CONNECT_ANSWER_BYTES_MAX)
         except (OSError, http.client.HTTPException) as error:
             why = getattr(error, "strerror", None) or error
-            raise WorkerAwayError(
+            raise WorkerUnavailableError(
                 f"no Kafka Connect worker responds at {redact(self.url)} ({why}); start one with "
                 "'ottla connect up', or specify another with --worker"
             ) from error

@@ -15,7 +15,7 @@ from typing import Final, TypeVar
 from starlette.responses import Response
 
 from ottla.client.admin.admin import Admin
-from ottla.connect.errors import ConnectError, WorkerAwayError
+from ottla.connect.errors import ConnectError, WorkerUnavailableError
 from ottla.connect.reports import all_reports, report
 from ottla.connect.secrets import redact, secrets_directory
 from ottla.connect.worker_client import WorkerClient
@@ -103,7 +103,7 @@ async def _asked(page: Page, ask: Callable[[WorkerClient], T]) -> T:
     )
     try:
         return await asyncio.to_thread(ask, worker)
-    except WorkerAwayError as error:
+    except WorkerUnavailableError as error:
         raise NoWorkerError(str(error)) from error
     except ConnectError as error:
         raise InvalidRequestError(str(error)) from error

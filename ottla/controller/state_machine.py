@@ -20,7 +20,7 @@ deposed. Three checks make that harmless; none depends on how the proposer behav
    batches of any other epoch are answered ``NOT_CONTROLLER``. (An election raises the version too,
    so they would conflict in any case; the epoch says why.)
 3. *The retry.* A batch that was applied already is recognised by client and sequence and
-   answered as it was the first time (:mod:`ottla.controller.answers`).
+   answered as it was the first time (:mod:`ottla.controller.recent_responses`).
 
 A proposer that does one decision at a time never sees ``CONFLICT``; one that does several decides
 again and is right in the end. It may also chain: a batch decided on version 7 makes version 8, so
@@ -33,7 +33,7 @@ one assignment.
 
 from __future__ import annotations
 
-from ottla.controller.answers import RecentAnswers
+from ottla.controller.recent_responses import RecentResponses
 from ottla.controller.records import (
     NO_BASE_VERSION,
     AnswerOutcome,
@@ -58,7 +58,7 @@ class MetadataStateMachine:
         """
         self._empty = MetadataState(image=ClusterImage(cluster_id=cluster_id))
         self._state = self._empty
-        self._answers = RecentAnswers()
+        self._answers = RecentResponses()
 
     def __repr__(self) -> str:
         return f"<MetadataStateMachine {self._state!r}>"

@@ -177,7 +177,7 @@ class TopicAccess(Protocol):
         """Return whether the caller may describe a topic."""
 
 
-class ConsumerHeartbeat(GroupRequest["ConsumerHeartbeatAnswer"], frozen=True, kw_only=True):
+class ConsumerHeartbeat(GroupRequest["ConsumerHeartbeatResult"], frozen=True, kw_only=True):
     """Join, report what is owned, stay alive, leave. ``None``: as in the last heartbeat.
 
     Errors: ``INVALID_REQUEST``, ``UNKNOWN_MEMBER_ID``, ``FENCED_MEMBER_EPOCH``,
@@ -202,7 +202,7 @@ class ConsumerHeartbeat(GroupRequest["ConsumerHeartbeatAnswer"], frozen=True, kw
     """Limits the topics that the member's expression matches; ``None``: no limit."""
 
 
-class ConsumerHeartbeatAnswer(Struct, frozen=True, kw_only=True):
+class ConsumerHeartbeatResult(Struct, frozen=True, kw_only=True):
     """Where the member stands."""
 
     member_id: str

@@ -65,7 +65,7 @@ class Admission:
     ) -> None:
         self.memory: Final = memory
         self.wait_max_ms: Final = wait_max_ms
-        self.turns: Final = _Turns(memory, idle_turn_ms)
+        self.turns: Final = _ReceiveSlots(memory, idle_turn_ms)
         self.shedding: Final = _Shedding(memory, self.turns)
 
     def reception(self, *, brings_records: bool) -> Reception:
@@ -193,7 +193,7 @@ class Reception:
         )
 
 
-class _Turns:
+class _ReceiveSlots:
     """Limits how many requests of unknown size are received at a time."""
 
     def __init__(self, memory: BrokerMemory, idle_turn_ms: int) -> None:
@@ -275,7 +275,7 @@ class _Turns:
 class _Shedding:
     """Rejects calls when the messages that are being received take too much memory."""
 
-    def __init__(self, memory: BrokerMemory, turns: _Turns) -> None:
+    def __init__(self, memory: BrokerMemory, turns: _ReceiveSlots) -> None:
         self.reading: Final[dict[Reception, None]] = {}
         """Calls that await a message of unknown size, the oldest first."""
         self.queued: Final[dict[Reception, None]] = {}

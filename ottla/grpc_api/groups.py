@@ -12,7 +12,7 @@ from ottla.coordinator.requests import (
     CommitOffsets,
     CommittingTransaction,
     ConsumerHeartbeat,
-    ConsumerHeartbeatAnswer,
+    ConsumerHeartbeatResult,
     DeleteGroup,
     DeleteOffsets,
     FetchOffsets,
@@ -243,7 +243,7 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
                 answer = await self._groups.submit(_nothing_new(requested, answer.member_epoch))
         return self._heartbeat_out(answer)
 
-    def _heartbeat_out(self, answer: ConsumerHeartbeatAnswer) -> groups_pb2.GroupHeartbeatResponse:
+    def _heartbeat_out(self, answer: ConsumerHeartbeatResult) -> groups_pb2.GroupHeartbeatResponse:
         response = groups_pb2.GroupHeartbeatResponse(
             member_id=answer.member_id,
             member_epoch=answer.member_epoch,
@@ -320,7 +320,7 @@ def _nothing_new(requested: ConsumerHeartbeat, member_epoch: int) -> ConsumerHea
     )
 
 
-def _has_changes(requested: ConsumerHeartbeat, answer: ConsumerHeartbeatAnswer) -> bool:
+def _has_changes(requested: ConsumerHeartbeat, answer: ConsumerHeartbeatResult) -> bool:
     return answer.assignment is not None or answer.member_epoch != requested.member_epoch
 
 

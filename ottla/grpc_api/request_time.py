@@ -1,7 +1,7 @@
 """Answers of gRPC calls that come at the rate of the client's time (``request_percentage``).
 
 Calls of the ``Log`` service are left out: most are streams, whose requests are counted one by one
-by the services behind them (:mod:`ottla.cluster.services.shaped`).
+by the services behind them (:mod:`ottla.cluster.services.throttled_records`).
 """
 
 from __future__ import annotations

@@ -120,7 +120,7 @@ class LeaderOutOfRange(Struct, frozen=True, kw_only=True):
     log_start_offset: Offset
 
 
-class LeaderRefused(Struct, frozen=True, kw_only=True):
+class LeaderRejected(Struct, frozen=True, kw_only=True):
     """The leader does not serve us now (not leader, fenced, unknown epoch, storage...)."""
 
     generation: int
@@ -234,7 +234,7 @@ _RareInput = (
     | LinkClosed
     | LeaderDiverged
     | LeaderOutOfRange
-    | LeaderRefused
+    | LeaderRejected
     | LogStartDurable
     | LogTruncated
     | SettingsChanged
@@ -391,7 +391,7 @@ class PartitionFollower:
 
     def _on_other(self, event: _RareInput, now_ms: int) -> list[Effect]:
         match event:
-            case LeaderDiverged() | LeaderOutOfRange() | LeaderRefused():
+            case LeaderDiverged() | LeaderOutOfRange() | LeaderRejected():
                 if event.generation == self._generation and self._state is _STREAMING:
                     return self._on_answer(event, now_ms)
             case LinkOpened() | LinkClosed():
@@ -420,7 +420,7 @@ class PartitionFollower:
 
     def _on_answer(
         self,
-        event: LeaderDiverged | LeaderOutOfRange | LeaderRefused,
+        event: LeaderDiverged | LeaderOutOfRange | LeaderRejected,
         now_ms: int,
     ) -> list[Effect]:
         match event:
@@ -428,7 +428,7 @@ class PartitionFollower:
                 return self._on_diverged(event, now_ms)
             case LeaderOutOfRange():
                 return self._on_out_of_range(event, now_ms)
-            case LeaderRefused():
+            case LeaderRejected():
                 return self._refused(now_ms)
             case _:
                 assert_never(event)

@@ -56,7 +56,7 @@ Rules for the driver
 1. Step a :class:`Tick` once after construction, and whenever :attr:`~PartitionLeader.review_at_ms`
    has passed. Effects are performed in order.
 2. A ``ProposeIsr`` is answered by ``IsrCommitted``, which is any change of the partition from the
-   metadata log, or by ``IsrRefused`` with its number. While the outcome is unknown the driver asks
+   metadata log, or by ``IsrRejected`` with its number. While the outcome is unknown the driver asks
    again, with the same content; it says "refused" only when no copy of it can be applied any more.
 3. A follower's log was compared with ours, by leader epochs, before its fetch gets here.
 4. A follower fetches again after a second or so, also when there is nothing new: that is its
@@ -127,7 +127,7 @@ class IsrCommitted(Struct, frozen=True, kw_only=True):
     partition_epoch: PartitionEpoch
 
 
-class IsrRefused(Struct, frozen=True):
+class IsrRejected(Struct, frozen=True):
     """The controller refused proposal ``number``, and no copy of it is under way any more."""
 
     number: int
@@ -161,7 +161,7 @@ class Tick(Struct, frozen=True):
 Change = (
     LocalStartDurable
     | IsrCommitted
-    | IsrRefused
+    | IsrRejected
     | ReplicasChanged
     | ServingChanged
     | SettingsChanged
@@ -434,7 +434,7 @@ class PartitionLeader:
                 self._durable_log_start_offset = event.log_start_offset
             case IsrCommitted():
                 self._on_isr_committed(event, now_ms)
-            case IsrRefused():
+            case IsrRejected():
                 self._on_isr_refused(event, now_ms)
             case ReplicasChanged():
                 self._on_replicas_changed(event)
@@ -523,7 +523,7 @@ class PartitionLeader:
         self._retry_at_ms = None
         self._forget_removed()
 
-    def _on_isr_refused(self, event: IsrRefused, now_ms: int) -> None:
+    def _on_isr_refused(self, event: IsrRejected, now_ms: int) -> None:
         if self._proposed_isr is None or event.number != self._proposals:
             return  # The metadata log has overtaken the answer.
         self._proposed_isr = None

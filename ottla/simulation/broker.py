@@ -11,8 +11,8 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, cast
 from uuid import UUID
 
+from ottla.broker.environment import BrokerEnvironment
 from ottla.broker.lifecycle import Broker
-from ottla.broker.surroundings import Surroundings
 from ottla.broker.wiring import BrokerParts, between_brokers
 from ottla.cluster.api.gate import Gate
 from ottla.cluster.api.services import QuotasService, Services
@@ -85,9 +85,9 @@ class SimulatedBroker(Broker):
 
     # --- What surrounds it ---
 
-    def _surroundings(self) -> Surroundings:
+    def _surroundings(self) -> BrokerEnvironment:
         process, machine = self._process, self.machine
-        return Surroundings(
+        return BrokerEnvironment(
             clock=process.clock,
             file_system=self._file_system,
             certificates=self._certificate_files,

@@ -12,7 +12,7 @@ from ottla.runtime.files import FileSystem
 
 
 class SimulatedCompactions:
-    """See :class:`~ottla.cluster.compaction.process.DoesCompactions`."""
+    """See :class:`~ottla.cluster.compaction.process.CompactionRunner`."""
 
     def __init__(self, disk: FileSystem, thread: Executor) -> None:
         """Run each step on ``thread``, so that the broker goes on between two steps."""

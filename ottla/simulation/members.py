@@ -19,7 +19,7 @@ from ottla.coordinator.requests import (
     CommitOffsets,
     CommittedOffset,
     ConsumerHeartbeat,
-    ConsumerHeartbeatAnswer,
+    ConsumerHeartbeatResult,
     ConsumerJoin,
     FetchOffsets,
     OffsetToCommit,
@@ -182,8 +182,8 @@ class Member(CoroutineClient):
         )
         sent_ms, self._owned_as_said = self.world.now_ms, owned
         answer = await self._coordinator.ask(lambda services: services.groups.submit(request))
-        self._says_all = not isinstance(answer, ConsumerHeartbeatAnswer)
-        if isinstance(answer, ConsumerHeartbeatAnswer):
+        self._says_all = not isinstance(answer, ConsumerHeartbeatResult)
+        if isinstance(answer, ConsumerHeartbeatResult):
             self._heard_ms = sent_ms
             self.epoch = answer.member_epoch
             if answer.assignment is not None:

@@ -15,7 +15,7 @@ from ottla.model.ids import Offset
 from ottla.record.batch import BASE_BYTES, HEADER, HEADER_BYTES, BatchHeader
 from ottla.simulation.disk import SimulatedDisk
 from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE
-from ottla.storage.directory.copies import ORIGINAL_FILE
+from ottla.storage.directory.copy_detection import ORIGINAL_FILE
 from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY, VOTERS_FILE
 
 _LOCK: Final = ".lock"

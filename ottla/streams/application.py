@@ -23,7 +23,7 @@ from ottla.streams.connection import RESPONSE_LIMIT, connection
 from ottla.streams.instance import take_instance
 from ottla.streams.progress import Progress
 from ottla.streams.topics import ClusterTopics
-from ottla.streams.windows import Closer, times_of
+from ottla.streams.windows import WindowCloser, times_of
 
 DEFAULTS: Final[dict[str, Any]] = {
     "processing_guarantee": "exactly-once",
@@ -94,7 +94,7 @@ class Application(QuixApplication):
         """
         times_of(window)  # or it is refused
         frame = window.final()
-        closer = Closer(window, frame, lambda: self._progress.until_ms)
+        closer = WindowCloser(window, frame, lambda: self._progress.until_ms)
         frame.stream.func = closer
         self._closes_windows = True
         self._dataframe_registry.register_periodic_task(closer.close_what_is_due)

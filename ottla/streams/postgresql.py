@@ -19,7 +19,6 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
 from ottla.model.limits import SINK_REQUEST_TIMEOUT_MS
-from ottla.streams.patient_sink import AwayError, OnRefused, PatientSink, Record, fields_of_key
 from ottla.streams.postgresql_table import (
     NoPrimaryKeyError,
     NoTableError,
@@ -27,6 +26,13 @@ from ottla.streams.postgresql_table import (
     Table,
     as_json,
     read_table,
+)
+from ottla.streams.retrying_sink import (
+    OnRefused,
+    Record,
+    RetryingSink,
+    SinkUnavailableError,
+    fields_of_key,
 )
 
 if TYPE_CHECKING:
@@ -75,7 +81,7 @@ class Changes:
         return groups.items()
 
 
-class PostgreSQLSink(PatientSink):
+class PostgreSQLSink(RetryingSink):
     """Writes rows into a table, which exists and has a primary key."""
 
     def __init__(
@@ -120,7 +126,7 @@ class PostgreSQLSink(PatientSink):
             if not is_away and error.sqlstate not in _TRANSIENT:
                 raise
             self.close()
-            raise AwayError(str(error)) from error
+            raise SinkUnavailableError(str(error)) from error
 
     def _connected(self) -> Connection:
         import psycopg  # noqa: PLC0415 -- an extra

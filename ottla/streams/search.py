@@ -15,7 +15,13 @@ from http import HTTPStatus
 from typing import Any, Final
 
 from ottla.model.limits import SINK_REQUEST_BYTES_MAX, SINK_REQUEST_TIMEOUT_MS
-from ottla.streams.patient_sink import AwayError, OnRefused, PatientSink, Record, fields_of_key
+from ottla.streams.retrying_sink import (
+    OnRefused,
+    Record,
+    RetryingSink,
+    SinkUnavailableError,
+    fields_of_key,
+)
 
 DocumentId = Callable[[Any], str]
 """Returns the id of the document for a value; for a deletion, it is given the record's key."""
@@ -37,7 +43,7 @@ _CAUSED_BY_A_DOCUMENT: Final = {HTTPStatus.BAD_REQUEST, HTTPStatus.REQUEST_ENTIT
 """Responses to a whole request that one of its documents can cause."""
 
 
-class _SearchSink(PatientSink):
+class _SearchSink(RetryingSink):
     """What both clients have in common."""
 
     def __init__(
@@ -87,14 +93,16 @@ class _SearchSink(PatientSink):
                 was_absent = record.value is None and told.get("status") == HTTPStatus.NOT_FOUND
                 if not is_there and not was_absent:
                     if _comes_back(told["status"]):
-                        raise AwayError(f"it responded with {told['status']}: {told.get('error')}")
+                        raise SinkUnavailableError(
+                            f"it responded with {told['status']}: {told.get('error')}"
+                        )
                     self.refused(record, str(told.get("error")))
                 done += 1
                 yield record
         except self._errors as error:
             status = getattr(error, "status_code", None)
             if not isinstance(status, int) or _comes_back(status):
-                raise AwayError(str(error)) from error
+                raise SinkUnavailableError(str(error)) from error
             if status not in _CAUSED_BY_A_DOCUMENT:
                 raise
             rest = waiting[done:]

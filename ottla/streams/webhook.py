@@ -13,7 +13,7 @@ from typing import Final
 import httpx
 
 from ottla.model.limits import SINK_REQUEST_TIMEOUT_MS
-from ottla.streams.patient_sink import AwayError, OnRefused, PatientSink, Record
+from ottla.streams.retrying_sink import OnRefused, Record, RetryingSink, SinkUnavailableError
 
 _COMES_BACK: Final = {
     HTTPStatus.REQUEST_TIMEOUT,
@@ -30,7 +30,7 @@ def _names_no_webhook(entry: logging.LogRecord) -> bool:
     return not any(str(argument) in _secret_urls for argument in entry.args or ())
 
 
-class WebhookSink(PatientSink):
+class WebhookSink(RetryingSink):
     """POSTs each record's value as JSON, one after the other.
 
     The header ``Idempotency-Key`` is the same if a record comes twice, which a killed application
@@ -74,10 +74,12 @@ class WebhookSink(PatientSink):
         try:
             response = self._client.post(self._url, content=body, headers=headers)
         except httpx.RequestError as error:
-            raise AwayError(str(error) or type(error).__name__) from error
+            raise SinkUnavailableError(str(error) or type(error).__name__) from error
         told = f"it responded with {response.status_code} {response.reason_phrase}"
         if response.is_server_error or response.status_code in _COMES_BACK:
-            raise AwayError(told, retry_after_s=_seconds(response.headers.get("Retry-After", "")))
+            raise SinkUnavailableError(
+                told, retry_after_s=_seconds(response.headers.get("Retry-After", ""))
+            )
         return None if response.is_success else told
 
 

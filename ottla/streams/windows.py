@@ -1,8 +1,8 @@
 """Windows that close when their time is over, also if nothing more comes.
 
-Quix Streams closes a window when a later record of the same key arrives. :class:`Closer` does the
-same when :class:`~ottla.streams.progress.Progress` tells that nothing more can come: it has Quix
-end the windows that are due, in the transaction that is open, and passes them on.
+Quix Streams closes a window when a later record of the same key arrives. :class:`WindowCloser` does
+the same when :class:`~ottla.streams.progress.Progress` tells that nothing more can come: it has
+Quix end the windows that are due, in the transaction that is open, and passes them on.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ def times_of(window: FixedTimeWindow | SessionWindow) -> tuple[int, int]:
     )
 
 
-class Closer(TransformFunction):
+class WindowCloser(TransformFunction):
     """Stands in the stream for the function that ``window.final()`` has put there."""
 
     def __init__(

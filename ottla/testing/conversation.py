@@ -22,7 +22,7 @@ from typing import Final, Protocol
 
 from ottla.model.errors import OttlaError
 from ottla.model.limits import WIRE_REQUEST_ELEMENTS_MAX
-from ottla.testing.faults import Fate, Faults, Order, Refused
+from ottla.testing.faults import Faults, Order, Refused, RequestOutcome
 from ottla.testing.kafka_errors import (
     FETCH_SESSION_ID_NOT_FOUND,
     failed_response,
@@ -51,7 +51,7 @@ class _NotRefusedError(Exception):
     """A request was set aside and is the broker's to answer."""
 
 
-class _Owed(Enum):
+class _PendingResponse(Enum):
     """A response that the broker owes."""
 
     PASS = auto()
@@ -77,7 +77,7 @@ class Conversation:
     def __init__(self, faults: Faults, sides: Sides) -> None:
         self._faults = faults
         self._sides = sides
-        self._owed: deque[_Owed | list[Buffer]] = deque()
+        self._owed: deque[_PendingResponse | list[Buffer]] = deque()
         """In the order of the requests: a response made here, or one of the broker's."""
         self._head = b""
         """The beginning of a request that is not decided yet."""
@@ -156,7 +156,11 @@ class Conversation:
             self._is_foreign = True
             return True
         order = self._faults.order_for(api_key)
-        if order is not None and order.fate is Fate.REFUSE and is_supported(api_key, version):
+        if (
+            order is not None
+            and order.fate is RequestOutcome.REFUSE
+            and is_supported(api_key, version)
+        ):
             self._aside = bytearray()
             self._order = order
         elif api_key == ApiKey.PRODUCE:
@@ -172,11 +176,11 @@ class Conversation:
         return True
 
     def _expect(self, api_key: int, order: Order | None) -> None:
-        if order is not None and order.fate is Fate.LOSE:
+        if order is not None and order.fate is RequestOutcome.LOSE:
             self._faults.carried_out(api_key, order)
-            self._owed.append(_Owed.LOSE)
+            self._owed.append(_PendingResponse.LOSE)
         else:
-            self._owed.append(_Owed.PASS)
+            self._owed.append(_PendingResponse.PASS)
 
     def _decide(self) -> None:
         """Answer the request that was set aside, or pass it on after all."""
@@ -202,7 +206,7 @@ class Conversation:
         view = memoryview(frame)
         _, api_key, version, _, name_bytes = _HEAD.unpack_from(view)
         if api_key != ApiKey.PRODUCE or _acks(view, version, name_bytes) != 0:
-            self._owed.append(_Owed.PASS)
+            self._owed.append(_PendingResponse.PASS)
         self._sides.to_broker(frame)
 
     def _made(self, frame: memoryview, order: Order) -> list[Buffer] | None:
@@ -245,7 +249,7 @@ class Conversation:
             self._response_left = len(view)
             return True
         self._response_left = _SIZE.size + size
-        return self._owed.popleft() is not _Owed.LOSE
+        return self._owed.popleft() is not _PendingResponse.LOSE
 
     def _send_made(self) -> None:
         while self._owed and isinstance(made := self._owed[0], list):

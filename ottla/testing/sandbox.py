@@ -31,7 +31,7 @@ from ottla.security.broker_secret import create_secret_file
 from ottla.testing import forked_brokers
 from ottla.testing.broker_process import BrokerDidNotStartError, BrokerProcess
 from ottla.testing.cluster_processes import DEFAULTS
-from ottla.testing.cluster_questions import ClusterQuestions
+from ottla.testing.cluster_queries import ClusterQueries
 from ottla.testing.kafka_errors import BrokerAddress
 from ottla.testing.kafka_proxy import KafkaProxy
 from ottla.testing.link_proxy import LinkProxy
@@ -97,7 +97,7 @@ class OttlaCluster:
         self._processes: Sequence[BrokerProcess] = ()
         self._links: dict[tuple[int, int], LinkProxy] = {}
         self._loop = LoopThread()
-        self._questions = ClusterQuestions(self._running)
+        self._questions = ClusterQueries(self._running)
         self._undo = ExitStack()
 
     @property

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from ottla.config.addresses import Address
 from ottla.testing.broker_process import BrokerProcess
-from ottla.testing.cluster_questions import ClusterQuestions
-from ottla.testing.faults import Fate, Order, Refused
+from ottla.testing.cluster_queries import ClusterQueries
+from ottla.testing.faults import Order, Refused, RequestOutcome
 from ottla.testing.kafka_names import api_key_of, api_name, error_code_of
 from ottla.testing.kafka_proxy import KafkaProxy
 from ottla.testing.loop_thread import LoopThread
@@ -25,7 +25,7 @@ class OttlaBroker:
         process: BrokerProcess,
         proxy: KafkaProxy,
         loop: LoopThread,
-        questions: ClusterQuestions,
+        questions: ClusterQueries,
     ) -> None:
         self.id = broker_id
         """``node.id``, from 0 on."""
@@ -120,7 +120,7 @@ class OttlaBroker:
         (``acks=0``) costs its connection, as at a real broker. Raises :exc:`ValueError` for a name
         or a number that is none.
         """
-        self._order(api, Order(Fate.REFUSE, error_code_of(error), times))
+        self._order(api, Order(RequestOutcome.REFUSE, error_code_of(error), times))
 
     def lose_responses(self, api: str | int, *, times: int | None = 1) -> None:
         """Let the broker serve requests of one kind, and close the connection instead.
@@ -128,7 +128,7 @@ class OttlaBroker:
         The client cannot know what became of its request: the case in which records are doubled.
         ``api`` and ``times`` are as with :meth:`refuse`; for one kind, the last word counts.
         """
-        self._order(api, Order(Fate.LOSE, times=times))
+        self._order(api, Order(RequestOutcome.LOSE, times=times))
 
     def delay(self, milliseconds: float) -> None:
         """Have every request be so long on its way to the broker; 0: no more."""

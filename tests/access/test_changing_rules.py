@@ -350,7 +350,7 @@ async def test_rejection_is_logged_once_until_the_rules_change(broker, caplog):
         for _ in range(2):
             await ROWS["Log.DeleteRecords"].is_served(broker)
 
-    assert logged(caplog, "access.refused") == [("User:ann", "delete")] * 2
+    assert logged(caplog, "access.denied") == [("User:ann", "delete")] * 2
     assert logged(caplog, "access.change_allowed") == []
 
 

@@ -70,7 +70,7 @@ async def test_broker_with_a_certificate_that_has_ended_is_not_ready(ended: Brok
 async def test_end_is_in_the_log(ended: Broker, caplog: pytest.LogCaptureFixture) -> None:
     def is_said() -> bool:
         said = [*caplog.get_records("setup"), *caplog.get_records("call")]
-        return "tls.certificate_ended" in {record.getMessage() for record in said}
+        return "tls.certificate_expired" in {record.getMessage() for record in said}
 
     assert ended.http_address
     await until(is_said)

@@ -7,7 +7,7 @@ from uuid import UUID
 import pytest
 
 from ottla.controller import records
-from ottla.controller.answers import RecentAnswers
+from ottla.controller.recent_responses import RecentResponses
 from ottla.controller.state import MetadataState, Replay, replay
 from ottla.model.ids import (
     NO_BROKER,
@@ -335,10 +335,10 @@ def test_topic_touched_after_its_deletion_stops_the_node() -> None:
 
 
 def test_answers_say_how_many_they_are() -> None:
-    answers = RecentAnswers()
+    answers = RecentResponses()
     answers.remember(1, 2, b"x")
 
-    assert repr(answers) == "<RecentAnswers 1 of 1000>"
+    assert repr(answers) == "<RecentResponses 1 of 1000>"
     assert list(answers) == [(1, 2, b"x")]
     with pytest.raises(AssertionError):
         answers.remember(1, 2, b"y")

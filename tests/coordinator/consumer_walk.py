@@ -14,7 +14,7 @@ from typing import Final
 
 from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.effects import GroupRecord
-from ottla.coordinator.requests import ConsumerHeartbeatAnswer
+from ottla.coordinator.requests import ConsumerHeartbeatResult
 from ottla.model.errors import (
     FencedInstanceIdError,
     FencedMemberEpochError,
@@ -209,7 +209,7 @@ class Walk:
             assert is_news == expects_news, (walker.member_id, answer)
         self._take(walker, answer)
 
-    def _talk(self, walker: Walker, **said: object) -> ConsumerHeartbeatAnswer | None:
+    def _talk(self, walker: Walker, **said: object) -> ConsumerHeartbeatResult | None:
         if walker.epoch == 0:
             return self._send(walker, 0, **walker.said)
         if walker.says_everything:
@@ -218,7 +218,7 @@ class Walk:
             said["owned"] = walker.owned
         return self._send(walker, walker.epoch, **said)
 
-    def _send(self, walker: Walker, epoch: int, **said: object) -> ConsumerHeartbeatAnswer | None:
+    def _send(self, walker: Walker, epoch: int, **said: object) -> ConsumerHeartbeatResult | None:
         """Send a heartbeat; a member that is out joins again, and there is no answer."""
         request = self.world.request(
             walker.member_id, epoch, group_instance_id=walker.instance_id, **said
@@ -253,7 +253,7 @@ class Walk:
         self.walkers[walker.member_id] = walker
         self._take(walker, answer)
 
-    def _take(self, walker: Walker, answer: ConsumerHeartbeatAnswer | None) -> None:
+    def _take(self, walker: Walker, answer: ConsumerHeartbeatResult | None) -> None:
         if answer is None:
             return
         walker.says_everything = walker.says_owned = False

@@ -13,7 +13,7 @@ from ottla.coordinator.effects import Effects, GroupRecord
 from ottla.coordinator.requests import (
     ConsumerGroupDescription,
     ConsumerHeartbeat,
-    ConsumerHeartbeatAnswer,
+    ConsumerHeartbeatResult,
     ConsumerMemberDescription,
 )
 from ottla.model.errors import OttlaError
@@ -94,7 +94,7 @@ class ConsumerWorld:
 
     # --- The group ------------------------------------------------------------------------
 
-    def beat(self, request: ConsumerHeartbeat) -> ConsumerHeartbeatAnswer:
+    def beat(self, request: ConsumerHeartbeat) -> ConsumerHeartbeatResult:
         """Send a heartbeat. One that is refused changes nothing."""
         effects = Effects()
         check_heartbeat(request, self.settings)
@@ -188,7 +188,7 @@ class Client:
         self.take(self.world.beat(self.world.request(self.member_id, 0, *self.topics, **self.said)))
         return self
 
-    def beat(self) -> ConsumerHeartbeatAnswer:
+    def beat(self) -> ConsumerHeartbeatResult:
         """Send a heartbeat, and do at once as the answer says."""
         owned = self.owned if self.tells else None
         self.tells = False
@@ -205,7 +205,7 @@ class Client:
         self.take(answer)
         return answer
 
-    def take(self, answer: ConsumerHeartbeatAnswer) -> None:
+    def take(self, answer: ConsumerHeartbeatResult) -> None:
         """Do as an answer says."""
         self.epoch = answer.member_epoch
         if answer.assignment is not None:

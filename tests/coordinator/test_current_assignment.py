@@ -7,8 +7,8 @@ from uuid import UUID
 from ottla.coordinator.consumer.assignment import Assigned, Partitions
 from ottla.coordinator.consumer.current_assignment import (
     CurrentAssignment,
-    Goal,
     MemberState,
+    TargetAssignment,
     reconcile,
 )
 from ottla.model.ids import TopicId
@@ -33,8 +33,8 @@ def _current(
 
 def _goal(
     target: Partitions, *, epoch: int = 6, taken: tuple[int, ...] = (), only: TopicId | None = None
-) -> Goal:
-    return Goal(
+) -> TargetAssignment:
+    return TargetAssignment(
         epoch=epoch,
         target=target,
         subscribed={A, B} if only is None else {only},

@@ -11,7 +11,7 @@ from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.requests import (
     ConsumerGroupDescription,
     ConsumerHeartbeat,
-    ConsumerHeartbeatAnswer,
+    ConsumerHeartbeatResult,
     DeleteGroup,
     DeleteOffsets,
     DescribeClassicGroup,
@@ -43,9 +43,9 @@ class Consumer:
         self.member_id = member_id
         self.epoch = 0
 
-    def heartbeat(self, **fields: Any) -> ConsumerHeartbeatAnswer:
+    def heartbeat(self, **fields: Any) -> ConsumerHeartbeatResult:
         owned: Mapping[TopicId, Sequence[int]] | None = {} if self.epoch == 0 else None
-        answer: ConsumerHeartbeatAnswer = self.shell.answered(
+        answer: ConsumerHeartbeatResult = self.shell.answered(
             ConsumerHeartbeat(
                 **{
                     "group_id": "g",

@@ -129,7 +129,7 @@ def test_log_has_who_logged_in_changed_something_and_was_refused(secured: Secure
 
     assert sum("access.logged_in" in line for line in mine) >= 1
     assert any("access.change_allowed" in line and "create" in line for line in mine)
-    assert sum("access.refused" in line and "describe" in line for line in mine) == 1
+    assert sum("access.denied" in line and "describe" in line for line in mine) == 1
     assert not any("secret of watched" in line for line in lines)
 
 

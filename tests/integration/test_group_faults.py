@@ -24,7 +24,7 @@ from compat.group_survival.trial import SETTINGS, Trial
 from ottla.config.addresses import Address
 from ottla.model.errors import CoordinatorNotAvailableError, NotCoordinatorError
 from ottla.testing.cluster_processes import ClusterProcesses
-from ottla.testing.cluster_questions import ask
+from ottla.testing.cluster_queries import ask
 from ottla.testing.sandbox import OttlaBroker, OttlaCluster
 from ottla.wire.messages.offset_commit import (
     OffsetCommitRequest,

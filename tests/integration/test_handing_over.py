@@ -23,4 +23,4 @@ def test_broker_that_stops_leaves_nothing_without_a_leader(tmp_path: Path) -> No
 
         assert broker.stop() == 0
 
-        assert "broker.handed_over led_by_nobody_else=0" in broker.stderr()
+        assert "broker.leadership_transferred partitions_still_led=0" in broker.stderr()

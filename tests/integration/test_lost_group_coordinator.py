@@ -12,7 +12,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from ottla.client.blocking import Admin
 from ottla.config.addresses import parse_address
 from ottla.testing.cluster_processes import ClusterProcesses
-from ottla.testing.cluster_questions import ClusterQuestions
+from ottla.testing.cluster_queries import ClusterQueries
 
 pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(120)]
 
@@ -22,7 +22,7 @@ PATIENCE_S = 30
 @pytest.mark.parametrize("comes_back", [False, True], ids=["killed", "restarted"])
 def test_offsets_reach_the_next_coordinator(tmp_path: Path, *, comes_back: bool) -> None:
     with ClusterProcesses(data_directory=tmp_path) as cluster:
-        questions = ClusterQuestions(
+        questions = ClusterQueries(
             lambda: [parse_address(each.kafka_address) for each in cluster.running]
         )
         questions.new_topic(1, {}, "orders")

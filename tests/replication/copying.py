@@ -14,7 +14,7 @@ from ottla.replication.follower import (
     Input,
     LeaderDiverged,
     LeaderOutOfRange,
-    LeaderRefused,
+    LeaderRejected,
     LeaderSent,
     LinkOpened,
     LogAppended,
@@ -163,7 +163,7 @@ class Copy:
         )
 
     def refuse(self, *, generation: int = 1) -> list[Effect]:
-        return self.step(LeaderRefused(generation=generation))
+        return self.step(LeaderRejected(generation=generation))
 
     def cut_to(self, offset: int) -> list[Effect]:
         self.log.truncate_to(offset)

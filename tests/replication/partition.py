@@ -12,7 +12,7 @@ from ottla.replication.leader import (
     Input,
     IsrCommitted,
     IsrMember,
-    IsrRefused,
+    IsrRejected,
     LocalAppended,
     LocalDurable,
     LocalStartDurable,
@@ -105,7 +105,7 @@ class Partition:
         )
 
     def refuse(self, number: int) -> list[Effect]:
-        return self.step(IsrRefused(number))
+        return self.step(IsrRejected(number))
 
     def serving(self, *serving: int) -> list[Effect]:
         return self.step(ServingChanged(brokers(*serving)))

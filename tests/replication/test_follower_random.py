@@ -147,7 +147,7 @@ class Host:
         """Answer a begin, as the leader."""
         self.copy = None
         if self.leader is None or effect.leader_epoch != self.leader.leader_epoch:
-            refusal = following.LeaderRefused(generation=effect.generation)
+            refusal = following.LeaderRejected(generation=effect.generation)
             self.world.answers.append((refusal, []))
             return
         try:
@@ -340,7 +340,7 @@ class World:
         ):
             self.next_image(isr={member.broker_id for member in effect.members})
         elif host.leader is not None and host.leader.leader_epoch == effect.leader_epoch:
-            host.step_leader(leading.IsrRefused(effect.number))
+            host.step_leader(leading.IsrRejected(effect.number))
 
     def crash(self) -> None:
         """A broker dies, starts again with what was durable, and learns of its new role."""

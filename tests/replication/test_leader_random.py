@@ -21,7 +21,7 @@ from ottla.replication.leader import (
     Input,
     IsrCommitted,
     IsrMember,
-    IsrRefused,
+    IsrRejected,
     LocalAppended,
     LocalDurable,
     PartitionLeader,
@@ -141,7 +141,7 @@ class World:
         stale = proposal.partition_epoch != self.partition_epoch
         assert stale or isr <= self.replicas
         if stale or (isr - self.isr) - self.serving or self.random.random() < 0.2:
-            self.news.append(IsrRefused(proposal.number))
+            self.news.append(IsrRejected(proposal.number))
         else:
             self.change_isr(isr)
 

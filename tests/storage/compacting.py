@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 
-from ottla.model.errors import PassingStorageError
+from ottla.model.errors import TransientStorageError
 from ottla.model.ids import Offset
 from ottla.record.batch import RecordBatch
 from ottla.record.builder import BatchBuilder
@@ -101,7 +101,7 @@ def compact(
             swap = log.begin_swap(group)
             assert swap is not None
             before_swap()
-            with suppress(PassingStorageError):
+            with suppress(TransientStorageError):
                 log.carry_out_swap(swap, now_ms=now_ms)
             log.carry_out_swap(swap, now_ms=now_ms)
             log.end_swap(swap).remove()

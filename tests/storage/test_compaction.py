@@ -8,7 +8,7 @@ from random import Random
 
 import pytest
 
-from ottla.model.errors import PassingStorageError
+from ottla.model.errors import TransientStorageError
 from ottla.model.ids import Offset
 from ottla.record.batch import split_batches, with_header
 from ottla.record.compression import Codec
@@ -346,7 +346,7 @@ def test_log_is_cut_and_closed_in_the_midst_of_a_swap() -> None:
             world.disk.fail("rename", errno.EMFILE, name_suffix=".log.swap")
             swap = world.log._state.swap
             assert swap is not None
-            with suppress(PassingStorageError):
+            with suppress(TransientStorageError):
                 world.log.carry_out_swap(swap, now_ms=NOW_MS)
             if next_step == "cut":
                 world.log.truncate_to(Offset(7), now_ms=NOW_MS)

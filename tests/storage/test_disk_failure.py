@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from ottla.model.errors import DiskFullError, PassingStorageError, StorageError
+from ottla.model.errors import DiskFullError, StorageError, TransientStorageError
 from ottla.model.ids import Offset
 from ottla.simulation.disk import SimulatedDisk
 from tests.storage.crash_script import SETTINGS, Life, check, check_that_life_goes_on, script
@@ -113,7 +113,7 @@ def _play_with_second_tries(life: Life) -> int:
             if operation == life.restart:
                 life.start()
             elif not opened or life.world.log.failure is None:
-                if isinstance(error, PassingStorageError):
+                if isinstance(error, TransientStorageError):
                     operation()
                     passed += 1
             else:  # it was cut half way, or could not be synced

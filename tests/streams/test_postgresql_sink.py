@@ -11,8 +11,8 @@ pytestmark = pytest.mark.streams
 pytest.importorskip("quixstreams")
 pytest.importorskip("psycopg")
 
-from ottla.streams.patient_sink import RefusedError  # noqa: E402
 from ottla.streams.postgresql import NoPrimaryKeyError, NoTableError, PostgreSQLSink  # noqa: E402
+from ottla.streams.retrying_sink import RejectedError  # noqa: E402
 
 sys.path.append(str(Path(__file__).parents[2] / "examples" / "cdc"))
 from database import NotAvailableError, postgres  # noqa: E402
@@ -140,7 +140,7 @@ def test_a_value_arrives_in_a_table_with_odd_names(server, column, value, text):
 )
 def test_a_row_that_the_table_rejects_is_refused(table, guard):
     table.run(guard)
-    with pytest.raises(RefusedError):
+    with pytest.raises(RejectedError):
         deliver(table, {"id": 1, "name": random.Random(1).randbytes(9000).hex()})
 
 
@@ -160,7 +160,7 @@ def test_a_missing_table_is_named(server):
 
 
 def test_without_somewhere_to_put_it_a_refused_record_ends_the_program(table):
-    with pytest.raises(RefusedError, match="primary key"):
+    with pytest.raises(RejectedError, match="primary key"):
         deliver(table, {"name": "nobody"})
 
 

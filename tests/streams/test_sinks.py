@@ -19,7 +19,7 @@ confluent_kafka = pytest.importorskip("confluent_kafka")
 from quixstreams.sinks import SinkBackpressureError  # noqa: E402
 
 from ottla.model.limits import SINK_FLUSH_TIMEOUT_MS  # noqa: E402
-from ottla.streams.patient_sink import AwayError, PatientSink, RefusedError  # noqa: E402
+from ottla.streams.retrying_sink import RejectedError, RetryingSink, SinkUnavailableError  # noqa: E402
 from ottla.streams.search import ElasticsearchSink, OpenSearchSink  # noqa: E402
 from ottla.streams.webhook import WebhookSink  # noqa: E402
 from ottla.streams.windows import closing_window  # noqa: E402
@@ -40,7 +40,7 @@ class Clock:
         return self.now_s
 
 
-class Sink(PatientSink):
+class Sink(RetryingSink):
     """Sends into a list; ``room`` says how many more it takes before it is away."""
 
     def __init__(self, room=1_000_000, seconds_each=0.0, **options):
@@ -51,7 +51,7 @@ class Sink(PatientSink):
     def send(self, records):
         for record in records:
             if not self.room:
-                raise AwayError("no room")
+                raise SinkUnavailableError("no room")
             self.room -= 1
             self.clock.now_s += self.seconds_each
             self.got.append(record.id)
@@ -121,7 +121,7 @@ def test_a_destination_that_is_away_for_more_than_a_day_ends_the_application():
     pause_of(sink)
     sink.clock.now_s += 25 * 3600
     add(sink, 0)
-    with pytest.raises(AwayError):
+    with pytest.raises(SinkUnavailableError):
         sink.flush()
 
 
@@ -213,7 +213,7 @@ def test_a_record_that_a_webhook_refuses_ends_the_application_or_goes_elsewhere(
     with Service(lambda path, body: (status, {})) as service:
         sink = WebhookSink(service.url)
         add(sink, 1)
-        with pytest.raises(RefusedError, match=rf"record t-0-1: it answers {status} .*on_refused"):
+        with pytest.raises(RejectedError, match=rf"record t-0-1: it answers {status} .*on_refused"):
             sink.flush()
         refused = []
         sink = WebhookSink(service.url, on_refused=lambda record, reason: refused.append(record.id))
@@ -306,7 +306,7 @@ def test_only_the_document_that_is_refused_stops_the_sink_or_goes_elsewhere(kind
         assert "mapper_parsing_exception" in refused[0]
         strict = kind(service.url, "logs")
         add(strict, 4, value={"status": 400})
-        with pytest.raises(RefusedError, match=r"record t-0-4: .*mapper_parsing_exception"):
+        with pytest.raises(RejectedError, match=r"record t-0-4: .*mapper_parsing_exception"):
             strict.flush()
 
 
@@ -358,7 +358,7 @@ def test_a_record_without_a_value_deletes_its_document_also_twice(kind, naming):
 @sinks
 @pytest.mark.parametrize("value", [{}, {"id": ""}, {"id": None}, {"id": "x" * 513}])
 def test_a_value_without_a_usable_id_is_refused(kind, value):
-    with Service(index({}, repeat(200))) as service, pytest.raises(RefusedError):
+    with Service(index({}, repeat(200))) as service, pytest.raises(RejectedError):
         deliver(kind(service.url, "logs", document_id=lambda row: row["id"]), (None, value))
 
 
@@ -380,7 +380,7 @@ def test_a_webhook_gets_the_pause_that_it_asks_for_up_to_an_hour(header, pause_s
 
 @pytest.mark.parametrize("value", [b"bytes", float("nan"), "\ud800"], ids=ascii)
 def test_a_value_that_is_not_json_is_refused_by_the_webhook_sink(value):
-    with Service(lambda path, body: (200, {})) as service, pytest.raises(RefusedError):
+    with Service(lambda path, body: (200, {})) as service, pytest.raises(RejectedError):
         deliver(WebhookSink(service.url), (None, value))
 
 

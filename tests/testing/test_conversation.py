@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from ottla.testing.conversation import Conversation
-from ottla.testing.faults import Fate, Faults, Order
+from ottla.testing.faults import Faults, Order, RequestOutcome
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.frames import read_response_header, write_request_frame, write_response_frame
 from ottla.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
@@ -91,7 +91,7 @@ def test_everything_passes_as_it_is(size: int) -> None:
 def test_response_made_here_waits_for_those_that_the_broker_owes(size: int) -> None:
     middle = Middle()
     talk(middle.conversation.from_client, heartbeat(1), size)
-    middle.faults.order(ApiKey.HEARTBEAT, Order(Fate.REFUSE, 27, times=2))
+    middle.faults.order(ApiKey.HEARTBEAT, Order(RequestOutcome.REFUSE, 27, times=2))
     talk(middle.conversation.from_client, heartbeat(2) + heartbeat(3) + heartbeat(4), size)
 
     assert middle.answered() == []
@@ -108,7 +108,7 @@ def test_produce_without_acknowledgement_has_no_place_among_the_responses(
     size: int, version: int
 ) -> None:
     middle = Middle()
-    middle.faults.order(ApiKey.HEARTBEAT, Order(Fate.REFUSE, 27, times=1))
+    middle.faults.order(ApiKey.HEARTBEAT, Order(RequestOutcome.REFUSE, 27, times=1))
     sent = produce(1, acks=0, version=version)
     talk(middle.conversation.from_client, sent + heartbeat(2), size)
 
@@ -120,7 +120,7 @@ def test_response_made_here_is_not_put_into_one_of_the_brokers() -> None:
     middle = Middle()
     middle.conversation.from_client(heartbeat(1))
     middle.conversation.from_broker(beat(1)[:6])
-    middle.faults.order(ApiKey.HEARTBEAT, Order(Fate.REFUSE, 27))
+    middle.faults.order(ApiKey.HEARTBEAT, Order(RequestOutcome.REFUSE, 27))
     middle.conversation.from_client(heartbeat(2))
     middle.conversation.from_broker(beat(1)[6:])
 
@@ -129,7 +129,7 @@ def test_response_made_here_is_not_put_into_one_of_the_brokers() -> None:
 
 def test_refused_produce_without_acknowledgement_costs_the_connection() -> None:
     middle = Middle()
-    middle.faults.order(ApiKey.PRODUCE, Order(Fate.REFUSE, 6))
+    middle.faults.order(ApiKey.PRODUCE, Order(RequestOutcome.REFUSE, 6))
     middle.conversation.from_client(produce(1, acks=0))
 
     assert not middle.is_open
@@ -139,7 +139,7 @@ def test_refused_produce_without_acknowledgement_costs_the_connection() -> None:
 @pytest.mark.parametrize("size", PIECES)
 def test_lost_response_costs_the_connection_behind_those_before_it(size: int) -> None:
     middle = Middle()
-    middle.faults.order(ApiKey.PRODUCE, Order(Fate.LOSE, times=1))
+    middle.faults.order(ApiKey.PRODUCE, Order(RequestOutcome.LOSE, times=1))
     sent = heartbeat(1) + produce(2, acks=-1)
     talk(middle.conversation.from_client, sent, size)
     for piece in pieces(beat(1) + beat(2), size):
@@ -164,7 +164,7 @@ def test_what_is_not_the_protocol_passes_as_it_is() -> None:
 
 def test_request_that_cannot_be_read_is_the_brokers_to_answer() -> None:
     middle = Middle()
-    middle.faults.order(ApiKey.HEARTBEAT, Order(Fate.REFUSE, 27))
+    middle.faults.order(ApiKey.HEARTBEAT, Order(RequestOutcome.REFUSE, 27))
     broken = (12).to_bytes(4) + heartbeat(1)[4:16]
     middle.conversation.from_client(broken)
 
@@ -175,7 +175,7 @@ def test_request_that_cannot_be_read_is_the_brokers_to_answer() -> None:
 def test_two_connections_share_the_number_of_times() -> None:
     middle = Middle()
     other = Conversation(middle.faults, middle)
-    middle.faults.order(ApiKey.HEARTBEAT, Order(Fate.REFUSE, 27, times=1))
+    middle.faults.order(ApiKey.HEARTBEAT, Order(RequestOutcome.REFUSE, 27, times=1))
     middle.conversation.from_client(heartbeat(1)[:20])
     other.from_client(heartbeat(2))
     middle.conversation.from_client(heartbeat(1)[20:])

@@ -13,7 +13,7 @@ from typing import Final
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_facts, print_json, print_table, say
 from ottla.connect import mirror, postgres, secrets
-from ottla.connect.errors import ConnectError, UnknownConnectorError, WorkerAwayError
+from ottla.connect.errors import ConnectError, UnknownConnectorError, WorkerUnavailableError
 from ottla.connect.plugin import PACKAGE
 from ottla.connect.reports import Report, all_reports, report
 from ottla.connect.secrets import secrets_directory
@@ -112,7 +112,7 @@ def add(url: str, name: str, config: Mapping[str, str], *, replace: bool) -> Non
         try:
             _check_database(client, name, put_away)
             _submit(client, name, put_away, before)
-        except WorkerAwayError:
+        except WorkerUnavailableError:
             raise  # the worker may have taken the new settings, so both sets of secrets stay
         except ConnectError:
             secrets.take_back(name, config, put_away, folder)
@@ -271,7 +271,7 @@ def _clean_database(client: WorkerClient, name: str, config: Mapping[str, str]) 
         client.resume(name)
         _wait(client, name, lambda status: status.state in {RUNNING, FAILED})
         _stop(client, name)
-    except WorkerAwayError:
+    except WorkerUnavailableError:
         raise
     except ConnectError as error:
         failure = f"cannot clean up the database ({error}); "

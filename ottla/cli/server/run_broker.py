@@ -32,7 +32,7 @@ from ottla.cli.server.ports import Endpoint, check_port
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig, TlsConfig
 from ottla.model.errors import DiskStalledError, OttlaError
-from ottla.runtime.garbage import collect_all_only_after_growth
+from ottla.runtime.garbage_collection import collect_all_only_after_growth
 from ottla.runtime.logging import Event, Format, Severity, configure, emit
 from ottla.runtime.memory import keep_freed_memory
 from ottla.runtime.posix import raise_open_files_limit

@@ -12,7 +12,7 @@ belongs; it is called whenever something about the partition changed, and comes 
     * paused, or blocked by an error until the application seeks elsewhere.
 
 A refused login or a missing right blocks nothing: the partition backs off, and the application gets
-the error through :mod:`ottla.client.consumer.refusals`.
+the error through :mod:`ottla.client.consumer.rejections`.
 
 A follower that fails a partition is left, and what that means is for the leader to say: that an
 offset is out of range, that the disk failed. Leader and follower go on where the other ended, so
@@ -42,7 +42,7 @@ from ottla.client.consumer.partition_reader import PartitionReader
 from ottla.client.consumer.positions import PositionFinder
 from ottla.client.consumer.read_replicas import ReadReplicas
 from ottla.client.consumer.record import ConsumerRecord
-from ottla.client.consumer.refusals import Refusals
+from ottla.client.consumer.rejections import Rejections
 from ottla.client.consumer.stream import FetchStream
 from ottla.client.errors import ACCESS_REFUSALS, LogTruncatedError, error_of_task
 from ottla.client.metadata import MetadataCache, patience_ms
@@ -101,7 +101,7 @@ class Fetcher:
         self.failure: OttlaError | None = None
         """Why the consumer can do nothing more."""
         self.readers: dict[TopicPartition, PartitionReader] = {}
-        self.refusals = Refusals()
+        self.refusals = Rejections()
         self.positions = PositionFinder(
             lookup, metadata, settings, found=self._position_found, refused=self.note_refusal
         )

@@ -36,7 +36,7 @@ from ottla.client.consumer.delivered import DeliveredRecords
 from ottla.client.consumer.fetcher import Fetcher
 from ottla.client.consumer.group_commits import GroupCommits
 from ottla.client.consumer.group_member import GroupMember, Subscription
-from ottla.client.consumer.rebalance_listener import Listening, RebalanceListener
+from ottla.client.consumer.rebalance_listener import ListenerCalls, RebalanceListener
 from ottla.client.coordinators import GroupCoordinator
 from ottla.client.errors import ACCESS_REFUSALS
 from ottla.client.group_offsets import ConsumerGroupMetadata, OffsetAndMetadata, stable_offsets
@@ -118,7 +118,7 @@ class GroupSession:
         self._fetcher = fetcher
         self._handed = handed
         self._subscription = subscription
-        self._listening = Listening(listener)
+        self._listening = ListenerCalls(listener)
         self._member = GroupMember(
             coordinator.group_id,
             str(uuid4()),

@@ -52,7 +52,7 @@ application does with its records meanwhile, and cannot say that they are proces
 Call = Callable[[RebalanceListener], Awaitable[None]]
 
 
-class Listening:
+class ListenerCalls:
     """Calls the listener, if there is one. Each method raises what came of the call before, too."""
 
     def __init__(self, listener: RebalanceListener | None) -> None:

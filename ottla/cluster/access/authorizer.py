@@ -39,7 +39,7 @@ ERRORS: Final[Mapping[ResourceType, type[OttlaError]]] = {
 CHANGE_ALLOWED: Final = Event("access.change_allowed", Severity.INFO)
 """A caller was allowed to change something, whatever came of it."""
 
-REFUSED: Final = Event("access.refused", Severity.INFO)
+REFUSED: Final = Event("access.denied", Severity.INFO)
 """A caller may not do what it wanted."""
 
 _CHANGES: Final = frozenset(

@@ -33,7 +33,7 @@ from ottla.model.limits import (
 from ottla.runtime.child_process import ChildProcess
 
 
-class DoesCompactions(Protocol):
+class CompactionRunner(Protocol):
     """Does jobs, one at a time."""
 
     def run(self, job: CompactionJob) -> AsyncGenerator[Report, None]:
@@ -78,7 +78,7 @@ class CompactionProcess:
         """Whether the process was told to, which it cannot take back."""
 
     async def run(self, job: CompactionJob) -> AsyncGenerator[Report, None]:
-        """See :class:`DoesCompactions`."""
+        """See :class:`CompactionRunner`."""
         try:
             if self._gives_way and not job.gives_way:
                 await self.stop()
@@ -110,7 +110,7 @@ class CompactionProcess:
                 return
 
     async def stop(self) -> None:
-        """See :class:`DoesCompactions`."""
+        """See :class:`CompactionRunner`."""
         process, self._process = self._process, None
         self._gives_way = False
         if process is not None:

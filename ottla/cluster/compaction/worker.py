@@ -61,23 +61,23 @@ class StarvedError(Exception):
     """Others have left too little of the processors."""
 
 
-class Spent(NamedTuple):
+class CpuTimes(NamedTuple):
     """How long this process has run, and how long it wanted to and another one did."""
 
     running_ns: int
     waiting_ns: int
 
 
-def time_spent() -> Spent:
+def time_spent() -> CpuTimes:
     """Ask Linux; raises :exc:`OSError` elsewhere."""
     running_ns, waiting_ns, _ = map(int, _STATISTICS.read_bytes().split())
-    return Spent(running_ns, waiting_ns)
+    return CpuTimes(running_ns, waiting_ns)
 
 
-class Share:
+class CpuShare:
     """Notices when others leave too little of the processors."""
 
-    def __init__(self, time_spent: Callable[[], Spent] = time_spent) -> None:
+    def __init__(self, time_spent: Callable[[], CpuTimes] = time_spent) -> None:
         self._time_spent = time_spent
         self._since = time_spent()
 
@@ -93,19 +93,19 @@ class Share:
         self._since = now
 
 
-def give_way() -> Share | None:
+def give_way() -> CpuShare | None:
     """Leave processors to all others from now on; ``None``: this system has no such class."""
     if sys.platform != "linux":
         return None
     try:
-        share = Share()
+        share = CpuShare()
         os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
     except OSError:
         return None
     return share
 
 
-class Pace:
+class ReadThrottle:
     """Keeps to a number of bytes a second, and notices when the broker has gone."""
 
     def __init__(
@@ -113,7 +113,7 @@ class Pace:
         bytes_per_second: float,
         *,
         is_orphaned: Callable[[], bool],
-        share: Share | None = None,
+        share: CpuShare | None = None,
         clock: Callable[[], float] = time.monotonic,
         sleep: Callable[[float], None] = time.sleep,
     ) -> None:
@@ -193,7 +193,7 @@ def serve(jobs: BinaryIO, reports: BinaryIO, *, is_orphaned: Callable[[], bool])
     while line := jobs.readline():
         job = decode_job(line)
         share = give_way() if job.gives_way else None
-        pace = Pace(job.bytes_per_second, is_orphaned=is_orphaned, share=share)
+        pace = ReadThrottle(job.bytes_per_second, is_orphaned=is_orphaned, share=share)
         for report in work(job, file_system=file_system, has_read=pace.has_read):
             reports.write(encode_report(report))
             reports.flush()

@@ -84,7 +84,7 @@ class CoordinatorTopicConfig(Struct, frozen=True, kw_only=True):
         return configs
 
 
-class CreatesTopics(Protocol):
+class TopicCreator(Protocol):
     """What is wanted of the service for topics."""
 
     async def create_topics(
@@ -97,7 +97,7 @@ class CoordinatorTopic:
     """Makes the topic once."""
 
     def __init__(
-        self, topics: CreatesTopics, metadata: MetadataCache, config: CoordinatorTopicConfig
+        self, topics: TopicCreator, metadata: MetadataCache, config: CoordinatorTopicConfig
     ) -> None:
         self._topics = topics
         self._metadata = metadata

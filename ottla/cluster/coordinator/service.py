@@ -15,7 +15,7 @@ from contextlib import suppress
 from typing import TypeVar, cast
 
 from ottla.cluster.coordinator.coordinator_topic import CoordinatorTopic
-from ottla.cluster.coordinator.finding import find_coordinator
+from ottla.cluster.coordinator.find_coordinator import find_coordinator
 from ottla.cluster.coordinator.group_partitions import group_partition
 from ottla.cluster.coordinator.group_shard import HostedGroups
 from ottla.cluster.coordinator.shard import HeldLease

@@ -65,9 +65,9 @@ Machine = TypeVar("Machine", bound=ShardMachine)
 
 SHARD_LOADED = Event("groups.shard_loaded", Severity.DEBUG)
 SHARD_NOT_LOADED = Event("groups.shard_not_loaded", Severity.ERROR)
-SHARD_THROWN_AWAY = Event("groups.shard_thrown_away", Severity.WARNING)
-SHARD_LOG_SHORTENED = Event("groups.shard_log_shortened")
-SHARD_LOG_NOT_SHORTENED = Event("groups.shard_log_not_shortened", Severity.WARNING)
+SHARD_UNLOADED = Event("groups.shard_unloaded", Severity.WARNING)
+SHARD_LOG_SHORTENED = Event("groups.shard_log_rewritten")
+SHARD_LOG_NOT_SHORTENED = Event("groups.shard_log_not_rewritten", Severity.WARNING)
 
 STOOD_STILL_MS: Final = 500
 """A tick that comes so late says that the whole process did not run for a while."""
@@ -260,7 +260,7 @@ class HostedShard(Generic[Machine]):
     def _throw_away(self, error: OttlaError) -> None:
         """Forget what the machine knows: the log did not take it."""
         if self.log.is_ours:
-            emit(SHARD_THROWN_AWAY, partition=self.log.topic_partition, reason=str(error))
+            emit(SHARD_UNLOADED, partition=self.log.topic_partition, reason=str(error))
             refusal: OttlaError = CoordinatorNotAvailableError(
                 f"{self._log_name} rejected the write: {error}"
             )

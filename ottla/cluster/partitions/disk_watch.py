@@ -18,8 +18,8 @@ from collections.abc import Callable, Iterable
 from typing import Final
 
 from ottla.cluster.partitions.data_directory import DataDirectory
-from ottla.runtime.beats import until_next_beat_s
 from ottla.runtime.disk_waits import DiskWait
+from ottla.runtime.intervals import until_next_beat_s
 
 CHECKS_PER_TIMEOUT: Final = 20
 """A stall is noticed at most a twentieth of the timeout late."""

@@ -14,8 +14,8 @@ from typing import Final, TypeAlias
 from ottla.model.errors import StorageError
 from ottla.runtime.disk_waits import DiskWait
 from ottla.runtime.worker import Nothing, Rounds, Worker
+from ottla.storage.io_errors import storage_error
 from ottla.storage.journal.journal import Journal
-from ottla.storage.troubles import storage_error
 
 GROW_AGAIN_S: Final = 10.0
 """After the disk had no room for another file."""

@@ -17,7 +17,7 @@ from ottla.model.ids import Offset, TopicPartition
 from ottla.storage.directory.log_manager import LogManager
 
 
-class Beginning(Protocol):
+class LogStartOwner(Protocol):
     """A partition whose log begins later than it did."""
 
     @property
@@ -38,10 +38,10 @@ class LogStarts:
         """Write on ``log_thread``, where the other checkpoints are written."""
         self._logs = logs
         self._log_thread = log_thread
-        self._waiting: dict[Beginning, None] = {}
+        self._waiting: dict[LogStartOwner, None] = {}
         self._arrived = asyncio.Event()
 
-    def keep(self, partition: Beginning) -> None:
+    def keep(self, partition: LogStartOwner) -> None:
         """Write down soon where the log of ``partition`` begins now, and notify it."""
         self._waiting[partition] = None
         self._arrived.set()
@@ -54,7 +54,7 @@ class LogStarts:
             partitions, self._waiting = self._waiting, {}
             await self._write(partitions)
 
-    async def _write(self, partitions: dict[Beginning, None]) -> None:
+    async def _write(self, partitions: dict[LogStartOwner, None]) -> None:
         try:
             kept = await asyncio.get_running_loop().run_in_executor(
                 self._log_thread, self._logs.checkpoint_log_starts

@@ -13,7 +13,7 @@ from ottla.storage.log.log import PartitionLog
 from ottla.storage.log.salvage import total
 
 LOG_OFFLINE = Event("broker.log_offline", Severity.ERROR)
-LOG_CUT = Event("broker.log_cut", Severity.WARNING)
+LOG_TRUNCATED = Event("broker.log_truncated", Severity.WARNING)
 RECORDS_LOST = Event("broker.records_lost", Severity.ERROR)
 LOG_SUSPECT = Event("broker.log_suspect", Severity.WARNING)
 LEFTOVERS_REMOVED = Event("broker.leftovers_removed")
@@ -58,7 +58,7 @@ def report_log(topic_partition: TopicPartition, result: PartitionLog | StorageEr
         emit(LEFTOVERS_REMOVED, partition=topic_partition, files=", ".join(report.removed))
     if report.cut is not None:
         emit(
-            LOG_CUT,
+            LOG_TRUNCATED,
             partition=topic_partition,
             bytes_scanned=report.bytes_scanned,
             cut=report.cut,

@@ -26,7 +26,7 @@ _UNCOPIED_BYTES_MIN: Final = 64 << 10
 """Smaller appends are copied: that costs little, and lets their requests go."""
 
 
-class Scattered(Struct):
+class ScatteredBytes(Struct):
     """Bytes in several buffers, which are copied only once: into a message."""
 
     buffers: list[Buffer]
@@ -39,12 +39,12 @@ class Scattered(Struct):
 class RecentRead(Struct, frozen=True, gc=False):
     """Whole batches, as a read of the log would give them."""
 
-    records: bytes | Scattered
+    records: bytes | ScatteredBytes
     next_offset: int
 
 
 class _Append(Struct):
-    records: Scattered
+    records: ScatteredBytes
     held_bytes: int
     next_offset: int
     takers: int
@@ -86,7 +86,7 @@ class RecentAppends:
         if size_bytes < _UNCOPIED_BYTES_MIN or held_bytes > 2 * size_bytes:
             buffers, held_bytes = [b"".join(buffers)], size_bytes
         self._kept[leadership, offsets.start] = _Append(
-            Scattered(buffers, size_bytes), held_bytes, next_offset, takers
+            ScatteredBytes(buffers, size_bytes), held_bytes, next_offset, takers
         )
         self.size_bytes += held_bytes + _ENTRY_BYTES
         while self.size_bytes > self._bytes_max:
@@ -97,7 +97,7 @@ class RecentAppends:
         found = self._kept.get((leadership, offset))
         if found is None:
             return None
-        taken = Scattered([], 0)
+        taken = ScatteredBytes([], 0)
         next_offset = offset
         while found is not None and taken.size_bytes + found.records.size_bytes <= max_bytes:
             taken.buffers += found.records.buffers

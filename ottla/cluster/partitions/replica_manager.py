@@ -50,7 +50,7 @@ from ottla.cluster.partitions.image_change import (
     serving_brokers,
 )
 from ottla.cluster.partitions.partition import Partition, PartitionContext
-from ottla.cluster.partitions.settings import PartitionSettings, SettingsOf, SettingsOfTopics
+from ottla.cluster.partitions.settings import PartitionSettings, SettingsOf, TopicSettingsCache
 from ottla.metrics.instruments import Instruments
 from ottla.model.errors import (
     NotLeaderOrFollowerError,
@@ -70,9 +70,9 @@ from ottla.storage.segment.damage import DamagedLogError
 
 PARTITION_OFFLINE = Event("replica.partition_offline", Severity.ERROR)
 PARTITION_DELETED = Event("replica.partition_deleted")
-COPIED_ANEW = Event("replica.copied_anew", Severity.WARNING)
+DAMAGED_REPLACED = Event("replica.damaged_replaced", Severity.WARNING)
 REPAIRED = Event("replica.repaired")
-NOT_FORGOTTEN = Event("replica.damaged_copy_kept", Severity.WARNING)
+NOT_FORGOTTEN = Event("replica.damaged_not_removed", Severity.WARNING)
 LOSS_ACCEPTED = Event("replica.loss_accepted", Severity.ERROR)
 PARTITION_STRAY = Event("replica.partition_stray", Severity.WARNING)
 
@@ -125,7 +125,7 @@ class ReplicaManager:
         self._offline: dict[TopicPartition, StorageError] = {}
         self._copied_anew: set[TopicPartition] = set()
         self._leaderless: set[TopicPartition] = set()
-        self._settings = SettingsOfTopics(settings_of)
+        self._settings = TopicSettingsCache(settings_of)
         self._latest: ClusterImage | None = None
         self._carrying_out = False
         self._arrived = asyncio.Event()
@@ -378,7 +378,7 @@ class ReplicaManager:
                 self._context.directory.fail(error)
                 continue
             self._copied_anew.add(topic_partition)
-            emit(COPIED_ANEW, partition=topic_partition, kept_as=kept_as, reason=str(reason))
+            emit(DAMAGED_REPLACED, partition=topic_partition, kept_as=kept_as, reason=str(reason))
 
     async def _accept(self, accepted: Sequence[Assigned], image: ClusterImage) -> None:
         """Take what is sound of damaged logs, because an operator makes them lead."""

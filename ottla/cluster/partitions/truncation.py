@@ -31,7 +31,7 @@ from ottla.storage.log.log import PartitionLog
 RECORDS_KEPT: Final = Event("replica.records_kept", Severity.ERROR)
 
 
-class Cut(Struct, frozen=True, kw_only=True):
+class PlannedTruncation(Struct, frozen=True, kw_only=True):
     """What to do with one log."""
 
     log: PartitionLog
@@ -55,10 +55,10 @@ class LogTruncator:
         self._flusher = flusher
         self._clock = clock
         self._log_thread = log_thread
-        self._waiting: deque[Cut] = deque()
+        self._waiting: deque[PlannedTruncation] = deque()
         self._arrived = asyncio.Event()
 
-    def cut(self, cut: Cut) -> None:
+    def cut(self, cut: PlannedTruncation) -> None:
         """Have a log cut soon. Nothing may be appended to it until that is done."""
         self._waiting.append(cut)
         self._arrived.set()
@@ -72,7 +72,7 @@ class LogTruncator:
                 count = min(len(self._waiting), LOGS_CUT_AT_ONCE_MAX)
                 await self._cut([self._waiting.popleft() for _ in range(count)])
 
-    async def _cut(self, cuts: Sequence[Cut]) -> None:
+    async def _cut(self, cuts: Sequence[PlannedTruncation]) -> None:
         results: Sequence[StorageError | None]
         try:
             await self._flusher.release([cut.log for cut in cuts])
@@ -85,10 +85,10 @@ class LogTruncator:
         for cut, error in zip(cuts, results, strict=True):
             cut.done(error)
 
-    def _cut_all(self, cuts: Sequence[Cut]) -> list[StorageError | None]:
+    def _cut_all(self, cuts: Sequence[PlannedTruncation]) -> list[StorageError | None]:
         return [self._cut_one(cut) for cut in cuts]
 
-    def _cut_one(self, cut: Cut) -> StorageError | None:
+    def _cut_one(self, cut: PlannedTruncation) -> StorageError | None:
         """Cut a log and give the space back; on the log thread."""
         now_ms = self._clock.wall_ms()
         try:

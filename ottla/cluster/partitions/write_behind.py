@@ -11,7 +11,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Final
 
-from ottla.model.errors import PassingStorageError, StorageError
+from ottla.model.errors import StorageError, TransientStorageError
 from ottla.model.limits import WRITE_BEHIND_BYTES, WRITE_BEHIND_INTERVAL_MS
 from ottla.storage.log.log import PartitionLog
 
@@ -70,6 +70,6 @@ class WriteBehind:
                 elif log.config.write_caching or not log.unflushed_records:
                     del self._logs[log]  # otherwise its round hangs, and more may be appended
             except StorageError as error:
-                if not isinstance(error, PassingStorageError):
+                if not isinstance(error, TransientStorageError):
                     del self._logs[log]
                 self._failed(log, error)

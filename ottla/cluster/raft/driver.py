@@ -58,7 +58,7 @@ A tick costs some 200 us, so an idle engine sleeps until its next timer has run 
 ROOM_INTERVAL_MS: Final = 500
 """How often a journal that has no room on the disk is written to again."""
 
-WAITS_FOR_ROOM: Final = Event("quorum.journal_waits_for_room", Severity.ERROR)
+WAITS_FOR_ROOM: Final = Event("quorum.journal_disk_full", Severity.ERROR)
 
 T = TypeVar("T")
 

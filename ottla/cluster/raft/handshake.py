@@ -65,7 +65,7 @@ class QuorumIdentity(Struct, frozen=True, kw_only=True):
     """How far the image reflects the metadata log."""
 
 
-class RefusedVoter(Struct, frozen=True):
+class RejectedVoter(Struct, frozen=True):
     """A voter that was refused because it comes with another data directory."""
 
     directory_id: bytes

@@ -40,7 +40,7 @@ from typing import Final, Protocol
 from ottla.cluster.raft.handshake import (
     Hello,
     QuorumIdentity,
-    RefusedVoter,
+    RejectedVoter,
     VoterHasCopyError,
     VoterLostDirectoryError,
     check_hello,
@@ -59,10 +59,10 @@ from ottla.model.ids import BrokerId
 from ottla.model.limits import BROKERS_MAX
 from ottla.runtime.logging import Event, Severity, emit
 
-LINK_MADE: Final = Event("quorum.link_made")
-LINK_ENDED: Final = Event("quorum.link_ended", Severity.WARNING)
-LINK_NOT_MADE: Final = Event("quorum.link_not_made", Severity.WARNING)
-LINK_REFUSED: Final = Event("quorum.link_refused", Severity.ERROR)
+LINK_MADE: Final = Event("quorum.link_opened")
+LINK_ENDED: Final = Event("quorum.link_closed", Severity.WARNING)
+LINK_NOT_MADE: Final = Event("quorum.link_failed", Severity.WARNING)
+LINK_REFUSED: Final = Event("quorum.link_rejected", Severity.ERROR)
 
 REDIAL_MIN_MS: Final = 50
 REDIAL_MAX_MS: Final = 500
@@ -129,7 +129,7 @@ class QuorumLinks:
         self._loop = asyncio.get_running_loop()
         self._numbers = count(1)
         self._links: dict[BrokerId, QuorumLink] = {}
-        self._refused: dict[BrokerId, RefusedVoter] = {}
+        self._refused: dict[BrokerId, RejectedVoter] = {}
         self._copy_refused = asyncio.Event()
         self._listeners: list[Listener] = []
         self._logged: dict[BrokerId | None, str] = {}
@@ -152,7 +152,7 @@ class QuorumLinks:
         return frozenset(self._links)
 
     @property
-    def refused(self) -> Mapping[BrokerId, RefusedVoter]:
+    def refused(self) -> Mapping[BrokerId, RejectedVoter]:
         """The voters that asked for a link without the directory that the cluster knows."""
         return self._refused
 
@@ -327,7 +327,7 @@ class QuorumLinks:
             )
         except VoterLostDirectoryError as error:
             is_copy = isinstance(error, VoterHasCopyError)
-            self._refused[theirs.node_id] = RefusedVoter(
+            self._refused[theirs.node_id] = RejectedVoter(
                 theirs.directory_id, str(error), is_copy=is_copy
             )
             if is_copy:

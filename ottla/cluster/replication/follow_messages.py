@@ -18,7 +18,7 @@ from typing import Final, TypeAlias
 import msgspec
 from google.protobuf.message import DecodeError
 
-from ottla.cluster.partitions.recent_appends import Scattered
+from ottla.cluster.partitions.recent_appends import ScatteredBytes
 from ottla.model.errors import CorruptMessageError, InvalidRequestError
 from ottla.model.ids import Offset
 from ottla.v1.replication_pb2 import FollowedPartition, FollowRequest, FollowResponse
@@ -44,7 +44,7 @@ class Sent(msgspec.Struct, gc=False):
     replicated_offset: Offset = _ZERO
     retained_from_offset: Offset = _ZERO
     rest_bytes: int = 0
-    records: bytes | memoryview | Scattered = b""
+    records: bytes | memoryview | ScatteredBytes = b""
 
 
 Response: TypeAlias = list[Sent | FollowedPartition]
@@ -78,7 +78,9 @@ def encode(response: Response, *, packed: bool) -> bytes:
             sent.rest_bytes,
             size_bytes,
         )
-        parts += (header, *records.buffers) if type(records) is Scattered else (header, records)  # type: ignore[arg-type]
+        parts += (
+            (header, *records.buffers) if type(records) is ScatteredBytes else (header, records)  # type: ignore[arg-type]
+        )
         total_bytes += _SENT.size + size_bytes
     put_uvarint(start, total_bytes)
     if answers:
@@ -140,7 +142,7 @@ def _as_message(sent: Sent | FollowedPartition) -> FollowedPartition:
     if not isinstance(sent, Sent):
         return sent
     records = sent.records
-    content = b"".join(records.buffers) if isinstance(records, Scattered) else bytes(records)
+    content = b"".join(records.buffers) if isinstance(records, ScatteredBytes) else bytes(records)
     return FollowedPartition(**msgspec.structs.asdict(sent) | {"records": content})
 
 

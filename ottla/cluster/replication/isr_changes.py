@@ -54,7 +54,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import BrokerEpoch, BrokerId
 from ottla.model.limits import ISR_CHANGES_PER_REQUEST_MAX, ISR_RETRY_BACKOFF_MS
-from ottla.replication.leader import IsrRefused, ProposeIsr
+from ottla.replication.leader import IsrRejected, ProposeIsr
 
 Answer = TypeVar("Answer")
 
@@ -188,7 +188,7 @@ class IsrChanges:
             self._again(proposal, self._refused_backoff_ms)
         else:
             del self._proposals[partition]
-            partition.step_leader(IsrRefused(proposal.effect.number))
+            partition.step_leader(IsrRejected(proposal.effect.number))
 
     def _again(self, proposal: _Proposal, delay_ms: int) -> None:
         proposal.not_before_s = self._loop.time() + delay_ms / 1000

@@ -125,7 +125,7 @@ class HardenedSyncObj(SyncObj):  # type: ignore[misc]  # pysyncobj has no types
             [node for voter, node in self._nodes.items() if voter != node_id],
             conf=_configuration(settings, StockJournal(journal), self._role_changed),
             nodeClass=Node,
-            transport=_CandidatesVoice(self),
+            transport=_VoteRequestTransport(self),
         )
         self._poller = _NoPoller()
         self._SyncObj__needLoadDumpFile = False
@@ -405,7 +405,7 @@ class StockJournal:
         """Do nothing: what must be durable does not wait for a timer."""
 
 
-class _CandidatesVoice(StockTransport):  # type: ignore[misc]  # pysyncobj has no types
+class _VoteRequestTransport(StockTransport):  # type: ignore[misc]  # pysyncobj has no types
     """Where pysyncobj's own sends arrive: only a candidate's requests, one for each voter."""
 
     def __init__(self, raft: HardenedSyncObj) -> None:

@@ -64,7 +64,7 @@ class CurrentAssignment(Struct, frozen=True, kw_only=True):
         return epoch
 
 
-class Goal(Struct, frozen=True, kw_only=True):
+class TargetAssignment(Struct, frozen=True, kw_only=True):
     """Where a member is to get."""
 
     epoch: int
@@ -77,7 +77,7 @@ class Goal(Struct, frozen=True, kw_only=True):
 
 def reconcile(
     current: CurrentAssignment,
-    goal: Goal,
+    goal: TargetAssignment,
     *,
     owned: Partitions | None,
     subscription_changed: bool = False,
@@ -114,7 +114,9 @@ def _owns_any(owned: Partitions | None, partitions: Assigned) -> bool:
     )
 
 
-def _advance(current: CurrentAssignment, goal: Goal, owned: Partitions | None) -> CurrentAssignment:
+def _advance(
+    current: CurrentAssignment, goal: TargetAssignment, owned: Partitions | None
+) -> CurrentAssignment:
     kept: dict[TopicId, dict[int, int]] = {}
     revoked: dict[TopicId, dict[int, int]] = {}
     for topic_id, epochs in current.assigned.items():
@@ -143,7 +145,7 @@ def _advance(current: CurrentAssignment, goal: Goal, owned: Partitions | None) -
 
 
 def _drop_unsubscribed(
-    current: CurrentAssignment, goal: Goal, owned: Partitions | None
+    current: CurrentAssignment, goal: TargetAssignment, owned: Partitions | None
 ) -> CurrentAssignment:
     """Take from a member what it does not subscribe to, without looking at the target."""
     revoked = {one: dict(epochs) for one, epochs in current.pending_revocation.items()}

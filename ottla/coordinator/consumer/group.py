@@ -45,7 +45,7 @@ from ottla.coordinator.requests import (
     CommitOffsets,
     ConsumerGroupDescription,
     ConsumerHeartbeat,
-    ConsumerHeartbeatAnswer,
+    ConsumerHeartbeatResult,
     ConsumerJoin,
     GroupSummary,
     LeavingMember,
@@ -135,7 +135,7 @@ class ConsumerGroup:
 
     def heartbeat(
         self, request: ConsumerHeartbeat, now_ms: int, effects: Effects
-    ) -> ConsumerHeartbeatAnswer:
+    ) -> ConsumerHeartbeatResult:
         """Take a heartbeat that :func:`~.consumer_requests.check_heartbeat` lets pass.
 
         Raises:
@@ -311,8 +311,8 @@ class ConsumerGroup:
         epoch = self._state.assignment_epoch
         return self._state.group_epoch == epoch and member.current.is_reconciled_to(epoch)
 
-    def _answer(self, member: ConsumerMember, *, with_assignment: bool) -> ConsumerHeartbeatAnswer:
-        return ConsumerHeartbeatAnswer(
+    def _answer(self, member: ConsumerMember, *, with_assignment: bool) -> ConsumerHeartbeatResult:
+        return ConsumerHeartbeatResult(
             member_id=member.member_id,
             member_epoch=member.current.member_epoch,
             heartbeat_interval_ms=self._state.settings.consumer_heartbeat_interval_ms,
@@ -321,7 +321,7 @@ class ConsumerGroup:
 
     def _talk(
         self, request: ConsumerHeartbeat, now_ms: int, effects: Effects
-    ) -> ConsumerHeartbeatAnswer:
+    ) -> ConsumerHeartbeatResult:
         owned = _owned(request)
         before = self._find(request, owned)
         old_profile = MemberProfile() if before is None else before.profile
@@ -412,7 +412,7 @@ class ConsumerGroup:
 
     def _leave(
         self, request: ConsumerHeartbeat, now_ms: int, effects: Effects
-    ) -> ConsumerHeartbeatAnswer:
+    ) -> ConsumerHeartbeatResult:
         instance_id = request.group_instance_id
         if instance_id is None:
             member = self._members.known(request.member_id)
@@ -422,7 +422,7 @@ class ConsumerGroup:
             self._state.pause(member, effects)
         else:
             self._state.take_out([member], now_ms, effects)
-        return ConsumerHeartbeatAnswer(
+        return ConsumerHeartbeatResult(
             member_id=member.member_id,
             member_epoch=request.member_epoch,
             heartbeat_interval_ms=0,

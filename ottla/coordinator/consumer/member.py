@@ -12,7 +12,7 @@ from ottla.coordinator.consumer.assignment import as_lists
 from ottla.coordinator.consumer.current_assignment import CurrentAssignment
 from ottla.coordinator.requests import (
     ConsumerHeartbeat,
-    ConsumerHeartbeatAnswer,
+    ConsumerHeartbeatResult,
     ConsumerMemberDescription,
     TopicAccess,
 )
@@ -119,7 +119,7 @@ class ConsumerMember(Struct):
     target: Mapping[TopicId, frozenset[int]] = field(default_factory=dict)
     """What it shall have, as of the assignment epoch of its group."""
     topic_filter: TopicFilter = field(default_factory=TopicFilter)
-    quiet_answer: ConsumerHeartbeatAnswer | None = None
+    quiet_answer: ConsumerHeartbeatResult | None = None
     """What it is answered while nothing has changed; made when it is first needed."""
 
     def changes_nothing(self, request: ConsumerHeartbeat) -> bool:

@@ -13,8 +13,8 @@ from ottla.coordinator.consumer import records
 from ottla.coordinator.consumer.assignment import NOTHING, Partitions
 from ottla.coordinator.consumer.current_assignment import (
     CurrentAssignment,
-    Goal,
     MemberState,
+    TargetAssignment,
     reconcile,
 )
 from ottla.coordinator.consumer.member import ConsumerMember, MemberProfile, TopicFilter
@@ -196,7 +196,7 @@ class ConsumerGroupState:
         """Return what a member would have next: the very same object if nothing changes."""
         if member.current.is_reconciled_to(self.assignment_epoch) and not subscription_changed:
             return member.current
-        goal = Goal(
+        goal = TargetAssignment(
             epoch=self.assignment_epoch,
             target=member.target,
             subscribed=self.subscriptions.topic_ids(member),

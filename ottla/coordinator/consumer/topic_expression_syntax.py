@@ -58,7 +58,7 @@ class CharacterSet(Struct, frozen=True):
     characters: Characters
 
 
-class Look(Struct, frozen=True):
+class ZeroWidthAssertion(Struct, frozen=True):
     """No character, but something that must be so at this place."""
 
     kind: str
@@ -85,7 +85,7 @@ class Repeat(Struct, frozen=True):
     most: int | None
 
 
-Node: TypeAlias = CharacterSet | Look | Sequence | Choice | Repeat
+Node: TypeAlias = CharacterSet | ZeroWidthAssertion | Sequence | Choice | Repeat
 
 _FLAGS: Final = Sequence(())
 """Stands for ``(?i)``, which is no part of anything."""
@@ -209,7 +209,7 @@ class Parser:
             case ".":
                 return CharacterSet(self._all)
             case "^" | "$":
-                return Look(character)
+                return ZeroWidthAssertion(character)
             case "\\":
                 return self._escape()
             case _:
@@ -262,7 +262,7 @@ class Parser:
         character = self._peek()
         if character in {"A", "z", "b", "B"} and character:
             self._at += 1
-            return Look({"A": "^", "z": "$"}.get(character, character))
+            return ZeroWidthAssertion({"A": "^", "z": "$"}.get(character, character))
         if self._take("C"):
             return CharacterSet(self._all)
         named = self._named_class()

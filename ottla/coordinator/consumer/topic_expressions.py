@@ -31,11 +31,11 @@ from ottla.coordinator.consumer.topic_expression_syntax import (
     Characters,
     CharacterSet,
     Choice,
-    Look,
     Node,
     Parser,
     Repeat,
     Sequence,
+    ZeroWidthAssertion,
 )
 from ottla.model.errors import InvalidRegularExpressionError
 from ottla.model.limits import (
@@ -52,7 +52,7 @@ _POSITIONS_OF_LOOK: Final = 10
 def _looks(node: Node) -> bool:
     """Return whether it depends on the place whether a node may match nothing."""
     match node:
-        case Look():
+        case ZeroWidthAssertion():
             return True
         case CharacterSet():
             return False
@@ -67,7 +67,7 @@ def _positions(node: Node) -> int:
     match node:
         case CharacterSet():
             return 1
-        case Look():
+        case ZeroWidthAssertion():
             return _POSITIONS_OF_LOOK
         case Repeat():
             return _positions(node.part) * max(1, node.least, node.most or 0)
@@ -75,7 +75,7 @@ def _positions(node: Node) -> int:
             return max(1, sum(map(_positions, node.parts)))
 
 
-class _Came(dict[str, "_Came"]):
+class _DfaState(dict[str, "_DfaState"]):
     """The positions that a name may have come to, and what becomes of them with each character."""
 
     __slots__ = ("_pattern", "is_match", "kind", "positions")
@@ -88,7 +88,7 @@ class _Came(dict[str, "_Came"]):
         """Of the last character; see :func:`_kind`."""
         self.is_match = pattern.ends(self)
 
-    def __missing__(self, character: str) -> _Came:
+    def __missing__(self, character: str) -> _DfaState:
         came = self[character] = self._pattern.step(self, character)
         return came
 
@@ -138,7 +138,7 @@ class _Place:
                 self.sets.append(node.characters)
                 self._follow.append(0)
                 return _Part(position, position, is_empty=False)
-            case Look():
+            case ZeroWidthAssertion():
                 return _Part(0, 0, is_empty=self._holds[node.kind])
             case Sequence():
                 return reduce(self._join, map(self._add, node.parts), _EMPTY)
@@ -215,8 +215,8 @@ class TopicPattern:
                 f"characters, and the limit is {TOPIC_EXPRESSION_POSITIONS_MAX}"
             )
         self._places: dict[tuple[str, str], _Place] = {}
-        self._came: dict[tuple[int, str], _Came] = {}
-        self._start = _Came(self, 0, _OUTSIDE)
+        self._came: dict[tuple[int, str], _DfaState] = {}
+        self._start = _DfaState(self, 0, _OUTSIDE)
 
     def matches(self, name: str) -> bool:
         """Return whether all of a name, which is not empty, is what is meant."""
@@ -225,8 +225,8 @@ class TopicPattern:
             came = came[character]
         return came.is_match
 
-    def step(self, came: _Came, character: str) -> _Came:
-        """Return where a character leads; :class:`_Came` remembers it."""
+    def step(self, came: _DfaState, character: str) -> _DfaState:
+        """Return where a character leads; :class:`_DfaState` remembers it."""
         kind = _kind(character)
         place = self._place(came.kind, kind)
         reached = place.whole.first if came is self._start else place.behind(came.positions)
@@ -241,10 +241,10 @@ class TopicPattern:
             self._start.clear()
         found = self._came.get((positions, kind))
         if found is None:
-            found = self._came[positions, kind] = _Came(self, positions, kind)
+            found = self._came[positions, kind] = _DfaState(self, positions, kind)
         return found
 
-    def ends(self, came: _Came) -> bool:
+    def ends(self, came: _DfaState) -> bool:
         """Return whether a name that came so far may end there."""
         return bool(came.positions & self._place(came.kind, _OUTSIDE).whole.last)
 

@@ -261,7 +261,7 @@ class MetaProperties(Struct, frozen=True, kw_only=True):
     directory_id: UUID
     """Distinguishes this directory from others of the same node (KIP-858)."""
     original_file: str = ""
-    """By which a copy is recognised (:mod:`ottla.storage.directory.copies`)."""
+    """By which a copy is recognised (:mod:`ottla.storage.directory.copy_detection`)."""
     copied_from: UUID | None = None
     """The directory that it is a copy of, until the cluster knows this one."""
     broker_epoch: BrokerEpoch = NO_BROKER_EPOCH

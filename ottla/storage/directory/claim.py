@@ -25,7 +25,7 @@ from ottla.storage.directory.checkpoints import (
     MetaProperties,
     read_meta_properties,
 )
-from ottla.storage.directory.copies import as_copy, as_original, is_copy
+from ottla.storage.directory.copy_detection import as_copy, as_original, is_copy
 from ottla.storage.directory.partition_directories import parse_partition_directory
 
 

@@ -21,8 +21,8 @@ from ottla.model.limits import MIB
 from ottla.runtime.files import File, FileSystem
 from ottla.storage.directory.partition_directories import truncated_partition
 from ottla.storage.format import LOG_SUFFIX, segment_file
+from ottla.storage.io_errors import storage_error
 from ottla.storage.log.log import PartitionLog
-from ottla.storage.troubles import storage_error
 
 _READ_BYTES: Final = MIB
 _FILE_BYTES_MAX: Final = 1024 * MIB

@@ -15,7 +15,7 @@ from typing import Final
 from ottla.model.errors import StorageError
 from ottla.model.ids import TopicId
 from ottla.runtime.files import FileSystem
-from ottla.storage.troubles import storage_error
+from ottla.storage.io_errors import storage_error
 from ottla.storage.uuid_text import uuid_from_text, uuid_to_text
 
 FILE_NAME: Final = "partition.metadata"

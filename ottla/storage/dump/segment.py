@@ -40,7 +40,7 @@ from ottla.storage.segment.transaction_index import AbortedTransaction, Transact
 _END: Final[tuple[int, BatchHeader | None]] = (0, None)
 
 
-class UnsoundFileError(Exception):
+class CorruptFileError(Exception):
     """A file as a whole is not what it should be. Becomes a finding."""
 
 
@@ -75,7 +75,7 @@ class SegmentDump:
         file.close()
         try:
             yield from dumps[suffix](path)
-        except UnsoundFileError as error:
+        except CorruptFileError as error:
             yield Finding(path, None, str(error))
 
     # --- The log --------------------------------------------------------------------------
@@ -177,7 +177,7 @@ class SegmentDump:
         for position in range(0, whole, entry.size):
             yield position, entry.unpack_from(content, position)
         if whole != len(content):
-            raise UnsoundFileError(
+            raise CorruptFileError(
                 f"its size of {len(content)} bytes is not a multiple of {entry.size}"
             )
 
@@ -199,7 +199,7 @@ class SegmentDump:
         try:
             yield from decode_entries(self._file_system.read(path))
         except ValueError as error:
-            raise UnsoundFileError(str(error)) from None
+            raise CorruptFileError(str(error)) from None
 
     def _earlier_batches(self, path: Path) -> Iterator[Item]:
         snapshot = path.with_suffix(SNAPSHOT_SUFFIX)
@@ -207,7 +207,7 @@ class SegmentDump:
         try:
             yield from decode_earlier(self._file_system.read(path), snapshot=content)
         except ValueError as error:
-            raise UnsoundFileError(str(error)) from None
+            raise CorruptFileError(str(error)) from None
 
 
 def _next_sound(scan: BatchScan, end: int) -> int | None:

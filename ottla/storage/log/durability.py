@@ -2,8 +2,8 @@
 
 One thread appends (and truncates), another syncs, and neither waits for the other. The end that is
 about to become durable is therefore noted before the first sync and published after the last. A
-truncation in between makes that end wrong, so a durable end belongs to an :class:`Era`, the time
-between two truncations: what a sync publishes for an era that is over is ignored.
+truncation in between makes that end wrong, so a durable end belongs to an :class:`LogGeneration`,
+the time between two truncations: what a sync publishes for an era that is over is ignored.
 
 One sync covers, in this order, so that the end is never ahead of what it stands for:
 
@@ -36,7 +36,7 @@ from ottla.storage.log.truncation_note import (
 from ottla.storage.segment.segment import Segments
 
 
-class Era:
+class LogGeneration:
     """The time between two truncations."""
 
     __slots__ = ("durable_end",)
@@ -48,7 +48,7 @@ class Era:
 class SyncAttempt(NamedTuple):
     """When a sync began."""
 
-    era: Era
+    era: LogGeneration
     names_changed: int
 
 
@@ -83,7 +83,7 @@ class Durability:
         self._file_system = file_system
         self._leader_epochs = leader_epochs
         self._epochs_written = epochs_written
-        self._era = Era(durable_end)
+        self._era = LogGeneration(durable_end)
         self._truncation_mark = truncation_mark
         # The directory of a log that was just opened may hold files that were never synced.
         self._names_changed = 1
@@ -132,7 +132,7 @@ class Durability:
 
     def after_truncation(self, offset: int) -> None:
         """Begin a new era: the log was cut to ``offset``, durably, if it was longer."""
-        self._era = Era(min(self.durable_end, offset))
+        self._era = LogGeneration(min(self.durable_end, offset))
         self.journaled_end = 0
 
     def remove_epochs(self) -> None:

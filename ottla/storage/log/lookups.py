@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset
 from ottla.runtime.file_errors import passes
+from ottla.storage.io_errors import storage_error
 from ottla.storage.log.state import LogState
 from ottla.storage.segment.segment import Segment
 from ottla.storage.segment.time_index import TimestampOffset
@@ -19,7 +20,6 @@ from ottla.storage.segment.time_lookup import (
     record_with,
 )
 from ottla.storage.segment.transaction_index import AbortedTransaction
-from ottla.storage.troubles import storage_error
 
 
 def offset_for_timestamp(

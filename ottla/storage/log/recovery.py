@@ -47,6 +47,7 @@ from ottla.model.log_condition import LogCondition
 from ottla.record.batch import BatchHeader
 from ottla.runtime.files import FileSystem
 from ottla.storage.format import LOG_SUFFIX, segment_file
+from ottla.storage.io_errors import storage_error
 from ottla.storage.journal.entries import NO_EPOCH, Part
 from ottla.storage.journal.replay import continuation
 from ottla.storage.log.durability import Durability
@@ -75,10 +76,9 @@ from ottla.storage.log_config import INT64_MAX, LogConfig
 from ottla.storage.segment.batch_scan import BatchScan
 from ottla.storage.segment.damage import Damage, DamagedLogError
 from ottla.storage.segment.indexes import Span
+from ottla.storage.segment.intact_batches import sound_end_beyond
 from ottla.storage.segment.reader import SegmentReader
 from ottla.storage.segment.segment import Extent, Segment, Segments
-from ottla.storage.segment.sound_batches import sound_end_beyond
-from ottla.storage.troubles import storage_error
 
 _LEADER_CHANGES_COMPARED: Final = 4
 """Each costs a start two searches in an index, for every partition."""

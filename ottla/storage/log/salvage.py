@@ -23,7 +23,7 @@ from ottla.storage.directory.partition_files import TEMPORARY_SUFFIX
 from ottla.storage.format import LOG_SUFFIX, RELATIVE_OFFSET_MAX, segment_file
 from ottla.storage.log.listing import tidy_directory
 from ottla.storage.segment.batch_scan import BatchScan
-from ottla.storage.segment.sound_batches import next_sound_batch
+from ottla.storage.segment.intact_batches import next_sound_batch
 
 _COPY_BYTES: Final = 4 * MIB
 

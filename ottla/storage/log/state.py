@@ -12,11 +12,12 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from ottla.model.errors import PassingStorageError, StorageError
+from ottla.model.errors import StorageError, TransientStorageError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.runtime.files import FileSystem
 from ottla.storage.format import LOG_SUFFIX
+from ottla.storage.io_errors import storage_error
 from ottla.storage.log.durability import Durability
 from ottla.storage.log.leader_epochs import LeaderEpochs
 from ottla.storage.log.producer_snapshots import ProducerSnapshots
@@ -31,7 +32,6 @@ from ottla.storage.log.restart_point import (
 )
 from ottla.storage.log_config import LogConfig
 from ottla.storage.segment.segment import Segment, Segments
-from ottla.storage.troubles import storage_error
 
 
 class Swap(Struct, kw_only=True, eq=False):
@@ -83,7 +83,7 @@ class LogState(Struct, kw_only=True):
         Unless it is a trouble that passes, it stops all writes.
         """
         failure = storage_error(f"{doing} {self.topic_partition}", self.directory, error)
-        if not isinstance(failure, PassingStorageError):
+        if not isinstance(failure, TransientStorageError):
             self.failure = failure
         return failure
 

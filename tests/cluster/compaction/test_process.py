@@ -25,10 +25,10 @@ from ottla.cluster.compaction.messages import (
 from ottla.cluster.compaction.process import CompactionProcess, bytes_read_by, silence_max_s
 from ottla.cluster.compaction.worker import (
     STARVED_AFTER_NS,
+    CpuShare,
+    CpuTimes,
     OrphanedError,
-    Pace,
-    Share,
-    Spent,
+    ReadThrottle,
     StarvedError,
 )
 from ottla.model.limits import MIB
@@ -156,7 +156,9 @@ def test_slow_job_is_given_more_time(tmp_path, bytes_per_second, are_reads_count
 
 def test_pace_is_kept_on_average() -> None:
     slept: list[float] = []
-    pace = Pace(1 << 20, is_orphaned=lambda: False, clock=lambda: sum(slept), sleep=slept.append)
+    pace = ReadThrottle(
+        1 << 20, is_orphaned=lambda: False, clock=lambda: sum(slept), sleep=slept.append
+    )
 
     for _ in range(80):
         pace.has_read(1 << 17)
@@ -165,7 +167,7 @@ def test_pace_is_kept_on_average() -> None:
 
 
 def test_work_ends_with_the_broker() -> None:
-    pace = Pace(1e300, is_orphaned=lambda: True)
+    pace = ReadThrottle(1e300, is_orphaned=lambda: True)
 
     with pytest.raises(OrphanedError):
         pace.has_read(1 << 20)
@@ -184,8 +186,13 @@ async def test_process_leaves_processors_to_others_if_it_is_told_to(tmp_path: Pa
 
 def test_job_is_starved_that_gets_less_than_a_quarter_of_a_processor() -> None:
     second = STARVED_AFTER_NS // 2
-    spent = [Spent(0, 0), Spent(1, second), Spent(second, 3 * second), Spent(second, 6 * second)]
-    share = Share(iter(spent).__next__)
+    spent = [
+        CpuTimes(0, 0),
+        CpuTimes(1, second),
+        CpuTimes(second, 3 * second),
+        CpuTimes(second, 6 * second),
+    ]
+    share = CpuShare(iter(spent).__next__)
 
     share.check()
     share.check()

@@ -16,10 +16,10 @@ from ottla.cluster.compaction.messages import (
 )
 from ottla.cluster.compaction.worker import (
     STARVED_AFTER_NS,
+    CpuShare,
+    CpuTimes,
     OrphanedError,
-    Pace,
-    Share,
-    Spent,
+    ReadThrottle,
     StarvedError,
     serve,
 )
@@ -72,15 +72,15 @@ def test_job_leaves_no_file_open(tmp_path, next_offset):
 
 
 def test_reading_checks_for_starvation():
-    share = Share(iter([Spent(5, 5), Spent(5, 5 + STARVED_AFTER_NS)]).__next__)
-    pace = Pace(1e300, is_orphaned=lambda: False, share=share)
+    share = CpuShare(iter([CpuTimes(5, 5), CpuTimes(5, 5 + STARVED_AFTER_NS)]).__next__)
+    pace = ReadThrottle(1e300, is_orphaned=lambda: False, share=share)
 
     with pytest.raises(StarvedError):
         pace.has_read(MIB)
 
 
 def test_broker_is_checked_once_per_megabyte():
-    pace = Pace(1e300, is_orphaned=lambda: True)
+    pace = ReadThrottle(1e300, is_orphaned=lambda: True)
 
     pace.has_read(MIB - 1)
     with pytest.raises(OrphanedError):

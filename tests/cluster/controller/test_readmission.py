@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 
 from ottla.cluster.controller.readmission import Readmission
-from ottla.cluster.raft.handshake import RefusedVoter
+from ottla.cluster.raft.handshake import RejectedVoter
 from ottla.model.errors import NotControllerError
 
-COPY = RefusedVoter(b"c" * 16, "a copy", is_copy=True)
-EMPTY = RefusedVoter(b"e" * 16, "empty")
+COPY = RejectedVoter(b"c" * 16, "a copy", is_copy=True)
+EMPTY = RejectedVoter(b"e" * 16, "empty")
 
 
 class Links:

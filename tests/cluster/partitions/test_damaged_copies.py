@@ -203,7 +203,7 @@ async def test_damaged_log_that_cannot_be_removed_is_logged(pair: Pair, caplog) 
 
     await pair.change(in_sync_replicas=(ME, OTHER))
 
-    await until(lambda: "replica.damaged_copy_kept" in caplog.messages)
+    await until(lambda: "replica.damaged_not_removed" in caplog.messages)
 
 
 async def test_damaged_log_that_cannot_be_set_aside_stays_offline(pair: Pair) -> None:

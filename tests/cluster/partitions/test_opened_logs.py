@@ -55,7 +55,7 @@ def test_finding_in_a_directory_is_logged(caplog, found, events):
     [
         ({}, []),
         ({"removed": ("0.log.cleaned",)}, ["broker.leftovers_removed"]),
-        ({"cut": "a torn batch"}, ["broker.log_cut"]),
+        ({"cut": "a torn batch"}, ["broker.log_truncated"]),
         ({"lost": (SimpleNamespace(start_offset=1, end_offset=3),)}, ["broker.records_lost"]),
         ({"condition": LogCondition.SUSPECT}, ["broker.log_suspect"]),
     ],

@@ -133,13 +133,13 @@ async def test_problem_is_logged_once_and_again_when_it_changes(
     calls = Calls(lambda: Answer(HELLO, Refusal(InconsistentClusterIdError("another cluster"))))
     async with calling(calls):
         await until(lambda: len(calls.made) >= 3)
-        assert told(caplog) == ["quorum.link_refused"]
+        assert told(caplog) == ["quorum.link_rejected"]
 
         calls.answer = lambda: Answer(broken=True)
         so_far = len(calls.made)
         await until(lambda: len(calls.made) >= so_far + 3)
 
-    assert told(caplog) == ["quorum.link_refused", "quorum.link_not_made"]
+    assert told(caplog) == ["quorum.link_rejected", "quorum.link_failed"]
 
 
 def test_link_that_ended_is_made_again_without_delay_however_long_it_took_before() -> None:

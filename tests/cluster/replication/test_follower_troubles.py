@@ -54,13 +54,13 @@ async def test_bad_batch_is_rejected_and_requested_again(pair, caplog, records):
     following.received(records, generation=generation, high_watermark=1, log_start_offset=0)
 
     await until_begun(pair.two, times=2)
-    assert "replica.copy_refused" in caplog.messages
+    assert "replica.append_rejected" in caplog.messages
     assert pair.two.log_end("orders") == 1
 
 
 @pytest.mark.parametrize(
     ("error", "logged"),
-    [(NotLeaderOrFollowerError, []), (InvalidRequestError, ["replica.copy_refused"])],
+    [(NotLeaderOrFollowerError, []), (InvalidRequestError, ["replica.append_rejected"])],
 )
 async def test_rejection_is_retried_and_logged_unless_transient(pair, caplog, error, logged):
     following = pair.two.partition("orders").following

@@ -349,7 +349,7 @@ def test_broken_call_is_logged(caplog):
 
     break_call()
 
-    assert caplog.messages == ["replica.link_ended"]
+    assert caplog.messages == ["replica.link_closed"]
 
 
 @with_follower

@@ -257,7 +257,7 @@ async def test_a_group_of_another_coordinator_is_left_nowhere(version: int) -> N
 @pytest.mark.parametrize("version", range(2))
 async def test_a_member_of_a_consumer_group_learns_where_it_stands(version: int) -> None:
     kafka_server = GroupServer()
-    kafka_server.groups.answers[groups.ConsumerHeartbeat] = groups.ConsumerHeartbeatAnswer(
+    kafka_server.groups.answers[groups.ConsumerHeartbeat] = groups.ConsumerHeartbeatResult(
         member_id="one", member_epoch=4, heartbeat_interval_ms=5_000, assignment={WEB_ID: [0, 2]}
     )
     beat = await kafka_server.ask(
@@ -280,7 +280,7 @@ async def test_a_member_of_a_consumer_group_learns_where_it_stands(version: int)
 
 async def test_what_a_member_does_not_say_is_unchanged() -> None:
     kafka_server = GroupServer()
-    kafka_server.groups.answers[groups.ConsumerHeartbeat] = groups.ConsumerHeartbeatAnswer(
+    kafka_server.groups.answers[groups.ConsumerHeartbeat] = groups.ConsumerHeartbeatResult(
         member_id="one", member_epoch=4, heartbeat_interval_ms=5_000, assignment=None
     )
     request = ConsumerGroupHeartbeatRequest(

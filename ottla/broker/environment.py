@@ -12,7 +12,7 @@ from uuid import UUID
 import grpc
 from msgspec import Struct, field
 
-from ottla.cluster.compaction.process import CompactionProcess, DoesCompactions
+from ottla.cluster.compaction.process import CompactionProcess, CompactionRunner
 from ottla.cluster.controller.log_reporter import DueReports
 from ottla.cluster.partitions.log_syncs import SYNC_THREADS
 from ottla.cluster.partitions.maintenance import PRODUCER_EXPIRY_INTERVAL_MS
@@ -42,7 +42,7 @@ def _threads(name: str, count: int) -> Executor:
     return ThreadPoolExecutor(count, thread_name_prefix=name)
 
 
-class Surroundings(Struct, frozen=True, kw_only=True):
+class BrokerEnvironment(Struct, frozen=True, kw_only=True):
     """The defaults are those of a machine."""
 
     clock: Clock
@@ -63,7 +63,7 @@ class Surroundings(Struct, frozen=True, kw_only=True):
     """Counts seconds, more finely than the clock."""
     restart_point_bytes: int = RESTART_POINT_BYTES
     producer_expiry_interval_ms: int = PRODUCER_EXPIRY_INTERVAL_MS
-    compactions: Callable[[], DoesCompactions] = CompactionProcess
+    compactions: Callable[[], CompactionRunner] = CompactionProcess
     """Makes what compacts logs."""
     engine: Callable[..., RaftEngine] = RaftEngine
     partition: type[Partition] = Partition

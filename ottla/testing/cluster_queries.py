@@ -42,7 +42,7 @@ _TRANSACTION: Final = 1
 _SIZE: Final = Struct(">i")
 
 
-class ClusterQuestions:
+class ClusterQueries:
     """Asks the brokers that can be asked.
 
     Args:

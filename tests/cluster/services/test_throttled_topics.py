@@ -7,7 +7,7 @@ from typing import Any
 
 from ottla.cluster.services.client_rates import QuotaWindows
 from ottla.cluster.services.quotas import BrokerQuotasService
-from ottla.cluster.services.rated_topics import RatedTopicsService
+from ottla.cluster.services.throttled_topics import ThrottledTopicsService
 from ottla.controller.requests import NewPartitions, NewTopic
 from ottla.model.errors import ThrottlingQuotaExceededError
 from ottla.model.image import ClusterImage, QuotaEntity
@@ -42,11 +42,11 @@ class Topics:
         del names, include_internal
 
 
-def rated(rate: float) -> tuple[RatedTopicsService, Topics]:
+def rated(rate: float) -> tuple[ThrottledTopicsService, Topics]:
     metadata, topics = Metadata(rate), Topics()
     windows = QuotaWindows(samples=1, size_ms=1_000)
     quotas = BrokerQuotasService(metadata, windows=windows, clock=FixedClock())
-    return RatedTopicsService(topics, quotas, metadata), topics
+    return ThrottledTopicsService(topics, quotas, metadata), topics
 
 
 async def test_topics_over_the_quota_are_refused_and_those_within_are_made() -> None:

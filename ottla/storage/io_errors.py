@@ -8,8 +8,8 @@ from pathlib import Path
 from ottla.model.errors import (
     DiskFullError,
     OutOfDescriptorsError,
-    PassingStorageError,
     StorageError,
+    TransientStorageError,
 )
 from ottla.runtime.file_errors import NO_DESCRIPTOR, passes
 
@@ -29,7 +29,7 @@ def storage_error(doing: str, directory: Path, error: OSError) -> StorageError:
     )
 
 
-def out_of_descriptors(doing: str, error: OSError) -> PassingStorageError:
+def out_of_descriptors(doing: str, error: OSError) -> TransientStorageError:
     """Say that too many files are open, in the process or on the machine."""
     if error.errno == errno.ENFILE:
         advice = "too many open files on this machine; raise `fs.file-max`"

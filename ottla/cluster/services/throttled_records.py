@@ -45,7 +45,7 @@ def caller_names() -> tuple[str, str]:
     return CALLER.get().principal.removeprefix(_USER), CLIENT_ID.get()
 
 
-class ShapedProduceService:
+class ThrottledProduceService:
     """A ``ProduceService`` whose acknowledgements come at the rate of the client's quota."""
 
     def __init__(self, inner: ProduceService, quotas: QuotasService) -> None:
@@ -94,10 +94,10 @@ class ShapedProduceService:
         if time_rate is not None:
             time_rate.spend((time.perf_counter() - began_s) * 1_000_000)
         rates = [each for each in (rate, time_rate) if each is not None]
-        return _Later(pending, rates) if _wait_ms(rates) else pending
+        return _DelayedAppend(pending, rates) if _wait_ms(rates) else pending
 
 
-class _Later:
+class _DelayedAppend:
     """An append that is acknowledged when the client may send more."""
 
     def __init__(
@@ -115,7 +115,7 @@ class _Later:
         return results
 
 
-class ShapedFetchService:
+class ThrottledFetchService:
     """A ``FetchService`` whose records come at the rate of the client's quota."""
 
     def __init__(self, inner: FetchService, quotas: QuotasService) -> None:
@@ -169,10 +169,10 @@ class ShapedFetchService:
             max_bytes=max_bytes,
             reservation=reservation,
         )
-        return _ShapedStream(stream, self._quotas)
+        return _ThrottledStream(stream, self._quotas)
 
 
-class _ShapedStream:
+class _ThrottledStream:
     """A ``FetchStream`` at the rate of a quota."""
 
     def __init__(self, inner: FetchStream, quotas: QuotasService) -> None:

@@ -7,7 +7,7 @@ import pytest
 
 BEGIN = """
 import gc, sys
-from ottla.runtime.garbage import collect_all_only_after_growth
+from ottla.runtime.garbage_collection import collect_all_only_after_growth
 
 partitions = [[] for _ in range(300_000)]
 gc.collect()

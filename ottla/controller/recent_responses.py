@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from ottla.model.limits import METADATA_BATCHES_REMEMBERED
 
 
-class RecentAnswers:
+class RecentResponses:
     """A bounded table; the oldest entry makes room for the newest."""
 
     def __init__(self) -> None:
@@ -33,7 +33,7 @@ class RecentAnswers:
         return len(self._answers)
 
     def __repr__(self) -> str:
-        return f"<RecentAnswers {len(self)} of {METADATA_BATCHES_REMEMBERED}>"
+        return f"<RecentResponses {len(self)} of {METADATA_BATCHES_REMEMBERED}>"
 
     def find(self, client_id: int, sequence: int) -> bytes | None:
         """Return the answer that the batch got; ``None`` if it is new, or forgotten."""

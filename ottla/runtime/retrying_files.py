@@ -30,7 +30,7 @@ def _until_done(work: Callable[[], Result], wait: Wait) -> Result:
             wait(error)
 
 
-class PatientFile:
+class RetryingFile:
     """See :class:`ottla.runtime.files.File`."""
 
     def __init__(self, file: File, wait: Wait) -> None:
@@ -38,7 +38,7 @@ class PatientFile:
         self._wait = wait
 
     def __repr__(self) -> str:
-        return f"PatientFile({self._file!r})"
+        return f"RetryingFile({self._file!r})"
 
     @property
     def path(self) -> Path:
@@ -73,16 +73,16 @@ class PatientFile:
         self._file.close()
 
 
-class PatientFileSystem:
+class RetryingFileSystem:
     """See :class:`ottla.runtime.files.FileSystem`."""
 
     def __init__(self, file_system: FileSystem, *, wait: Wait) -> None:
         self._file_system = file_system
         self._wait = wait
 
-    def open(self, path: Path, *, create: bool = False) -> PatientFile:
+    def open(self, path: Path, *, create: bool = False) -> RetryingFile:
         file = self._do(lambda: self._file_system.open(path, create=create))
-        return PatientFile(file, self._wait)
+        return RetryingFile(file, self._wait)
 
     def read(self, path: Path) -> bytes:
         return self._do(lambda: self._file_system.read(path))

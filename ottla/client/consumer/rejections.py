@@ -19,24 +19,24 @@ REPEAT_MS: Final = 30_000
 
 
 @dataclass(slots=True, eq=False)
-class _Refusal:
+class _Rejection:
     error: OttlaError
     due_ms: float
     source_count: int = 0
 
 
-class Refusals:
+class Rejections:
     """A state machine without clock or network. A *source* is a partition, or a kind of call."""
 
     def __init__(self) -> None:
-        self._by_source: dict[Hashable, _Refusal] = {}
-        self._by_text: dict[str, _Refusal] = {}
+        self._by_source: dict[Hashable, _Rejection] = {}
+        self._by_text: dict[str, _Rejection] = {}
         self.unraised: dict[str, OttlaError] = {}
         """What the application has yet to get, by its text."""
 
     def note(self, source: Hashable, error: OttlaError, now_ms: float) -> None:
         """The latest attempt of ``source`` was refused."""
-        refusal = self._by_text.setdefault(str(error), _Refusal(error, now_ms))
+        refusal = self._by_text.setdefault(str(error), _Rejection(error, now_ms))
         if self._by_source.get(source) is not refusal:
             self.clear(source)
             self._by_source[source] = refusal

@@ -23,7 +23,7 @@ from ottla.model.limits import (
 )
 
 
-class LeadingByRoom:
+class DiskFullHandoff:
     """See the module. Used on one event loop."""
 
     def __init__(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ottla.client.consumer.refusals import REPEAT_MS, Refusals
+from ottla.client.consumer.rejections import REPEAT_MS, Rejections
 from ottla.model.errors import TopicAuthorizationError
 
 
@@ -13,7 +13,7 @@ def raised(refusals, now_ms, *sources, text="orders"):
 
 
 def test_refusal_of_many_partitions_is_raised_once_per_interval():
-    refusals = Refusals()
+    refusals = Rejections()
 
     assert raised(refusals, 0, 1, 2, 3) == ["orders"]
     assert raised(refusals, REPEAT_MS - 1, 1, 2, 3) == []
@@ -22,7 +22,7 @@ def test_refusal_of_many_partitions_is_raised_once_per_interval():
 
 
 def test_refusal_is_over_when_its_last_source_succeeds():
-    refusals = Refusals()
+    refusals = Rejections()
     raised(refusals, 0, 1, 2)
 
     refusals.clear(1)
@@ -32,7 +32,7 @@ def test_refusal_is_over_when_its_last_source_succeeds():
 
 
 def test_refusal_that_is_over_is_not_raised():
-    refusals = Refusals()
+    refusals = Rejections()
     refusals.note(1, TopicAuthorizationError("orders"), 0)
 
     refusals.clear(1)

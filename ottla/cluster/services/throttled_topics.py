@@ -11,7 +11,7 @@ from typing import TypeVar
 
 from ottla.cluster.api.services import QuotasService, TopicDescription, TopicsService
 from ottla.cluster.metadata_cache import MetadataCache
-from ottla.cluster.services.shaped import caller_names
+from ottla.cluster.services.throttled_records import caller_names
 from ottla.controller.requests import CreatedTopic, NewPartitions, NewTopic
 from ottla.model.errors import Result, ThrottlingQuotaExceededError
 from ottla.model.ids import TopicId
@@ -20,7 +20,7 @@ Wanted = TypeVar("Wanted")
 Done = TypeVar("Done")
 
 
-class RatedTopicsService:
+class ThrottledTopicsService:
     """A ``TopicsService`` that knows quotas."""
 
     def __init__(

@@ -1,0 +1,200 @@
+"""A sink that loses nothing while its destination is away, and repeats no more than it must.
+
+Quix Streams gathers records in a sink and flushes it before each commit. If the destination is away
+then, the sink says so by ``SinkBackpressureError``: nothing is committed, the application pauses,
+stays in its group, and reads the same records again later. Those that had arrived are not sent
+twice, also if another sink of the application is the one that failed::
+
+    flush: a b c d      a, b arrive; then the destination is away; pause of 1, 2, 4 ... 60 s
+    flush: a b c d e    sends c, d, e
+
+What was sent is known to this process alone. One that is killed between a delivery and its commit
+leaves records that its successor sends again, under the same :attr:`Record.id`.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+import time
+from abc import abstractmethod
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any, Final
+
+from quixstreams.sinks import BatchingSink, SinkBackpressureError, SinkBatch
+
+from ottla.model.limits import (
+    SINK_AWAY_TIMEOUT_MS,
+    SINK_FLUSH_TIMEOUT_MS,
+    SINK_RETRY_AFTER_MAX_MS,
+    SINK_RETRY_DELAY_MAX_MS,
+    SINK_RETRY_DELAY_MIN_MS,
+)
+from ottla.streams.windows import closing_window
+
+_log: Final = logging.getLogger(__name__)
+
+
+class SinkUnavailableError(Exception):
+    """The destination takes nothing now, and may do so later."""
+
+    def __init__(self, *arguments: object, retry_after_s: float = 0.0) -> None:
+        """``retry_after_s``: the destination has asked for a pause of at least this length."""
+        super().__init__(*arguments)
+        self.retry_after_s = retry_after_s
+
+
+class RejectedError(Exception):
+    """The destination will never take this record."""
+
+
+@dataclass(frozen=True, slots=True)
+class Record:
+    """One value for the destination."""
+
+    topic: str
+    partition: int
+    offset: int
+    part: int
+    """0, and 1, 2 ... for others that the application made of the same record."""
+    timestamp_ms: int
+    key: Any
+    value: Any
+    window: str = ""
+    """For a result of ``app.final()``, which no single record causes: its window and key."""
+
+    @property
+    def id(self) -> str:
+        """The same whenever this record is read."""
+        place = f"{self.topic}-{self.partition}-{self.window or self.offset}"
+        return f"{place}-{self.part}" if self.part else place
+
+
+OnRefused = Callable[[Record, str], None]
+"""Takes a record that the destination refuses for ever, and its reason."""
+
+
+def fields_of_key(key: object) -> object:
+    """Return a key as a mapping if it is the text of a JSON object, otherwise as it is."""
+    if isinstance(key, bytes | str):
+        with suppress(ValueError, RecursionError):
+            if isinstance(fields := json.loads(key), dict):
+                return fields
+    return key
+
+
+class RetryingSink(BatchingSink):
+    """Base of sinks that send to a service."""
+
+    def __init__(
+        self,
+        name: str,
+        *,
+        on_refused: OnRefused | None = None,
+        clock: Callable[[], float] = time.monotonic,
+    ) -> None:
+        """``name`` is for the log. Without ``on_refused``, a refused record ends the program."""
+        super().__init__()
+        self._name = name
+        self._on_refused = on_refused
+        self._clock = clock
+        self._flush_until_s = 0.0
+        self._windows: dict[tuple[str, int], list[str]] = {}
+        """By partition: :attr:`Record.window` of each item that was gathered."""
+        self._sent: dict[tuple[str, int], dict[str, tuple[int | None, int]]] = {}
+        """By partition and id: what was sent and may be read again. Each has its offset, unless it
+        is a window's result, and its timestamp, because a topic may be deleted and created anew."""
+        self._failures = 0
+        self._away_since_s = 0.0
+
+    @abstractmethod
+    def send(self, records: Sequence[Record]) -> Iterator[Record]:
+        """Send records in their order; yield each when the destination has it or was refused it.
+
+        Raises :exc:`SinkUnavailableError`.
+        """
+
+    def refused(self, record: Record, reason: str) -> None:
+        """Pass on a record that the destination refuses for ever."""
+        if self._on_refused is None:
+            raise RejectedError(
+                f"{self._name} rejected record {record.id}: {reason}; fix the value before it "
+                "reaches the sink, or give the sink an on_refused(record, reason) callback that "
+                "handles such records"
+            )
+        self._on_refused(record, reason)
+
+    def add(  # noqa: PLR0917 -- Quix Streams' interface
+        self,
+        value: object,
+        key: object,
+        timestamp: int,
+        headers: object,
+        topic: str,
+        partition: int,
+        offset: int,
+    ) -> None:
+        """Gather a value for the next flush."""
+        super().add(value, key, timestamp, headers, topic, partition, offset)
+        self._windows.setdefault((topic, partition), []).append(closing_window.get())
+
+    def on_paused(self) -> None:
+        """Drop what was gathered: it is read again."""
+        super().on_paused()
+        self._windows.clear()
+
+    def flush(self) -> None:
+        """Send what was gathered; see the module for what happens if that fails."""
+        self._flush_until_s = self._clock() + SINK_FLUSH_TIMEOUT_MS / 1000
+        try:
+            super().flush()
+        except SinkUnavailableError as error:
+            raise SinkBackpressureError(self._pause_s(error)) from error
+        finally:
+            self._windows.clear()
+        self._failures = 0
+
+    def write(self, batch: SinkBatch) -> None:
+        """Send what was gathered of one partition."""
+        sent = self._sent.setdefault((batch.topic, batch.partition), {})
+        records = list(_records(batch, self._windows.get((batch.topic, batch.partition), [])))
+        first_offset = next((record.offset for record in records if not record.window), -1)
+        results = {record.id for record in records if record.window}
+        for name, (offset, _) in list(sent.items()):
+            # After a pause, the same windows close again together.
+            if (results and name not in results) if offset is None else offset < first_offset:
+                del sent[name]
+        waiting = [record for record in records if sent.get(record.id) != _mark(record)]
+        for number, record in enumerate(self.send(waiting), 1):
+            sent[record.id] = _mark(record)
+            if number < len(waiting) and self._clock() > self._flush_until_s:
+                raise SinkBackpressureError(0)
+
+    def _pause_s(self, error: SinkUnavailableError) -> float:
+        """Return how long to wait after this failure, or give up."""
+        now_s = self._clock()
+        if not self._failures:
+            self._away_since_s = now_s
+        elif now_s - self._away_since_s > SINK_AWAY_TIMEOUT_MS / 1000:
+            raise error
+        pause_ms = min(SINK_RETRY_DELAY_MIN_MS << min(self._failures, 30), SINK_RETRY_DELAY_MAX_MS)
+        pause_ms = max(pause_ms, int(min(error.retry_after_s * 1000, SINK_RETRY_AFTER_MAX_MS)))
+        self._failures += 1
+        _log.warning("%s is unavailable, retrying in %g s: %s", self._name, pause_ms / 1000, error)
+        return pause_ms / 1000
+
+
+def _records(batch: SinkBatch, windows: Sequence[str]) -> Iterator[Record]:
+    parts: Counter[str | int] = Counter()
+    for item, window in zip(batch, windows or [""] * batch.size, strict=True):
+        origin = window or item.offset
+        place = (batch.topic, batch.partition, item.offset, parts[origin])
+        yield Record(*place, item.timestamp, item.key, item.value, window)
+        parts[origin] += 1
+
+
+def _mark(record: Record) -> tuple[int | None, int]:
+    return None if record.window else record.offset, record.timestamp_ms
