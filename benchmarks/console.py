@@ -21,7 +21,7 @@ from benchmarks.report import HEADING, Figure
 from ottla.client import NewTopic
 from ottla.client.blocking import Admin, Producer
 from ottla.console.clients import IDLE_S
-from ottla.console.pace import PAUSE_HEADER
+from ottla.console.pace import PAUSE_HEADER, REFRESH_HEADER
 from ottla.testing.broker_process import BrokerProcess
 from ottla.testing.cluster_processes import ClusterProcesses
 
@@ -82,10 +82,10 @@ def _fill(bootstrap: str, topics: int) -> None:
             admin.create_topics(others[start : start + 500])
 
 
-def _get(broker: BrokerProcess, path: str) -> tuple[str, int]:
+def _get(broker: BrokerProcess, path: str, *, is_refresh: bool = False) -> tuple[str, int]:
     """Return a page, and the pause that it asks for."""
     with closing(HTTPConnection(broker.http_url.split("/")[2], timeout=60)) as connection:
-        connection.request("GET", path)
+        connection.request("GET", path, headers={REFRESH_HEADER: "1"} if is_refresh else {})
         response = connection.getresponse()
         text = response.read().decode()
     assert response.status == 200, text
@@ -116,7 +116,7 @@ def _share_looked_at(broker: BrokerProcess, path: str) -> tuple[float, list[floa
     before_s, began_s = _cpu_s(broker.pid), time.monotonic()
     pauses_s = []
     while time.monotonic() - began_s < OBSERVED_S:
-        _, asked_ms = _get(broker, path)
+        _, asked_ms = _get(broker, path, is_refresh=True)
         pauses_s.append(max(least_ms, min(last_ms, asked_ms)) / 1000)
         last_ms = asked_ms
         time.sleep(pauses_s[-1])

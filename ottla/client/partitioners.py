@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import random
 import zlib
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
 from struct import Struct
 
@@ -78,6 +78,16 @@ def crc32_partitioner(
     if not key:
         return random.choice(available_partitions or all_partitions)  # noqa: S311
     return all_partitions[zlib.crc32(key) % len(all_partitions)]
+
+
+def partitioner_of(sample: Mapping[bytes, int], partitions: int) -> str | None:
+    """Return the partitioner that puts every key into its partition, preferring murmur2."""
+    if all(partition_for_key(key, partitions) == found for key, found in sample.items()):
+        return "murmur2"
+    numbers = range(partitions)
+    if all(crc32_partitioner(key, numbers, numbers) == found for key, found in sample.items()):
+        return "crc32"
+    return None
 
 
 def next_sticky_partition(

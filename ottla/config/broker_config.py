@@ -371,6 +371,7 @@ def _assemble(reader: _Reader, default_log_dir: Path) -> BrokerConfig:
             http_requires_tls=reader.flag("http.tls.required"),
             console_enabled=reader.flag("http.console.enable"),
             console_hosts=_names(reader.text("http.console.hosts")),
+            console_cluster_name=reader.text("http.console.cluster.name"),
             connect_worker=reader.text("http.console.connect.worker"),
         ),
         connections=ConnectionLimits(

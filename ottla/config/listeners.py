@@ -89,6 +89,7 @@ class ListenerConfig(Struct, frozen=True, kw_only=True):
     console_enabled: bool = True
     console_hosts: tuple[str, ...] = ()
     """Names under which browsers may open the console."""
+    console_cluster_name: str = ""
     connect_worker: str = ""
     """Where the console asks for connectors."""
 

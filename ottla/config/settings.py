@@ -218,6 +218,14 @@ _OWN_ROWS: Final = (
         "addition to IP addresses, `localhost` and the machine's host name.",
     ),
     BrokerSetting(
+        key="http.console.cluster.name",
+        section=Section.LISTENERS,
+        kind=Text(),
+        default="",
+        documentation="The name in the console's header, such as `production`. If empty, the "
+        "header shows the cluster id.",
+    ),
+    BrokerSetting(
         key="http.console.connect.worker",
         section=Section.LISTENERS,
         kind=Text(),

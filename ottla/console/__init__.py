@@ -1,5 +1,5 @@
-"""The console: pages on the broker's HTTP port that show and change the cluster.
+"""The console: web pages on the broker's HTTP port that show and change the cluster.
 
-It is a client like any other (:mod:`ottla.client`), connected to the broker that serves the page,
-as the user who looks at it: what that user may not do, the console cannot do either.
+It is an ordinary client (:mod:`ottla.client`) of the broker that serves it, and acts as the user
+who is logged in, so it has exactly that user's rights.
 """

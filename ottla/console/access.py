@@ -1,4 +1,4 @@
-"""Users and the rules of access control: who may do what, and which rule decides."""
+"""Users and the rules of access control: list, add, remove and test them."""
 
 from __future__ import annotations
 
@@ -63,18 +63,18 @@ async def access_page(page: Page) -> Response:
 
 
 async def change_user(page: Page) -> Response:
-    """Add a user, give it another password, or take its password away."""
+    """Add a user, change its password, or remove it."""
     form, admin = await page.form(), await page.admin()
     name = form.get("name", "").strip()
     if form.get("remove"):
         await admin.delete_user(name)
-        return page.go_to("access", done=f"{name} cannot log in any more.")
+        return page.go_to("access", done=f"{name} can no longer log in.")
     if not _is_private(page):
         raise InvalidRequestError(
-            f"a password would cross the network readable; use 'ottla user add {name}'"
+            f"the password would be sent in plaintext; use 'ottla user add {name}'"
         )
     if not name or not form.get("password"):
-        raise InvalidRequestError("a user has a name, and a password of at least one character")
+        raise InvalidRequestError("specify a user name and a password")
     await admin.set_password(name, form["password"])
     return page.go_to("access", done=f"{name} has a new password.")
 
@@ -85,7 +85,7 @@ async def change_rule(page: Page) -> Response:
     if form.get("remove"):
         rule = _stored_rule(form) if form.get("stored") else _new_rule(form)
         if not await admin.delete_acls(AclFilter(*rule)):
-            raise InvalidRequestError(f"there is no rule any more that {rule}")
+            raise InvalidRequestError(f"this rule no longer exists: {rule}")
         return page.go_to("access", done=f"Removed: {rule}.")
     rule, note = await add_rule(admin, _new_rule(form))
     return page.go_to("access", done=f"From now on, {rule}." + (f" Note: {note}." if note else ""))
@@ -104,7 +104,7 @@ def _new_rule(form: Mapping[str, str]) -> Acl:
     rule = _stored_rule(form)
     name = CLUSTER_NAME if rule.resource_type is ResourceType.CLUSTER else rule.name.strip()
     if not name:
-        raise InvalidRequestError(f"name a {word(rule.resource_type)}; '*' is every one")
+        raise InvalidRequestError(f"specify a {word(rule.resource_type)}, or '*' for all")
     return rule._replace(
         name=name, principal=_principal(rule.principal), host=rule.host.strip() or EVERY
     )
@@ -140,14 +140,14 @@ def _fields(rule: Acl) -> dict[str, str]:
 
 def _chosen(known: Mapping[str, T], given: str, name: str) -> T:
     if given not in known:
-        raise InvalidRequestError(f"{name} is {given!r}; there are {', '.join(known)}")
+        raise InvalidRequestError(f"{name} is {given!r}; use one of {', '.join(known)}")
     return known[given]
 
 
 def _principal(name: str) -> str:
     name = name.strip()
     if not name:
-        raise InvalidRequestError("name a user; '*' is everybody")
+        raise InvalidRequestError("specify a user, or '*' for all")
     return principal_named(name)
 
 

@@ -1,16 +1,16 @@
-"""The console as an ASGI application: its addresses, who looks, and what an error looks like."""
+"""The console as an ASGI application: its routes, authentication and error pages."""
 
 from __future__ import annotations
 
 import base64
 import binascii
 import time
-from collections.abc import Awaitable, Callable, Collection, Sequence
-from functools import cache
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Final
 
-from jinja2 import Environment, FileSystemLoader, StrictUndefined
+from jinja2 import DictLoader, Environment, StrictUndefined
 from starlette.applications import Starlette
 from starlette.middleware import Middleware
 from starlette.requests import Request
@@ -19,11 +19,12 @@ from starlette.routing import Route
 
 from ottla import __version__
 from ottla.client.errors import AccessDeniedError, NoBrokersAvailableError
-from ottla.console import text
+from ottla.console import markup, text
 from ottla.console.clients import CannotConnectError, Clients, Credentials, NotStartedError, Reach
 from ottla.console.cluster_pages import CLUSTER_PAGES, View
 from ottla.console.group_resets import ask_to_reset, reset_group
-from ottla.console.groups import group_page, groups_page
+from ottla.console.group_rows import STATUSES
+from ottla.console.groups import group_page, groups_page, topic_groups_page
 from ottla.console.guard import FORM_TYPE, HEADERS, Transport, is_form, why_refused
 from ottla.console.overview import overview_page
 from ottla.console.pace import PAUSE_HEADER, page_pause_ms
@@ -41,14 +42,16 @@ from ottla.console.topic_changes import (
     empty_topic,
     enlarge_topic,
 )
-from ottla.console.topics import change_topic, topic_page, topics_page
+from ottla.console.topics import change_topic, partitions_page, topic_page, topics_page
 from ottla.http.asgi import Application
 from ottla.http.server import LOGIN
+from ottla.model import wording
 from ottla.model.errors import (
     AuthenticationError,
     GroupIdNotFoundError,
     OffsetOutOfRangeError,
     OttlaError,
+    TopicAuthorizationError,
     UnknownTopicOrPartitionError,
 )
 
@@ -66,6 +69,8 @@ PAGES: Final[Sequence[View]] = (
     View("/topics", create_topic, changes=True),
     View("/topics/{topic}", topic_page),
     View("/topics/{topic}", change_topic, changes=True),
+    View("/topics/{topic}/partitions", partitions_page),
+    View("/topics/{topic}/groups", topic_groups_page),
     View("/new-topic", ask_to_create),
     View("/topics/{topic}/enlarge", ask_to_enlarge),
     View("/topics/{topic}/enlarge", enlarge_topic, changes=True),
@@ -97,7 +102,7 @@ _STATUSES: Final[Sequence[tuple[type[OttlaError], int]]] = (
     (CannotConnectError, 503),
     (NoBrokersAvailableError, 503),
 )
-"""All others are 400: the sentence counts."""
+"""All other errors are 400."""
 
 _LOGIN: Final = dict([LOGIN])
 _NO_FORM: Final = f"The body is not a form; send its fields as {FORM_TYPE}.\n"
@@ -112,6 +117,7 @@ def console(
     proxies: Collection[str] = (),
     closed: Callable[[Transport], str | None] = lambda _: None,
     connect_worker: str = "",
+    cluster_name: str = "",
 ) -> Application:
     """Return the application.
 
@@ -119,25 +125,15 @@ def console(
     open the console, besides addresses and ``localhost``; ``has_users`` whether there is a login,
     ``needs_user`` whether nothing is shown without, and ``closed`` why a connection is not
     served; ``proxies`` are the configured names;
-    ``connect_worker`` is the address of a worker of Kafka Connect.
+    ``connect_worker`` is the address of a worker of Kafka Connect, and ``cluster_name`` is shown
+    in the header.
+
+    All templates and static files are read here, so that the console keeps working if the package
+    is reinstalled while the broker runs. Raises :exc:`OSError` if they are already gone.
     """
     clients = Clients(reach, connect_worker=connect_worker)
-    templates = Environment(
-        loader=FileSystemLoader(HERE / "templates"),
-        autoescape=True,
-        auto_reload=False,
-        undefined=StrictUndefined,
-        trim_blocks=True,
-        lstrip_blocks=True,
-    )
-    templates.globals.update(address=address, version=__version__, has_users=has_users)
-    templates.filters.update(
-        size=text.size,
-        number=text.number,
-        moment=text.moment,
-        duration=text.duration,
-        readable=text.readable,
-    )
+    templates = _templates(has_users=has_users, cluster_name=cluster_name)
+    files = {name: (HERE / "static" / name).read_bytes() for name in STATIC}
 
     def route(path: str, handler: Handler, *, changes: bool = False) -> Route:
         async def answer(request: Request) -> Response:
@@ -164,10 +160,43 @@ def console(
             route("/", overview_page),
             route("/login", login_page),
             *(route(each.path, each.handler, changes=each.changes) for each in PAGES),
-            Route("/static/{name}", _static),
+            Route("/static/{name}", partial(_static, files)),
         ],
         middleware=[Middleware(PrefixedRedirects)],
     )
+
+
+def _templates(*, has_users: bool, cluster_name: str) -> Environment:
+    sources = {each.name: each.read_text("utf-8") for each in (HERE / "templates").iterdir()}
+    templates = Environment(
+        loader=DictLoader(sources),
+        autoescape=True,
+        auto_reload=False,
+        undefined=StrictUndefined,
+        trim_blocks=True,
+        lstrip_blocks=True,
+    )
+    templates.globals.update(
+        address=address,
+        version=__version__,
+        has_users=has_users,
+        cluster_name=cluster_name,
+        group_levels=STATUSES,
+    )
+    templates.filters.update(
+        size=wording.as_size,
+        counted=wording.counted,
+        named=wording.named,
+        number=text.number,
+        moment=text.moment,
+        duration=text.age,
+        readable=text.readable,
+        excerpt=text.excerpt,
+        inline=markup.inline,
+        block=markup.block,
+        sentence=sentence_of,
+    )
+    return templates
 
 
 def _transport_of(request: Request) -> Transport:
@@ -183,14 +212,19 @@ async def _answered(page: Page, handler: Handler) -> Response:
         return await handler(page)
     except OttlaError as error:
         status = next((status for kind, status in _STATUSES if isinstance(error, kind)), 400)
-        response = page.render("error.html", status=status, sentence=sentence_of(error))
+        # A user who may not read a topic's records may still use its other tabs.
+        is_denied = isinstance(error, TopicAuthorizationError)
+        topic = page.request.path_params.get("topic") if is_denied else None
+        response = page.render(
+            "error.html", status=status, sentence=sentence_of(error), topic=topic
+        )
         if status == _UNAUTHORIZED:
             response.headers.update(_LOGIN)
         return response
 
 
 async def login_page(page: Page) -> Response:
-    """Have the browser ask for a user and its password, and try them."""
+    """Make the browser ask for a user name and password, and verify them."""
     if not page.user.username:
         raise AuthenticationError("log in with a user of the cluster")
     await page.admin()
@@ -198,7 +232,7 @@ async def login_page(page: Page) -> Response:
 
 
 def _user_of(authorization: str) -> Credentials:
-    """Return who a browser says that its user is; nobody, if that cannot be read."""
+    """Parse the credentials that a browser sent; empty if they are malformed."""
     scheme, _, encoded = authorization.partition(" ")
     if scheme.lower() != "basic":
         return Credentials()
@@ -209,15 +243,8 @@ def _user_of(authorization: str) -> Credentials:
     return Credentials(name, password)
 
 
-async def _static(request: Request) -> Response:
+async def _static(files: Mapping[str, bytes], request: Request) -> Response:
     name = request.path_params["name"]
     if name not in STATIC:
         return PlainTextResponse("There is no such file.\n", 404)
-    return Response(
-        _content(name), media_type=STATIC[name], headers={"Cache-Control": "max-age=3600"}
-    )
-
-
-@cache
-def _content(name: str) -> bytes:
-    return (HERE / "static" / name).read_bytes()
+    return Response(files[name], media_type=STATIC[name], headers={"Cache-Control": "max-age=3600"})

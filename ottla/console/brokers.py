@@ -1,4 +1,4 @@
-"""Brokers: the metadata quorum that they form, and the settings of each with their meaning."""
+"""Pages of brokers: the metadata quorum, and the settings with their descriptions."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from typing import Final
 
 from starlette.responses import Response
 
+from ottla.client.admin import consequences
 from ottla.client.admin.admin import Admin
 from ottla.console.page import Page, number_in
 from ottla.model.administration import (
@@ -21,7 +22,7 @@ from ottla.model.administration import (
 from ottla.model.replacing import replace
 
 ALL: Final = "all"
-"""In an address, in place of a broker's number: what holds for every broker."""
+"""In an address, in place of a broker's number: the defaults of all brokers."""
 
 SET: Final = frozenset(
     {
@@ -82,12 +83,17 @@ async def broker_page(page: Page) -> Response:
 
 
 async def change_broker(page: Page) -> Response:
-    """Set a setting, or take it back."""
+    """Change a setting, or reset it to its default."""
     form, resource = await page.form(), _resource(page)
     key = form.get("key", "")
     operation = ConfigOperation.DELETE if form.get("reset") else ConfigOperation.SET
     change = ConfigChange(key, form.get("value", ""), operation)
-    await (await page.admin()).alter_configs({resource: [change]})
+    admin = await page.admin()
+    if key == consequences.DEFAULT_POLICY and not (form.get("confirmed") or form.get("reset")):
+        await admin.alter_configs({resource: [change]}, validate_only=True)
+        if warnings := await consequences.of_default_policy(admin, change.value):
+            return page.warn(f"Change {key}", warnings, form, "brokers", page.path("broker"))
+    await admin.alter_configs({resource: [change]})
     return page.go_to("brokers", page.path("broker"), done=key)
 
 
@@ -105,7 +111,7 @@ async def _not_set(admin: Admin, keys: Collection[str]) -> Sequence[ConfigEntry]
 
 
 def without_links(documentation: str) -> str:
-    """Return what a setting means without the marks of the page that it was written for."""
+    """Return a setting's description without its Markdown."""
     return re.sub(r"\[([^]]*)\]\([^)]*\)", r"\1", documentation).replace("`", "")
 
 

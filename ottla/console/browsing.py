@@ -1,15 +1,15 @@
-"""Finds records of a topic for a page: the newest, or from an offset or a time on, with a filter.
+"""Finds the records for a page: the newest, or those from an offset on, with an optional filter.
 
-One call looks for a few seconds and returns where the next one goes on, so that a search over
-millions of records shows its progress, and ends when its reader has seen enough. It takes half
-of the time that it has, in small pieces, for the broker has other work.
+One call searches for a second or two and returns where the next one continues, so that a long
+search shows its progress and can be stopped. It sleeps as long as it works, in short turns, because
+it runs on the broker's event loop.
 
     oldest                                   newest
     | not searched | block | block | searched |        backwards, the newest first
                    ^ the next call ends here
 
-Logs can only be read forwards. So a search backwards reads a block, whose records it shows once it
-has all of them; a block that turns out to be too large is read again in a smaller one.
+Logs can only be read forwards, so a backward search reads whole blocks. A block that turns out to
+be too large is read again as a smaller one.
 """
 
 from __future__ import annotations
@@ -22,36 +22,39 @@ from dataclasses import dataclass, field
 from itertools import islice
 from typing import Final, NamedTuple
 
+from ottla.client.admin.logs import Logs
 from ottla.console.log_reader import LogReader
 from ottla.model.ids import TopicPartition
 from ottla.record.batch import RecordBatch
 from ottla.record.filters import RecordFilter
 from ottla.record.records import Record, iterate_records, record_bytes
 
+PARTITIONS_READ_MAX: Final = 1_000
+
 LOOK_S: Final = 1.5
-"""How long one call looks: so often a reader sees how far it is."""
+"""The duration of one call, and so the interval of progress updates."""
 
 IDLE_SHARE: Final = 1
-"""So many times as long as it decodes and compares records, it leaves the broker alone."""
+"""Time asleep as a multiple of the time spent decoding and matching."""
 
 RECORDS_AT_ONCE: Final = 500
-"""Taken apart and compared, some milliseconds of work."""
+"""Decoded and matched in one turn: a few milliseconds."""
 
 BUSY_S: Final = 0.005
-"""It works for so long at once."""
+"""The work after which a search sleeps."""
 
 BLOCK_RECORDS: Final = 4_000
-"""Of a partition at once, at first, when records are looked for backwards."""
+"""The offsets per partition in the first block of a backward search."""
 
 BLOCK_RECORDS_MAX: Final = 1_000_000
-"""Small records are looked through at once; many blocks would cost as many requests."""
+"""Blocks of small records grow to this size, which saves requests."""
 
 BLOCK_BYTES_MAX: Final = 32 << 20
 """What a call may have read in vain before it tries a smaller block."""
 
 
 _ENDED: Final = "ended"
-"""Of a transaction: well or not."""
+"""A transaction that was either committed or aborted."""
 
 
 class Row(NamedTuple):
@@ -74,7 +77,7 @@ class Question:
 
     filter: RecordFilter = field(default_factory=RecordFilter)
     committed: bool = False
-    """Leave out what readers of committed records do not get."""
+    """Read as a ``read_committed`` consumer."""
     records_max: int = 50
 
 
@@ -114,6 +117,7 @@ async def read_forwards(
 
 async def read_backwards(
     reader: LogReader,
+    logs: Logs,
     begins: Mapping[TopicPartition, int],
     ends: Mapping[TopicPartition, int],
     question: Question,
@@ -125,6 +129,10 @@ async def read_backwards(
     left = {each: end for each, end in ends.items() if end > begins[each]}
     while left and len(found) < question.records_max:
         ranges = {each: (max(begins[each], end - block), end) for each, end in left.items()}
+        if not question.filter:
+            bounds = {each: range(begins[each], end) for each, end in left.items()}
+            starts = await logs.last_records(bounds, block, with_aborted=not question.committed)
+            ranges |= {each: (start, left[each]) for each, start in starts.items()}
         search = _Search(reader, question, ranges, floor=begins)
         began_s = time.monotonic()
         await search.run(bytes_max=BLOCK_BYTES_MAX if block > 1 else None)
@@ -176,7 +184,7 @@ class _Search:
             each: deque(maxlen=question.records_max) for each in ranges
         }
         self.dropped: dict[TopicPartition, int] = {}
-        """Where the newest record was, plus one, that newer ones took the place of."""
+        """The offset after the newest match that later matches displaced."""
         self.bytes_read = 0
         self._count = 0
 
@@ -203,7 +211,7 @@ class _Search:
                     self.positions[each] = max(self.positions[each], batch.header.next_offset)
                     if deadline_s is not None and time.monotonic() > deadline_s:
                         return
-                # Compacted records, and those of aborted transactions, leave but their offsets.
+                # Compacted records, and those of aborted transactions, leave only their offsets.
                 self.positions[each] = max(self.positions[each], piece.next_offset)
             if self.left == left:
                 # Open transactions, for a reader of committed records; or a log that shrank.
@@ -216,7 +224,7 @@ class _Search:
     ) -> bool:
         """Look through a batch, some records at a time: the event loop is the broker's."""
         if self._floor is not None and batch.header.base_offset < self.positions[each]:
-            # It is taken apart anyway, and will not have to be once more.
+            # The batch is decoded anyway; the next block need not decode it again.
             begin = max(self._floor[each], batch.header.base_offset)
             self.begins[each] = self.positions[each] = begin
         wanted, begin, end = self._question.filter, self.positions[each], self._ends[each]
@@ -259,7 +267,7 @@ class _Search:
 async def _with_fates(reader: LogReader, rows: Sequence[Row]) -> list[Row]:
     """Find out which of these records are of aborted transactions.
 
-    No broker lists them. But a reader of committed records gets the others.
+    They are the ones that a ``read_committed`` fetch leaves out.
     """
     left: dict[TopicPartition, list[int]] = defaultdict(list)
     for row in rows:

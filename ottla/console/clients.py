@@ -1,23 +1,24 @@
-"""Connections of the console: one for each user who looks at it, closed when that one has gone."""
+"""The console's connections and caches: one set per user, closed when the user has left."""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from ottla.client.producer.producer import Producer
 from ottla.client.settings import ConnectionOptions
+from ottla.console.checkup import Checkup
 from ottla.console.lag_trends import LagTrends
 from ottla.console.log_reader import LogReader
 from ottla.console.rates import Rates
 from ottla.console.topic_list import TopicList
+from ottla.health.group_watch import GroupWatch
 from ottla.model.errors import OttlaError
 from ottla.model.limits import REQUEST_BYTES_MAX
 
 IDLE_S: Final = 60.0
-"""A page that is looked at asks every few seconds."""
+"""An open page refreshes more often than this."""
 
 USERS_MAX: Final = 32
 """At the same time; each has a connection to every broker."""
@@ -35,7 +36,7 @@ class CannotConnectError(OttlaError):
 
 
 class TooManyUsersError(OttlaError):
-    """Others look at the console, as many as it can serve."""
+    """The console already serves as many users as it can."""
 
 
 class Credentials(NamedTuple):
@@ -52,70 +53,65 @@ class Reach(NamedTuple):
     options: ConnectionOptions
 
 
-@dataclass(slots=True)
-class _Connected:
-    admin: LogReader
-    topics: TopicList
-    rates: Rates
-    trends: LagTrends = field(default_factory=LagTrends)
-    close: asyncio.TimerHandle | None = None
+class Viewer:
+    """The connection of one user, and what has been read with that user's rights."""
+
+    def __init__(self, admin: LogReader, connect_worker: str) -> None:
+        self.admin = admin
+        self.rates = Rates()
+        self.topics = TopicList(self.rates)
+        self.trends = LagTrends()
+        self.watch = GroupWatch()
+        self.checkup = Checkup(admin, self.watch, connect_worker)
+        self.close: asyncio.TimerHandle | None = None
 
 
 class Clients:
-    """Hands out clients that act as the user who looks."""
+    """Provides clients that act as the user of a request."""
 
     def __init__(self, reach: Callable[[], Reach | None], *, connect_worker: str = "") -> None:
         """``reach`` returns ``None`` until the broker serves clients."""
         self.connect_worker = connect_worker
         self._reach = reach
-        self._connected: dict[Credentials, _Connected] = {}
-        self._connecting: dict[Credentials, asyncio.Future[_Connected]] = {}
-        """Each by itself: one whose broker does not answer must not keep others waiting."""
+        self._connected: dict[Credentials, Viewer] = {}
+        self._connecting: dict[Credentials, asyncio.Future[Viewer]] = {}
+        """One per user, so that a slow login does not delay other users."""
         self._closing: set[asyncio.Task[None]] = set()
 
-    async def admin(self, user: Credentials) -> LogReader:
-        """Return a connected client; raises as :meth:`Admin.start`, and what is above."""
+    async def viewer(self, user: Credentials) -> Viewer:
+        """Connect if necessary. Raises as :meth:`Admin.start`, and this module's errors."""
         found = self._connected.get(user)
         if found is None:
             connecting = self._connecting.get(user)
             if connecting is None:
                 connecting = self._connecting[user] = asyncio.ensure_future(self._connect(user))
                 connecting.add_done_callback(lambda done: self._tried(user, done))
-            # One page that is given up must not end the attempt that another one waits for.
+            # A cancelled request must not cancel the attempt that another one waits for.
             found = await asyncio.shield(connecting)
         if found.close is not None:
             found.close.cancel()
         found.close = asyncio.get_running_loop().call_later(IDLE_S, self._forget, user)
-        return found.admin
+        return found
 
-    def rates(self, user: Credentials) -> Rates:
-        """Return what a user has seen of topics' growth."""
+    def cluster_id(self, user: Credentials) -> str:
+        """Return the id of the cluster; empty while the user is not connected."""
         found = self._connected.get(user)
-        return Rates() if found is None else found.rates
-
-    def topics(self, user: Credentials) -> TopicList:
-        """Return what a user has seen of topics."""
-        found = self._connected.get(user)
-        return TopicList(Rates()) if found is None else found.topics
-
-    def trends(self, user: Credentials) -> LagTrends:
-        """Return what a user has seen of groups' lags."""
-        found = self._connected.get(user)
-        return LagTrends() if found is None else found.trends
+        return "" if found is None else found.admin.cluster_id
 
     def producer(self, user: Credentials) -> Producer:
-        """Return one to be started; it takes any record that a topic can hold."""
+        """Return an unstarted producer that accepts any record that a topic can hold."""
         return Producer(self._bootstrap(), buffer_memory=REQUEST_BYTES_MAX, **self._options(user))
 
-    async def _connect(self, user: Credentials) -> _Connected:
+    async def _connect(self, user: Credentials) -> Viewer:
         if len(self._connected) + len(self._connecting) > USERS_MAX:
-            raise TooManyUsersError(f"{USERS_MAX} users look at this console; try another broker's")
+            raise TooManyUsersError(
+                f"{USERS_MAX} users are connected; use another broker's console"
+            )
         admin = LogReader(self._bootstrap(), **self._options(user))
         await admin.start()
-        rates = Rates()
-        return _Connected(admin, TopicList(rates), rates)
+        return Viewer(admin, self.connect_worker)
 
-    def _tried(self, user: Credentials, done: asyncio.Future[_Connected]) -> None:
+    def _tried(self, user: Credentials, done: asyncio.Future[Viewer]) -> None:
         del self._connecting[user]
         if not done.cancelled() and done.exception() is None:
             connected = self._connected[user] = done.result()
@@ -128,7 +124,7 @@ class Clients:
     def _reached(self) -> Reach:
         reach = self._reach()
         if reach is None:
-            raise NotStartedError("this broker starts; the console comes once it serves clients")
+            raise NotStartedError("this broker is starting; reload the page when it is ready")
         return reach
 
     def _options(self, user: Credentials) -> ConnectionOptions:
@@ -136,7 +132,7 @@ class Clients:
             {
                 **self._reached().options,
                 "client_id": "ottla-console",
-                "profile": "",  # that of the user that started the broker is not for those who look
+                "profile": "",  # never the profile of the user who started the broker
                 "connect_timeout_ms": CONNECT_TIMEOUT_MS,
                 "request_timeout_ms": REQUEST_TIMEOUT_MS,
             }

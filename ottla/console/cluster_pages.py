@@ -1,4 +1,4 @@
-"""The addresses of the pages about the cluster itself, and of what they change."""
+"""The routes of the pages about the cluster itself."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ from ottla.console.transactions import abort_transaction, transactions_page
 
 
 class View(NamedTuple):
-    """What answers at an address."""
+    """A route and its handler."""
 
     path: str
     handler: Callable[[Page], Awaitable[Response]]
     changes: bool = False
-    """It takes a form, and nothing else."""
+    """It accepts only a POST with a form."""
 
 
 CLUSTER_PAGES: Final[Sequence[View]] = (

@@ -1,4 +1,4 @@
-"""What the pages show of a cluster: topics and their sizes, brokers and their disks."""
+"""Table rows for topics and brokers."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import asyncio
 from typing import Final, NamedTuple
 
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.logs import Count
 from ottla.client.admin.sizes import with_sizes
 from ottla.client.admin.stalled_brokers import describe_if_stalled
 from ottla.client.admin.values import (
@@ -14,10 +15,11 @@ from ottla.client.admin.values import (
     TopicDescription,
 )
 from ottla.console.rates import Amount
-from ottla.console.troubles import is_out_of_sync
+from ottla.health.machine_checks import disk_growth
 from ottla.model.administration import BrokerDescription
 from ottla.model.errors import OttlaError, RefusedError
 from ottla.model.ids import NO_BROKER
+from ottla.model.replica_health import is_under_replicated
 
 HOUR_MS: Final = 3_600_000
 
@@ -30,10 +32,12 @@ class TopicRow(NamedTuple):
     partitions: int
     replicas: int
     amount: Amount
-    kept: int
-    """Offsets between the beginning and the end of its logs: its records, if none are compacted."""
-    troubles: int
-    """Partitions without a leader, or with fewer replicas in sync than they should have."""
+    offsets: int
+    """From the start to the end of its logs."""
+    records: Count | None
+    """``None``: not counted, or a partition is unavailable."""
+    offline: int
+    under_replicated: int
 
 
 class BrokerRow(NamedTuple):
@@ -42,36 +46,33 @@ class BrokerRow(NamedTuple):
     address: BrokerAddress
     is_controller: bool
     description: BrokerDescription | None
-    """``None``: it does not answer, or not this user."""
+    """``None``: it does not respond, or the user may not describe it."""
     is_hidden: bool = False
-    """This user may not see how it is."""
+    """The user may not describe it."""
 
     @property
     def state(self) -> str:
-        """Return it in a word or two."""
+        """The state in a word or two."""
         if self.address.is_fenced:
             is_stalled = self.description is not None and self.description.has_stalled_disk
-            return "disk trouble" if is_stalled else "not serving"
+            return "disk problem" if is_stalled else "not serving"
         if self.address.is_shutting_down:
             return "stopping"
         if self.is_hidden:
             return "serving"
         if self.description is None:
-            return "no answer"
+            return "no response"
         if any(directory.error for directory in self.description.log_directories):
-            return "disk trouble"
+            return "disk problem"
         return "draining" if self.address.is_draining else "serving"
 
     @property
     def full_in_ms(self) -> int | None:
-        """Return when its disk is full if it fills as on the last day.
+        """The time until its disk is full, at the last day's rate.
 
         ``None``: that is not known; less than 0: never.
         """
-        if self.description is None or self.description.machine is None:
-            return None
-        growth = self.description.machine.disk_growth_bytes_per_hour
-        if growth is None:
+        if self.description is None or (growth := disk_growth(self.description)) is None:
             return None
         if growth <= 0:
             return -1
@@ -79,8 +80,8 @@ class BrokerRow(NamedTuple):
         return max(0, usable) * HOUR_MS // growth
 
 
-def topic_row(topic: TopicDescription) -> TopicRow:
-    """Sum up a topic. What no leader reports counts as nothing."""
+def topic_row(topic: TopicDescription, records: Count | None) -> TopicRow:
+    """Summarize a topic. Partitions without a leader add nothing to its size."""
     parts = topic.partitions
     return TopicRow(
         name=topic.name,
@@ -91,8 +92,10 @@ def topic_row(topic: TopicDescription) -> TopicRow:
             sum(max(0, part.high_watermark) for part in parts),
             sum(max(0, part.size_bytes) for part in parts),
         ),
-        kept=sum(max(0, part.high_watermark - max(0, part.log_start_offset)) for part in parts),
-        troubles=sum(part.leader == NO_BROKER or is_out_of_sync(part) for part in parts),
+        offsets=sum(max(0, part.high_watermark - max(0, part.log_start_offset)) for part in parts),
+        records=records,
+        offline=sum(part.leader == NO_BROKER for part in parts),
+        under_replicated=sum(map(is_under_replicated, parts)),
     )
 
 
@@ -102,7 +105,7 @@ async def topics_of(admin: Admin, *, include_internal: bool) -> list[TopicDescri
 
 
 async def brokers_of(admin: Admin, cluster: ClusterDescription) -> list[BrokerRow]:
-    """Ask each broker how it is."""
+    """Describe each broker."""
     answers = await asyncio.gather(*(_described(admin, each) for each in cluster.brokers))
     return [
         BrokerRow(address, address.broker_id == cluster.controller_id, *answer)

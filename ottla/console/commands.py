@@ -1,4 +1,4 @@
-"""Commands for a terminal that show what a page shows. Whatever users typed is quoted for it."""
+"""Shell commands that print what a page shows. Everything that users typed is quoted."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ FILTERS: Final = {
 
 _HERE: Final = frozenset({"127.0.0.1", "localhost", "::1"})
 _ADDRESSES_MAX: Final = 3
-"""One that answers is enough."""
+"""One that responds is enough."""
 
 
 def program_for(addresses: Sequence[Address], user: str) -> list[str]:
-    """Return how ``ottla`` reaches this cluster: by itself, if it is where it looks first."""
+    """Return ``ottla`` with the options that it needs to reach this cluster."""
     program = ["ottla"]
     is_default = any(each.host in _HERE and each.port == GRPC_PORT_DEFAULT for each in addresses)
     if not is_default:
@@ -47,6 +47,10 @@ def consume_selection(
     """
     begin, partition = asked["from"], asked["partition"]
     filters = [f"{option}={asked[name]}" for name, option in FILTERS.items() if asked[name]]
+    if asked["find"] and not asked["case"]:
+        filters.append("--ignore-case")
+    if asked["until"]:
+        filters.append(f"--until={asked['until']}")
     options = ["--partition", partition] if partition else []
     if begin == "start" or (filters and not begin):
         options.append("--from-beginning")

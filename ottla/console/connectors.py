@@ -1,6 +1,6 @@
-"""Connectors of Kafka Connect: how they are, why a task failed; paused, resumed, restarted.
+"""Connectors of Kafka Connect: their state and errors; pause, resume and restart.
 
-A worker knows no users. So the console shows connectors to users that may describe the cluster, and
+A worker has no users. So the console shows connectors to users that may describe the cluster, and
 changes them for those that may alter it.
 """
 
@@ -30,14 +30,14 @@ ANSWER_TIMEOUT_MS: Final = 5_000
 REBALANCE_TIMEOUT_MS: Final = 3_000
 
 ACTIONS: Final[Mapping[str, tuple[Callable[[WorkerClient, str], None], str]]] = {
-    "pause": (WorkerClient.pause_connector, "is paused"),
-    "resume": (WorkerClient.resume, "goes on"),
-    "restart": (WorkerClient.restart_all, "is restarted"),
+    "pause": (WorkerClient.pause_connector, "was paused"),
+    "resume": (WorkerClient.resume, "was resumed"),
+    "restart": (WorkerClient.restart_all, "was restarted"),
 }
 
 
 class NoWorkerError(InvalidRequestError):
-    """No worker of Kafka Connect answers."""
+    """No worker of Kafka Connect responds."""
 
 
 async def connectors_page(page: Page) -> Response:
@@ -58,7 +58,7 @@ async def connectors_page(page: Page) -> Response:
 
 
 async def connector_page(page: Page) -> Response:
-    """Show one with its tasks and its settings, without what is secret in them."""
+    """Show a connector with its tasks and settings, without secrets."""
     name = page.path("connector")
     await (await page.admin()).describe_quorum()
     folder = secrets_directory(os.environ)
@@ -73,10 +73,10 @@ async def connector_page(page: Page) -> Response:
 
 
 async def change_connector(page: Page) -> Response:
-    """Pause, resume or restart one."""
+    """Pause, resume or restart a connector."""
     name, action = page.path("connector"), (await page.form()).get("action", "")
     if action not in ACTIONS:
-        raise InvalidRequestError(f"action is {action!r}; there are {', '.join(ACTIONS)}")
+        raise InvalidRequestError(f"action is {action!r}; use one of {', '.join(ACTIONS)}")
     await _check_may_alter(await page.admin())
     act, done = ACTIONS[action]
 
@@ -95,7 +95,7 @@ async def _check_may_alter(admin: Admin) -> None:
 
 
 async def _asked(page: Page, ask: Callable[[WorkerClient], T]) -> T:
-    """Ask the worker, in a thread: it may take its time."""
+    """Ask the worker, in a thread: its client blocks."""
     worker = WorkerClient(
         page.clients.connect_worker,
         answer_timeout_ms=ANSWER_TIMEOUT_MS,

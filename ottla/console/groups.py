@@ -1,67 +1,140 @@
-"""Consumer groups: the list, and one with its members and lags."""
+"""Pages of consumer groups: the list, the groups of one topic, and one group with its lags."""
 
 from __future__ import annotations
 
+from collections import Counter
+from collections.abc import Sequence
 from typing import Final
 
 from starlette.responses import Response
 
-from ottla.console.groups_view import group_of, group_rows, total_lag
-from ottla.console.lines import line_through
-from ottla.console.page import Page, now_ms
+from ottla.client.admin.groups import GroupListing
+from ottla.client.admin.history import lag_history
+from ottla.client.admin.lags import GroupLag, lag_of_group, lags_of_groups
+from ottla.console.charts import chart
+from ottla.console.group_rows import STATUSES, GroupRow, group_row, sorted_rows
+from ottla.console.page import Page, address, now_ms
 from ottla.console.text import number
+from ottla.console.topics import summary_of
+from ottla.health.collect import DESCRIBED_MAX
+from ottla.model.errors import GroupAuthorizationError, GroupIdNotFoundError, OttlaError
 
 ROWS: Final = 50
 PARTITIONS_SHOWN: Final = 500
 
 
 async def groups_page(page: Page) -> Response:
-    """List groups."""
-    admin, wanted = await page.admin(), page.asked("find").lower()
-    found = [group for group in await admin.list_groups() if wanted in group.group_id.lower()]
-    skip = page.asked_number("skip", 0, most=len(found))
+    """List groups, those that need attention first."""
+    if name := page.request.query_params.get("name"):  # a name that a path cannot hold
+        return await _group_page(page, name)
+    asked = {name: page.asked(name) for name in ("find", "status", "sort")}
+    listed = await _listed(page)
+    rows = sorted_rows(await _measured(page, listed[:DESCRIBED_MAX]), asked["sort"])
+    rows += [GroupRow(each.group_id, each.state) for each in listed[DESCRIBED_MAX:]]
+    statuses = Counter(row.status for row in rows)
+    rows = [row for row in rows if asked["status"] in ("", row.status)]
+    skip = page.asked_number("skip", 0, most=len(rows))
+    shown = rows[skip : skip + ROWS]
+    # Groups beyond the bound are measured when they are on the page.
+    names = {row.name for row in shown}
+    late = await _measured(
+        page, [each for each in listed[DESCRIBED_MAX:] if each.group_id in names]
+    )
+    measured = {row.name: row for row in late}
     return page.render(
         "groups.html",
-        rows=await group_rows(admin, found[skip : skip + ROWS]),
-        count=len(found),
+        rows=[measured.get(row.name, row) for row in shown],
+        count=len(rows),
+        sorted_count=DESCRIBED_MAX if len(listed) > DESCRIBED_MAX else None,
+        statuses=[(each, statuses[each]) for each in STATUSES if statuses[each]],
         skip=skip,
-        more=skip + ROWS if skip + ROWS < len(found) else None,
-        find=page.asked("find"),
+        pages=page.pages(("groups",), asked, skip=skip, rows=ROWS, count=len(rows)),
+        asked=asked,
+        sort=asked["sort"] or "status",
+        sorted_by=lambda key: address("groups", **{**asked, "sort": key}),
+    )
+
+
+async def topic_groups_page(page: Page) -> Response:
+    """List the groups that read a topic, with their lag in that topic."""
+    topic, admin = page.path("topic"), await page.admin()
+    (described,) = await admin.describe_topics([topic])
+    listed = await _listed(page)
+    rows = []
+    for row in await _measured(page, listed[:DESCRIBED_MAX]):
+        if row.lag is not None and topic in row.topics:
+            its = [each for each in row.lag.partitions if each.topic_partition.topic == topic]
+            lag = GroupLag(row.lag.group, its)
+            rows.append(row._replace(lag=lag, seconds=lag.seconds(now_ms())))
+    return page.render(
+        "topic_groups.html",
+        topic=topic,
+        summary=await summary_of(page, described),
+        rows=sorted_rows(rows, page.asked("sort")),
+        checked=min(len(listed), DESCRIBED_MAX),
+        count=len(listed),
+        sort=page.asked("sort") or "status",
+        sorted_by=lambda key: address("topics", topic, "groups", sort=key),
     )
 
 
 async def group_page(page: Page) -> Response:
     """Show one group."""
-    group, lags = await group_of(await page.admin(), page.path("group"))
-    trends, now = page.clients.trends(page.user), now_ms()
-    total = total_lag(lags)
-    if total is not None:
-        trends.add(group.group_id, now, {each.topic_partition: each.lag or 0 for each in lags})
-    growth = trends.growth(group.group_id)
-    oldest = min(
-        (each for each in lags if each.lag),
-        key=lambda each: each.written_at_ms or now,
-        default=None,
-    )
+    return await _group_page(page, page.path("group"))
+
+
+async def _group_page(page: Page, name: str) -> Response:
+    admin, viewer = await page.admin(), await page.viewer()
+    lag = await lag_of_group(admin, name)
+    history = await lag_history(admin, name)
+    now = now_ms()
+    known = {
+        each.topic_partition: each.records for each in lag.partitions if each.records is not None
+    }
+    viewer.trends.add(name, now, known)
+    growth = viewer.trends.growth(name)
+    partitions = lag.partitions
+    if len(partitions) > PARTITIONS_SHOWN:
+        partitions = sorted(partitions, key=lambda each: -(each.records or 0))[:PARTITIONS_SHOWN]
+    present = [] if lag.records is None else [(0, lag.records)]
     return page.render(
         "group.html",
-        group=group,
-        lags=[(each, _trend(growth.get(each.topic_partition))) for each in lags[:PARTITIONS_SHOWN]],
-        count=len(lags),
-        total=total,
-        oldest=oldest,
+        group=lag.group,
+        lag=lag,
+        row=group_row(lag, viewer.watch.observe(lag, now), now),
+        partitions=[(each, _trend(growth.get(each.topic_partition))) for each in partitions],
         trend=_trend(sum(growth.values()) if growth else None),
-        line=line_through(trends.totals(group.group_id)),
-        highest=max(trends.totals(group.group_id), default=0),
-        topics=sorted({each.topic_partition.topic for each in lags}),
+        lag_chart=chart({"in": [*history, *present]}, number),
         done=page.asked("done"),
     )
 
 
+async def _listed(page: Page) -> list[GroupListing]:
+    """Return the groups that match the search, those with members first."""
+    wanted = page.asked("find").lower()
+    listed = await (await page.admin()).list_groups()
+    found = [each for each in listed if wanted in each.group_id.lower()]
+    return sorted(found, key=lambda each: each.state == "Empty")
+
+
+async def _measured(page: Page, listed: Sequence[GroupListing]) -> list[GroupRow]:
+    viewer = await page.viewer()
+    lags = await lags_of_groups(viewer.admin, [each.group_id for each in listed])
+    rows, now = [], now_ms()
+    for each in listed:
+        lag = lags[each.group_id]
+        if not isinstance(lag, OttlaError):
+            rows.append(group_row(lag, viewer.watch.observe(lag, now), now))
+        elif not isinstance(lag, GroupIdNotFoundError):  # deleted since it was listed
+            status = "unknown" if isinstance(lag, GroupAuthorizationError) else "unavailable"
+            rows.append(GroupRow(each.group_id, each.state, status, note=str(lag)))
+    return rows
+
+
 def _trend(growth: float | None) -> str:
-    """Return in some words how a lag changes, in records a second."""
+    """Describe how a lag changes, given in records per second."""
     if growth is None:
         return "…"
     if abs(growth) < 1 / 2:
         return "steady"
-    return f"{'grows' if growth > 0 else 'falls'} by {number(round(abs(growth)))}/s"
+    return f"{'growing' if growth > 0 else 'falling'} by {number(round(abs(growth)))}/s"

@@ -1,8 +1,8 @@
-"""Which requests a browser may have sent for another site, and what a page may load.
+"""Rejects cross-site requests, and restricts what a page may load.
 
-The port needs no login on an open cluster. So a page of another site must neither write here (its
-``Origin`` shows it) nor read by a name of its own that it points at this machine (``Host`` shows
-that).
+On an open cluster the port needs no login. Another site must therefore neither send forms here,
+which ``Origin`` reveals, nor read pages by pointing its own name at this machine, which ``Host``
+reveals.
 
 A reverse proxy may send the broker's address as ``Host``. Then a form is taken if its ``Origin`` is
 a name in ``http.console.hosts``, or is a known name that the browser or the proxy confirms.

@@ -1,4 +1,4 @@
-"""What happened in the cluster lately, in sentences."""
+"""Recent changes of the cluster, as sentences."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 from ottla.model.administration import ChangeKind, RecentChange
 from ottla.model.ids import NO_BROKER
+from ottla.model.wording import counted
 
 TOPICS_SHOWN: Final = 4
 
@@ -23,9 +24,11 @@ class Happening(NamedTuple):
 
 
 _SENTENCES: Final[Mapping[ChangeKind, Callable[[RecentChange], str]]] = {
-    ChangeKind.CONTROLLER_ELECTED: lambda change: f"Broker {change.broker_id} is the controller",
-    ChangeKind.BROKER_CAME: lambda change: f"Broker {change.broker_id} serves",
-    ChangeKind.BROKER_WENT: lambda change: f"Broker {change.broker_id} went away",
+    ChangeKind.CONTROLLER_ELECTED: lambda change: (
+        f"Broker {change.broker_id} became the controller"
+    ),
+    ChangeKind.BROKER_CAME: lambda change: f"Broker {change.broker_id} started serving",
+    ChangeKind.BROKER_WENT: lambda change: f"Broker {change.broker_id} stopped serving",
     ChangeKind.BROKER_FORGOTTEN: lambda change: f"Broker {change.broker_id} was removed",
     ChangeKind.TOPICS_CREATED: lambda _: "Created:",
     ChangeKind.TOPICS_DELETED: lambda _: "Deleted:",
@@ -33,12 +36,10 @@ _SENTENCES: Final[Mapping[ChangeKind, Callable[[RecentChange], str]]] = {
         f"Broker {change.broker_id} leads {_partitions(change, 'more ')} of"
     ),
     ChangeKind.LEADERS_LOST: lambda change: f"{_partitions(change)} without a leader:",
-    ChangeKind.REPLICAS_LOST: lambda change: f"{_partitions(change)} with a copy out of sync:",
-    ChangeKind.REPLICAS_RESTORED: lambda change: (
-        f"{_partitions(change)} with all copies in sync again:"
-    ),
+    ChangeKind.REPLICAS_LOST: lambda change: f"{_partitions(change)} became under-replicated:",
+    ChangeKind.REPLICAS_RESTORED: lambda change: f"{_partitions(change)} fully replicated again:",
     ChangeKind.TOPIC_CONFIG: lambda change: (
-        f"{change.key} is {'at its default' if change.value is None else change.value} for"
+        f"{change.key} set to {'its default' if change.value is None else change.value} for"
     ),
     ChangeKind.BROKER_CONFIG: lambda change: (
         f"{change.key} was changed for "
@@ -49,7 +50,7 @@ _BAD: Final = frozenset({ChangeKind.BROKER_WENT, ChangeKind.LEADERS_LOST, Change
 
 
 def happenings(changes: Sequence[RecentChange]) -> list[Happening]:
-    """Put changes into sentences, but for those that a newer broker knows."""
+    """Return a sentence per change, without kinds that only a newer version knows."""
     return [
         Happening(
             change.at_ms,
@@ -64,5 +65,4 @@ def happenings(changes: Sequence[RecentChange]) -> list[Happening]:
 
 
 def _partitions(change: RecentChange, more: str = "") -> str:
-    count = sum(partitions for _, partitions in change.topics)
-    return f"{count:,} {more}partition{'' if count == 1 else 's'}"
+    return counted(sum(partitions for _, partitions in change.topics), f"{more}partition")

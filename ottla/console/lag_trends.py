@@ -1,55 +1,50 @@
-"""Whether groups catch up: their lags at several moments, kept while somebody looks at them."""
+"""Whether lags grow or shrink, per partition, from the samples that an open page takes."""
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from ottla.model.ids import TopicPartition
 
-SAMPLES_MAX: Final = 90
-"""Three minutes of a page that is loaded again every two seconds."""
+SAMPLES_MAX: Final = 30
 
 GROUPS_MAX: Final = 16
 """A user looks at few of them at a time."""
 
 PAUSE_MAX_MS: Final = 30_000
-"""After a longer one, a rate would be a mean over a time that nobody watched."""
+"""After a longer pause, a rate would no longer describe the present."""
 
 SPAN_MS: Final = 30_000
-"""A rate is that of this time: consumers commit every few seconds."""
+"""Rates are averaged over this time, because consumers commit only every few seconds."""
 
 
 class Sample(NamedTuple):
-    """What a group had left at a moment."""
+    """The lags of a group at one moment."""
 
     at_ms: int
     lags: Mapping[TopicPartition, int]
 
 
 class LagTrends:
-    """Those of the groups that a user looks at."""
+    """The samples of the groups that one user has open."""
 
     def __init__(self) -> None:
         self._groups: dict[str, deque[Sample]] = {}
 
     def add(self, group_id: str, now_ms: int, lags: Mapping[TopicPartition, int]) -> None:
-        """Note what a group has left."""
+        """Add a sample."""
         samples = self._groups.pop(group_id, deque(maxlen=SAMPLES_MAX))
         if samples and now_ms - samples[-1].at_ms > PAUSE_MAX_MS:
             samples.clear()
         samples.append(Sample(now_ms, lags))
-        self._groups[group_id] = samples  # the last one is what was looked at last
+        self._groups[group_id] = samples  # the most recently viewed group is last
         while len(self._groups) > GROUPS_MAX:
             del self._groups[next(iter(self._groups))]
 
-    def totals(self, group_id: str) -> Sequence[int]:
-        """Return how much was left in all, the oldest first."""
-        return [sum(sample.lags.values()) for sample in self._groups.get(group_id, ())]
-
     def growth(self, group_id: str) -> Mapping[TopicPartition, float]:
-        """Return by how many records a second each lag grows; negative: the group catches up."""
+        """Return the growth of each lag in records per second; negative if it shrinks."""
         samples = self._groups.get(group_id, ())
         if not samples:
             return {}

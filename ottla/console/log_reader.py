@@ -1,7 +1,7 @@
-"""Reads logs for the console: whole batches, so that a search need not take every one apart.
+"""Fetches whole batches for the console, so that a search can skip a batch without decoding it.
 
-An :class:`~ottla.client.Admin` with one method more, because it is connected already, while a
-consumer would have to connect for every page.
+This extends :class:`~ottla.client.Admin`, which is already connected; a consumer would have to
+connect for every page.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from ottla.record.batch import RecordBatch, split_batches
 from ottla.v1 import log_pb2
 
 PIECE_BYTES_MAX: Final = 2 << 20
-"""Of all partitions of one leader at once: some milliseconds of work."""
+"""Per fetch from one leader: a few milliseconds of work."""
 
 
 class Piece(NamedTuple):
@@ -34,13 +34,18 @@ class Piece(NamedTuple):
     batches: Sequence[RecordBatch]
     """The first may begin below the offset that was asked for."""
     next_offset: int
-    """Where to read on."""
+    """Where the next fetch starts."""
     last_stable_offset: int
     """Transactions below it are committed or aborted."""
 
 
 class LogReader(Admin):
-    """See above."""
+    """An admin client that can also fetch."""
+
+    @property
+    def cluster_id(self) -> str:
+        """The id of the cluster."""
+        return self._usable().metadata.snapshot.cluster_id
 
     @property
     def broker_addresses(self) -> Sequence[Address]:
@@ -55,11 +60,10 @@ class LogReader(Admin):
         committed: bool = False,
         bytes_max: int = PIECE_BYTES_MAX,
     ) -> dict[TopicPartition, Piece]:
-        """Return what lies in the logs from these offsets on; with ``committed``, what is certain.
+        """Fetch from these offsets; with ``committed``, as a ``read_committed`` consumer.
 
-        A partition of which nothing was sent, for want of room or of records, is at its offset
-        still. Records that are deleted by now are passed over. Raises what kept a leader from
-        answering for ``request_timeout_ms``.
+        A partition that returns nothing stays at its offset. Deleted records are skipped. Raises
+        the error of a leader that has not responded within ``request_timeout_ms``.
         """
         session = self._usable()
         deadline_s = time.monotonic() + session.settings.request_timeout_ms / 1000
@@ -94,7 +98,7 @@ class _Request:
         self._bytes_max = bytes_max
         self.found: dict[TopicPartition, Piece] = {}
         self.gone: list[TopicPartition] = []
-        """Where there is nothing at that offset, any more or yet."""
+        """The partitions in which the offset is out of range."""
         self.failure: OttlaError | None = None
 
     async def read(self, begins: Mapping[TopicPartition, int]) -> None:

@@ -1,69 +1,82 @@
-"""The first page: is the cluster well, what goes in and out, how full are the disks, what happened.
-
-It asks for figures of brokers, which cost little. Topics, of which there may be thousands, are
-asked for while something is wrong, and now and then for the busiest.
-"""
+"""The first page: findings of ``ottla doctor``, traffic, brokers, groups and recent changes."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import asyncio
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from starlette.responses import Response
 
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.values import ClusterDescription
+from ottla.client.admin.history import traffic_history
+from ottla.console.charts import Series, chart, rates
 from ottla.console.cluster_view import BrokerRow, brokers_of
 from ottla.console.happenings import Happening, happenings
-from ottla.console.lines import line_through
 from ottla.console.page import Page, now_ms
-from ottla.console.troubles import Trouble, troubles_of
+from ottla.health.finding import Severity
 from ottla.model.errors import OttlaError
+from ottla.model.wording import as_size
 
-HAPPENINGS_SHOWN: Final = 14
-BUSIEST_SHOWN: Final = 8
+HAPPENINGS_SHOWN: Final = 8
+BUSIEST_SHOWN: Final = 5
 
 
 async def overview_page(page: Page) -> Response:
     """Show the cluster."""
-    admin, rates = await page.admin(), page.clients.rates(page.user)
+    viewer = await page.viewer()
+    admin = viewer.admin
     cluster = await admin.describe_cluster()
     brokers = await brokers_of(admin, cluster)
-    described = {
-        row.address.broker_id: row.description for row in brokers if row.description is not None
-    }
-    rates.traffic.add(
-        now_ms(),
-        {number: (each.produced_bytes, each.fetched_bytes) for number, each in described.items()},
+    state = (
+        cluster.controller_id,
+        cluster.under_replicated_partitions,
+        cluster.offline_partitions,
+        tuple(row.state for row in brokers),
     )
-    history = rates.traffic.history
-    highest = max((max(each) for each in history), default=0)
+    (checked, is_checking), traffic, changes = await asyncio.gather(
+        viewer.checkup.result(state, is_refresh=page.is_refresh),
+        _traffic(admin, brokers),
+        _happenings(admin, brokers),
+    )
+    findings = checked.findings if checked else ()
     response = page.render(
         "overview.html",
         cluster=cluster,
         brokers=brokers,
-        troubles=await _troubles(admin, cluster, brokers),
-        traffic=history[-1] if history else None,
-        highest=highest,
-        lines=[line_through([each[way] for each in history], highest) for way in (0, 1)],
-        busiest=rates.highest(BUSIEST_SHOWN),
-        happenings=(await _happenings(admin, brokers))[:HAPPENINGS_SHOWN],
+        checked=checked,
+        is_checking=is_checking,
+        problems=[each for each in findings if each.severity is not Severity.NOTE],
+        notes=[each for each in findings if each.severity is Severity.NOTE],
+        traffic={name: series[-1][1] if series else None for name, series in traffic.items()},
+        traffic_chart=chart(traffic, lambda value: f"{as_size(value).replace('.0 ', ' ')}/s"),
+        busiest=viewer.rates.highest(BUSIEST_SHOWN),
+        happenings=changes[:HAPPENINGS_SHOWN],
     )
-    page.clients.topics(page.user).keep_current(admin)
+    viewer.topics.keep_current(admin)
     return response
 
 
-async def _troubles(
-    admin: Admin, cluster: ClusterDescription, brokers: Sequence[BrokerRow]
-) -> list[Trouble]:
-    described = [row.description for row in brokers if row.description is not None]
-    suffers = cluster.under_replicated_partitions or cluster.offline_partitions
-    topics = await admin.describe_topics(include_internal=True) if suffers else ()
-    return troubles_of(cluster, described, topics)
+async def _traffic(admin: Admin, brokers: Sequence[BrokerRow]) -> Mapping[str, Series]:
+    """Return the bytes per second that clients have fetched and produced on all brokers."""
+
+    async def history(broker_id: int) -> list[tuple[int, int, int]]:
+        try:
+            return await traffic_history(admin, broker_id)
+        except OttlaError:  # it has just stopped
+            return []
+
+    histories = await asyncio.gather(
+        *(history(row.address.broker_id) for row in brokers if row.description is not None)
+    )
+    return {
+        name: rates([[(sample[0], sample[column]) for sample in each] for each in histories])
+        for name, column in (("out", 2), ("in", 1))
+    }
 
 
 async def _happenings(admin: Admin, brokers: Sequence[BrokerRow]) -> list[Happening]:
-    """Ask the broker that remembers the longest time."""
+    """Ask the broker that has been running longest."""
     serving = [row for row in brokers if row.state != "not serving"]
     if not serving:
         return []
@@ -73,5 +86,5 @@ async def _happenings(admin: Admin, brokers: Sequence[BrokerRow]) -> list[Happen
     )
     try:
         return happenings(await admin.list_recent_changes(oldest.address.broker_id))
-    except OttlaError:  # of an earlier version, or just gone
+    except OttlaError:  # an older version, or it has just stopped
         return []

@@ -1,8 +1,8 @@
-"""How often a page that is open is loaded again: so that one person costs under 1 % of a core.
+"""Sets how often an open page refreshes, so that one user costs less than 1 % of a core.
 
-What a page costs depends on the cluster and the machine, so it is measured, and every answer tells
-the browser how long to wait. The measure is the processor time of the whole broker meanwhile,
-because the broker answers the console's calls too. A busy broker is therefore asked less often.
+The cost of a page depends on the cluster and the machine, so it is measured, and every response
+tells the browser how long to wait. The measure is the CPU time of the whole broker, which also
+serves the console's requests. A busy broker is therefore polled less often.
 """
 
 from __future__ import annotations
@@ -10,14 +10,16 @@ from __future__ import annotations
 from typing import Final
 
 PAUSE_HEADER: Final = "Ottla-Pause-Ms"
+REFRESH_HEADER: Final = "Ottla-Refresh"
+"""Marks the requests with which an open page updates itself."""
 
 PAGE_SHARE: Final = 250
 TOPICS_SHARE: Final = 600
-"""Pauses are so many times as long as the work: 0.6 % together, and the rest is HTTP's."""
+"""Pauses as multiples of the work: 0.4 % for the page, and 0.2 % per background task."""
 
 PAGE_PAUSE_MIN_MS: Final = 1_000
 PAGE_PAUSE_MAX_MS: Final = 25_000
-"""Lines and trends begin anew after 30 seconds."""
+"""Trends restart after a pause of 30 seconds."""
 
 TOPICS_PAUSE_MIN_MS: Final = 3_000
 TOPICS_PAUSE_MAX_MS: Final = 600_000
@@ -29,5 +31,5 @@ def page_pause_ms(cost_s: float) -> int:
 
 
 def topics_pause_ms(cost_s: float) -> int:
-    """Return the pause after a reading of all topics, which no page waits for."""
+    """Return the pause after a background task that reads all topics."""
     return min(max(TOPICS_PAUSE_MIN_MS, round(cost_s * 1000 * TOPICS_SHARE)), TOPICS_PAUSE_MAX_MS)

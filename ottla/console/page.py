@@ -1,9 +1,9 @@
-"""One request for a page: who looks, what the address asks for, and how the answer is made."""
+"""One request for a page: its user, its parameters, and how to render the response."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 from urllib.parse import parse_qsl, quote
 
@@ -11,8 +11,10 @@ from jinja2 import Environment
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 
-from ottla.console.clients import Clients, Credentials
+from ottla.config.points_in_time import timestamp_of
+from ottla.console.clients import Clients, Credentials, Viewer
 from ottla.console.log_reader import LogReader
+from ottla.console.pace import REFRESH_HEADER
 from ottla.console.prefix import with_prefix
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.ids import TopicPartition
@@ -21,7 +23,7 @@ DIGITS_MAX: Final = 18
 
 
 class Page:
-    """What a handler gets."""
+    """The argument of every handler."""
 
     def __init__(
         self, request: Request, *, clients: Clients, user: Credentials, templates: Environment
@@ -32,9 +34,18 @@ class Page:
         self.user = user
         self._templates = templates
 
+    async def viewer(self) -> Viewer:
+        """Return the connection and the caches of the user."""
+        return await self.clients.viewer(self.user)
+
     async def admin(self) -> LogReader:
-        """Return a client that acts as the user who looks."""
-        return await self.clients.admin(self.user)
+        """Return a client that acts as the user."""
+        return (await self.viewer()).admin
+
+    @property
+    def is_refresh(self) -> bool:
+        """Whether an open page updates itself, so that cached data is good enough."""
+        return REFRESH_HEADER in self.request.headers
 
     def path(self, name: str) -> str:
         """Return a part of the path, such as the topic."""
@@ -57,28 +68,88 @@ class Page:
     def render(self, template: str, *, status: int = 200, **values: Any) -> Response:  # noqa: ANN401
         """Return a page made from a template."""
         html = self._templates.get_template(template).render(
-            path=self.request.url.path, user=self.user.username, now_ms=now_ms(), **values
+            cluster_id=self.clients.cluster_id(self.user),
+            path=self.request.url.path,
+            user=self.user.username,
+            now_ms=now_ms(),
+            **values,
         )
         return HTMLResponse(with_prefix(html, self.request.headers), status_code=status)
 
+    def ask(
+        self,
+        title: str,
+        says: Sequence[str],
+        *,
+        action: str,
+        fields: Mapping[str, str],
+        back: str,
+        name: str = "",
+        is_dangerous: bool = False,
+        status: int = 200,
+    ) -> Response:
+        """Ask for confirmation of a change. With ``name``, the user must type that name."""
+        return self.render(
+            "ask.html",
+            status=status,
+            title=title,
+            says=says,
+            action=action,
+            fields=fields,
+            back=back,
+            name=name,
+            is_dangerous=is_dangerous or bool(name),
+        )
+
+    def warn(
+        self, title: str, warnings: Sequence[str], form: Mapping[str, str], *parts: str
+    ) -> Response:
+        """Hold back a form that would lose records, until it is sent again with ``confirmed``."""
+        return self.ask(
+            title,
+            [sentence_of(each) for each in warnings],
+            action=address(*parts),
+            fields={**form, "confirmed": "1"},
+            back=address(*parts),
+            is_dangerous=True,
+            status=409,
+        )
+
+    @staticmethod
+    def pages(
+        parts: Sequence[str], asked: Mapping[str, str], *, skip: int, rows: int, count: int
+    ) -> list[tuple[str, str]]:
+        """Return the names and addresses of the previous and the next page of a list."""
+        found = [("previous", max(0, skip - rows))] if skip else []
+        found += [("next", skip + rows)] if skip + rows < count else []
+        return [(name, address(*parts, **asked, skip=at)) for name, at in found]
+
     def go_to(self, *parts: str, **query: str) -> Response:
-        """Send the browser to a page, after a change: loading that again changes nothing."""
+        """Redirect after a change, so that a reload does not repeat it."""
         return RedirectResponse(address(*parts, **query), status_code=303)
 
 
 def number_in(name: str, given: str) -> int:
-    """Return the number that somebody typed; raises :exc:`InvalidRequestError`."""
+    """Parse a number that a user typed; raises :exc:`InvalidRequestError`."""
     digits = given.replace(",", "").replace("_", "").strip()
     if not digits.isascii() or not digits.isdecimal() or len(digits) > DIGITS_MAX:
-        raise InvalidRequestError(f"{name} is {given!r}; it takes a whole number")
+        raise InvalidRequestError(f"{name} is {given!r}; it must be a whole number")
     return int(digits)
+
+
+def time_in(given: str) -> int:
+    """Parse a time into milliseconds since 1970; raises :exc:`InvalidRequestError`."""
+    try:
+        return timestamp_of(given, now_ms=now_ms())
+    except ValueError as error:
+        raise InvalidRequestError(str(error)) from None
 
 
 def places_in(text: str, topic: str) -> dict[TopicPartition, int]:
     """Read offsets by partition, ``0:17,2:5``; raises :exc:`InvalidRequestError`."""
     pairs = (part.partition(":") for part in text.split(",") if part)
     return {
-        TopicPartition(topic, number_in("a partition", number)): number_in("an offset", offset)
+        TopicPartition(topic, number_in("partition", number)): number_in("offset", offset)
         for number, _, offset in pairs
     }
 
@@ -90,6 +161,8 @@ def places_text(places: Mapping[int, int]) -> str:
 
 def address(*parts: str, **query: object) -> str:
     """Return the address of a page; parts and values may be any text."""
+    if parts[:1] == ("groups",) and parts[1:] and not _fits_path(parts[1]):
+        parts, query = parts[:1], {"name": parts[1], **query}
     path = "/" + "/".join(quote(part, safe="") for part in parts)
     asked = "&".join(
         f"{name}={quote(str(value), safe='')}" for name, value in query.items() if value != ""
@@ -97,8 +170,13 @@ def address(*parts: str, **query: object) -> str:
     return f"{path}?{asked}" if asked else path
 
 
-def sentence_of(error: OttlaError) -> str:
-    """Return what an error says, with a capital letter unless it begins with a name."""
+def _fits_path(name: str) -> bool:
+    """Return whether a name survives in a path: browsers and proxies remove dot segments."""
+    return name.isprintable() and not {"", ".", ".."} & set(name.split("/"))
+
+
+def sentence_of(error: OttlaError | str) -> str:
+    """Return a message as a sentence, capitalized unless it starts with a name."""
     text = str(error)
     if text.partition(" ")[0].isalpha():
         text = text[0].upper() + text[1:]

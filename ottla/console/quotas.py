@@ -1,4 +1,4 @@
-"""Quotas: what users, clients, addresses and topics may take of each broker."""
+"""Quotas: the limits per broker for users, clients, addresses and topics."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from ottla.model.unmatchable import quota_problem
 EVERY: Final = "*"
 
 MEANINGS: Final = {
-    quotas.PRODUCER_BYTE_RATE: "bytes a second written to each broker",
-    quotas.CONSUMER_BYTE_RATE: "bytes a second read from each broker",
-    quotas.REQUEST_PERCENTAGE: "per cent of each broker's time",
-    quotas.CONTROLLER_MUTATION_RATE: "partitions created and deleted a second",
-    quotas.MAX_CONNECTIONS: "connections of a user at a time",
-    quotas.CONNECTION_CREATION_RATE: "connections of an address a second",
+    quotas.PRODUCER_BYTE_RATE: "bytes per second produced, per broker",
+    quotas.CONSUMER_BYTE_RATE: "bytes per second fetched, per broker",
+    quotas.REQUEST_PERCENTAGE: "percent of each broker's request time",
+    quotas.CONTROLLER_MUTATION_RATE: "partitions created and deleted per second",
+    quotas.MAX_CONNECTIONS: "open connections per user",
+    quotas.CONNECTION_CREATION_RATE: "new connections per second per address",
 }
 
 KINDS: Final = {
@@ -66,7 +66,7 @@ async def quotas_page(page: Page) -> Response:
 
 
 async def change_quota(page: Page) -> Response:
-    """Set one, or remove it."""
+    """Set or remove a quota."""
     form, admin = await page.form(), await page.admin()
     key, note = form.get("key", ""), None
     if form.get("remove"):
@@ -81,7 +81,7 @@ async def change_quota(page: Page) -> Response:
 def _entity(form: Mapping[str, str]) -> QuotaEntity:
     names = {kind: form[kind] for kind in QuotaEntity._fields if form.get(kind)}
     if not names:
-        raise InvalidRequestError("name whose quota it is: a user, a client id, an address...")
+        raise InvalidRequestError("specify a user, a client id, an address or a topic prefix")
     return QuotaEntity(
         **{kind: DEFAULT_ENTITY if name == EVERY else name for kind, name in names.items()}
     )
@@ -105,4 +105,4 @@ def _value(text: str) -> float:
     try:
         return float(text.replace(",", "").replace("_", "").strip())
     except ValueError:
-        raise InvalidRequestError(f"{text!r} is no quota; it takes a number") from None
+        raise InvalidRequestError(f"{text!r} is not a number") from None

@@ -1,4 +1,4 @@
-"""One record: shown whole, downloaded, sent again to this topic or another."""
+"""One record: view it, download it, send it again, or delete its key."""
 
 from __future__ import annotations
 
@@ -6,9 +6,14 @@ from typing import Final
 
 from starlette.responses import Response
 
+from ottla.client.admin.admin import Admin
+from ottla.client.admin.emptying import cleanup_policy
+from ottla.client.admin.logs import Logs
 from ottla.console.browsing import Question, Row, read_forwards
 from ottla.console.commands import consume_record, program_for
+from ottla.console.key_partition import partition_of
 from ottla.console.page import Page, number_in
+from ottla.console.records import matches_in
 from ottla.console.text import form_of, shown_as
 from ottla.model.errors import InvalidRequestError, OffsetOutOfRangeError
 from ottla.model.ids import TopicPartition
@@ -34,6 +39,10 @@ async def record_page(page: Page) -> Response:
         topic=page.path("topic"),
         row=row,
         record=row.record,
+        matches=matches_in(page),
+        can_delete_key=row.record.key is not None
+        and value is not None
+        and await _is_compacted(page),
         size_bytes=0 if value is None else len(value),
         forms=[each for each in FORMS if each != "JSON" or own == "JSON"] if value else [],
         form=form,
@@ -60,54 +69,85 @@ async def record_value(page: Page) -> Response:
 
 
 async def ask_to_send_again(page: Page) -> Response:
-    """Show what would be written, and where."""
+    """Preview a copy of the record or, with ``tombstone``, the deletion of its key."""
     row = await _record(page)
     target = page.asked("to") or page.path("topic")
-    (topic,) = await (await page.admin()).describe_topics([target])
     return page.render(
         "send_again.html",
         topic=page.path("topic"),
         row=row,
         record=row.record,
-        target=topic,
-        partition=_partition(page.asked("partition"), len(topic.partitions)),
+        target=target,
+        partition=await _destination(page, row, target, page.asked("partition")),
+        is_tombstone=bool(page.asked("tombstone")),
     )
 
 
 async def send_again(page: Page) -> Response:
-    """Write a copy of the record."""
+    """Produce a copy of the record or, with ``tombstone``, a tombstone for its key."""
     row, form = await _record(page), await page.form()
-    target = form.get("to", "")
-    (topic,) = await (await page.admin()).describe_topics([target])
+    target, is_tombstone = form.get("to", ""), bool(form.get("tombstone"))
+    if is_tombstone and row.record.key is None:
+        raise InvalidRequestError("this record has no key, so a tombstone would delete nothing")
+    partition = await _destination(page, row, target, form.get("partition", ""))
     async with page.clients.producer(page.user) as producer:
         written = await producer.send_and_wait(
             target,
-            row.record.value,
+            None if is_tombstone else row.record.value,
             key=row.record.key,
-            headers=row.record.headers,
-            partition=_partition(form.get("partition", ""), len(topic.partitions)),
+            headers=() if is_tombstone else row.record.headers,
+            partition=partition,
         )
     return page.go_to("topics", target, "records", sent=f"{written.partition}:{written.offset}")
 
 
-def _partition(given: str, count: int) -> int | None:
-    if not given.strip():
-        return None
-    number = number_in("partition", given)
-    if number >= count:
-        raise InvalidRequestError(f"there is no partition {number}; there are {count}, from 0 on")
-    return number
+async def _is_compacted(page: Page) -> bool:
+    """Return whether the topic is compacted, or may be: the user cannot see its settings."""
+    policy = await cleanup_policy(await page.admin(), page.path("topic"))
+    return "compact" in policy or not policy
+
+
+async def _destination(page: Page, row: Row, target: str, given: str) -> int | None:
+    """Return the partition given, or the record's own, or that of its key in another topic."""
+    admin = await page.admin()
+    (topic,) = await admin.describe_topics([target])
+    if given.strip():
+        number, count = number_in("partition", given), len(topic.partitions)
+        if number >= count:
+            raise InvalidRequestError(f"{target} has no partition {number}; use 0 to {count - 1}")
+        return number
+    if target == row.topic_partition.topic:
+        return row.partition
+    return await partition_of(admin, target, row.record.key)
 
 
 async def _record(page: Page) -> Row:
     topic, partition = page.path("topic"), number_in("partition", page.path("partition"))
     offset = number_in("offset", page.path("offset"))
     each = TopicPartition(topic, partition)
-    found = await read_forwards(
-        await page.admin(), {each: offset}, {each: offset + 1}, Question(records_max=1)
-    )
+    admin = await page.admin()
+    if step := page.asked("step"):
+        offset = await _neighbour(admin, each, offset, is_next=step == "next")
+    found = await read_forwards(admin, {each: offset}, {each: offset + 1}, Question(records_max=1))
     if not found.rows:
         raise OffsetOutOfRangeError(
-            f"there is no record at offset {offset} of {topic}-{partition} (any more)"
+            f"there is no record at offset {offset} of {topic}-{partition}: it was deleted, "
+            "is a transaction marker, or has not been written yet"
         )
     return found.rows[0]
+
+
+async def _neighbour(admin: Admin, partition: TopicPartition, offset: int, *, is_next: bool) -> int:
+    """Return the offset of the next or the previous record, skipping offsets that have none."""
+    logs = await Logs.of(admin, [partition.topic])
+    bounds = (await logs.bounds([partition])).get(partition, range(0))
+    ranges = {partition: range(offset + 1, bounds.stop) if is_next else range(bounds.start, offset)}
+    if not is_next:
+        starts = await logs.last_records(ranges, 1, with_aborted=True)
+        ranges = {each: range(start, offset) for each, start in starts.items()}
+    counts = await logs.count(ranges, with_aborted=True)
+    logs.check()
+    if (found := counts[partition].first_offset) is None:
+        side = "after" if is_next else "before"
+        raise OffsetOutOfRangeError(f"{partition} has no record {side} offset {offset}")
+    return found

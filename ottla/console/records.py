@@ -1,32 +1,40 @@
-"""Records of a topic: read, searched, followed; and one written.
+"""The Records tab of a topic: browse, search, follow and produce.
 
-``at`` in an address is where a search goes on, ``after`` what is followed: both name offsets by
-partition, ``0:17,2:5``. So the broker remembers nothing of who reads.
+The parameter ``at`` is where a search continues, and ``after`` is where following continues. Both
+list offsets by partition, ``0:17,2:5``, so the broker keeps no state for a reader.
 """
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Mapping, Sequence
 from typing import Final
 
 from starlette.responses import Response
 
-from ottla.client.offset_lookup import EARLIEST, LATEST
-from ottla.config.points_in_time import timestamp_of
-from ottla.console.browsing import Question, read_backwards, read_forwards
+from ottla.client.admin.logs import Logs
+from ottla.console.browsing import (
+    PARTITIONS_READ_MAX,
+    Found,
+    Question,
+    read_backwards,
+    read_forwards,
+)
 from ottla.console.commands import FILTERS, consume_selection, is_offset, program_for
-from ottla.console.log_reader import LogReader
-from ottla.console.page import Page, now_ms, number_in, places_in, places_text
+from ottla.console.key_partition import partition_of
+from ottla.console.markup import Matches, matches_of
+from ottla.console.page import Page, number_in, places_in, places_text, time_in
+from ottla.console.topics import summary_of
 from ottla.model.errors import InvalidRequestError, UnknownTopicOrPartitionError
 from ottla.model.ids import TopicPartition
 from ottla.record.filters import RecordFilter
 
 RECORDS_SHOWN: Final = 50
-PARTITIONS_READ_MAX: Final = 1_000
 
-ASKED: Final = ("from", "partition", *FILTERS, "committed")
-"""Parameters that say what is shown."""
+UNORDERED_OFFSETS: Final = 2_000
+"""Searched beyond the first record after the end time, because timestamps may be out of order."""
+
+ASKED: Final = ("from", "until", "partition", *FILTERS, "case", "committed")
+"""The parameters that select records."""
 
 Places = Mapping[TopicPartition, int]
 
@@ -36,38 +44,40 @@ async def records_page(page: Page) -> Response:
     topic, reader = page.path("topic"), await page.admin()
     asked = {name: page.asked(name) for name in ASKED}
     (described,) = await reader.describe_topics([topic])
-    count = len(described.partitions)
-    partitions = _chosen(topic, count, asked["partition"])
-    begins, ends = await _bounds(reader, partitions)
-    question = Question(
-        RecordFilter(
-            key=asked["key"], text=asked["find"], header=asked["header"], field=asked["field"]
-        ),
-        committed=bool(asked["committed"]),
-        records_max=RECORDS_SHOWN,
+    count, logs = len(described.partitions), Logs(reader, [described])
+    bounds = await logs.bounds(_chosen(topic, count, asked["partition"]))
+    wanted = RecordFilter(
+        key=asked["key"],
+        text=asked["find"],
+        header=asked["header"],
+        field=asked["field"],
+        ignore_case=not asked["case"],
+        until_ms=time_in(asked["until"]) if asked["until"] else None,
     )
-    at, after = places_in(page.asked("at"), topic), places_in(page.asked("after"), topic)
-    if after:
-        begins = {each: max(begin, after.get(each, 0)) for each, begin in begins.items()}
-        found = await read_backwards(reader, begins, ends, question)
-    elif asked["from"]:
-        since = at or await _from(reader, asked["from"], begins, ends)
-        ends = {each: ends[each] for each in since if each in ends}
-        found = await read_forwards(reader, since, ends, question)
-    else:
-        found = await read_backwards(reader, begins, at or ends, question)
-    searched = page.asked_number("searched", 0, most=1 << 62) + found.searched
+    if wanted.until_ms is not None:
+        later = await logs.offsets_at(bounds, min(wanted.until_ms + 1, (1 << 63) - 1))
+        bounds = {
+            each: range(bounds[each].start, min(bounds[each].stop, at + UNORDERED_OFFSETS))
+            for each, at in later.items()
+        }
+    question = Question(wanted, committed=bool(asked["committed"]), records_max=RECORDS_SHOWN)
+    after = places_in(page.asked("after"), topic)
+    found = await _find(page, logs, bounds, question, after)
+    tail = after | {each: offsets.stop for each, offsets in bounds.items()}
     return page.render(
         "records.html",
         topic=topic,
+        summary=await summary_of(page, described),
         count=count,
         rows=found.rows,
-        searched=searched,
+        unavailable=logs.errors,
+        searched=page.asked_number("searched", 0, most=1 << 62) + found.searched,
         left=found.left,
         asked=asked,
-        is_search=bool(question.filter),
+        matches=matches_in(page),
+        is_search=bool(wanted),
         at=places_text(found.goes_on),
-        tail=places_text({each.partition: end for each, end in ends.items()}),
+        tail=places_text({each.partition: end for each, end in tail.items()}),
         missed=found.left if after else 0,
         command=consume_selection(
             program_for(reader.broker_addresses, page.user.username),
@@ -80,24 +90,51 @@ async def records_page(page: Page) -> Response:
     )
 
 
+def matches_in(page: Page) -> Matches:
+    """Return the pattern that highlights what the request searches for."""
+    values = [page.asked(name).partition("=")[2] for name in ("header", "field")]
+    return matches_of(
+        page.asked("find"), ignore_case=not page.asked("case"), exact=[page.asked("key"), *values]
+    )
+
+
+async def _find(
+    page: Page,
+    logs: Logs,
+    bounds: Mapping[TopicPartition, range],
+    question: Question,
+    after: Places,
+) -> Found:
+    reader, at = await page.admin(), places_in(page.asked("at"), page.path("topic"))
+    begins = {each: max(offsets.start, after.get(each, 0)) for each, offsets in bounds.items()}
+    ends = {each: offsets.stop for each, offsets in bounds.items()}
+    rest = {each: offset for each, offset in at.items() if each in bounds}
+    if after or not page.asked("from"):
+        return await read_backwards(reader, logs, begins, rest if at else ends, question)
+    since = rest if at else await _from(logs, page.asked("from"), bounds)
+    since = {each: min(offset, ends[each]) for each, offset in since.items()}
+    return await read_forwards(reader, since, ends, question)
+
+
 async def send_record(page: Page) -> Response:
-    """Write a record."""
+    """Produce a record."""
     form, topic = await page.form(), page.path("topic")
     value = None if form.get("deletes") else form.get("value", "").replace("\r\n", "\n").encode()
-    partition = form.get("partition", "").strip()
+    key = form["key"].encode() if form.get("key") else None
+    headers = _headers(form.get("headers", ""))
+    if given := form.get("partition", "").strip():
+        partition: int | None = number_in("partition", given)
+    else:
+        partition = await partition_of(await page.admin(), topic, key)
     async with page.clients.producer(page.user) as producer:
         written = await producer.send_and_wait(
-            topic,
-            value,
-            key=form["key"].encode() if form.get("key") else None,
-            headers=_headers(form.get("headers", "")),
-            partition=number_in("partition", partition) if partition else None,
+            topic, value, key=key, headers=headers, partition=partition
         )
     return page.go_to("topics", topic, "records", sent=f"{written.partition}:{written.offset}")
 
 
 def _headers(text: str) -> list[tuple[str, bytes]]:
-    """Read a header a line, ``name=value``."""
+    """Parse one header per line, ``name=value``."""
     headers = []
     for line in filter(None, map(str.strip, text.splitlines())):
         name, equals, value = line.partition("=")
@@ -112,7 +149,7 @@ def _chosen(topic: str, count: int, given: str) -> Sequence[TopicPartition]:
         number = number_in("partition", given)
         if number >= count:
             raise UnknownTopicOrPartitionError(
-                f"{topic} has no partition {number}; it has {count}, from 0 on"
+                f"{topic} has no partition {number}; use 0 to {count - 1}"
             )
         return [TopicPartition(topic, number)]
     if count > PARTITIONS_READ_MAX:
@@ -120,26 +157,10 @@ def _chosen(topic: str, count: int, given: str) -> Sequence[TopicPartition]:
     return [TopicPartition(topic, number) for number in range(count)]
 
 
-async def _bounds(reader: LogReader, partitions: Sequence[TopicPartition]) -> tuple[Places, Places]:
-    firsts, ends = await asyncio.gather(
-        reader.list_offsets(dict.fromkeys(partitions, EARLIEST)),
-        reader.list_offsets(dict.fromkeys(partitions, LATEST)),
-    )
-    return (
-        {each: found.offset for each, found in firsts.items()},
-        {each: found.offset for each, found in ends.items()},
-    )
-
-
-async def _from(reader: LogReader, begin: str, begins: Places, ends: Places) -> Places:
-    """Return where ``begin`` is: an offset if it is a short number, ``start``, or a time."""
+async def _from(logs: Logs, begin: str, bounds: Mapping[TopicPartition, range]) -> Places:
+    """Return the offsets that ``begin`` means: ``start``, an offset, or a time."""
     if begin == "start":
-        return begins
+        return {each: offsets.start for each, offsets in bounds.items()}
     if is_offset(begin):
-        return {each: max(first, int(begin)) for each, first in begins.items()}
-    try:
-        timestamp_ms = timestamp_of(begin, now_ms=now_ms())
-    except ValueError as error:
-        raise InvalidRequestError(str(error)) from None
-    found = await reader.list_offsets(dict.fromkeys(begins, timestamp_ms))
-    return {each: at.offset if at.offset >= 0 else ends[each] for each, at in found.items()}
+        return {each: max(offsets.start, int(begin)) for each, offsets in bounds.items()}
+    return await logs.offsets_at(bounds, time_in(begin))

@@ -1,4 +1,4 @@
-"""Figures and bytes as people read them. What is returned is text, which templates escape."""
+"""Formats numbers, times and bytes as plain text, which templates then escape."""
 
 from __future__ import annotations
 
@@ -7,18 +7,28 @@ import re
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
-_UNITS: Final = ("B", "KB", "MB", "GB", "TB", "PB")
-_THOUSAND: Final = 1_000
-_THREE_DIGITS: Final = 100
-_TIMES: Final = ((86_400, "d"), (3_600, "h"), (60, "min"), (1, "s"))
-_PARTS_SHOWN: Final = 2
+from ottla.model.wording import duration
+
+_COLOUR_CODE: Final = re.compile(r"\x1b\[[0-9;]*[A-Za-z]")
 _CONTROL: Final = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]")
+_UNDECODED: Final = re.compile("[\udc80-\udcff]")
+_VISIBLE: Final[dict[int, int | str]] = {
+    **{code: 0x2400 + code for code in range(0x20) if chr(code) not in "\t\n\r"},
+    0x7F: 0x2421,
+    **dict.fromkeys(range(0x80, 0xA0), 0xFFFD),
+    **{0xDC00 + code: bytes([code]).decode("cp1252", "replace") for code in range(0x80, 0x100)},
+}
+"""Symbols for control characters, and Latin-1 letters for bytes that are not UTF-8."""
+_TEXT_WITH_CONTROL_MIN: Final = 8
+"""Shorter data with a control character is more likely a number."""
 _TOKEN: Final = re.compile(r'"(?:[^"\\]|\\.)*"|[{}\[\],:]|[^\s"{}\[\],:]+')
 _ESCAPED: Final = re.compile(r"\\\\|(?:\\u[0-9a-fA-F]{4})+")
 _SPECIAL: Final = frozenset('"\\')
 _OPENING: Final = frozenset("{[")
 _CLOSING: Final = frozenset("}]")
 CUT_AT_CHARACTERS: Final = 400
+MATCH_CONTEXT: Final = 40
+"""Characters before a match that would otherwise be beyond the visible part of a row."""
 HEX_BYTES_A_LINE: Final = 16
 
 
@@ -31,18 +41,8 @@ class Shown(NamedTuple):
     is_cut: bool = False
 
 
-def size(count: int) -> str:
-    """Return bytes in the largest unit of which there is one, with three digits."""
-    amount, unit = float(count), 0
-    while amount >= _THOUSAND and unit < len(_UNITS) - 1:
-        amount /= _THOUSAND
-        unit += 1
-    digits = 0 if unit == 0 or amount >= _THREE_DIGITS else 1
-    return f"{amount:.{digits}f} {_UNITS[unit]}"
-
-
 def number(count: int) -> str:
-    """Return a count with its thousands apart."""
+    """Return a count with thousands separators."""
     return f"{count:,}"
 
 
@@ -57,17 +57,9 @@ def moment(timestamp_ms: int) -> str:
     return at.strftime("%Y-%m-%d %H:%M:%S.") + f"{at.microsecond // 1000:03}"
 
 
-def duration(duration_ms: int) -> str:
-    """Return how long something takes or lies back, in its two largest units."""
-    left = max(0, duration_ms // 1000)
-    parts: list[str] = []
-    for seconds, unit in _TIMES:
-        count, left = divmod(left, seconds)
-        if count or (parts and unit != "s"):
-            parts.append(f"{count} {unit}")
-        if len(parts) == _PARTS_SHOWN:
-            break
-    return " ".join(parts) or "0 s"
+def age(duration_ms: int) -> str:
+    """Return a duration in whole seconds or larger units."""
+    return duration(duration_ms // 1000 * 1000)
 
 
 def readable(data: bytes | None, *, characters_max: int = CUT_AT_CHARACTERS) -> Shown:
@@ -77,6 +69,24 @@ def readable(data: bytes | None, *, characters_max: int = CUT_AT_CHARACTERS) -> 
     return shown_as(form_of(data), data, characters_max=characters_max)
 
 
+def excerpt(data: bytes | None, matches: re.Pattern[str] | None) -> Shown:
+    """Return a value for a row: without colour codes, and from its first match if that is late."""
+    shown = readable(data)
+    if data is not None and shown.form == "text" and b"\x1b" in data:
+        data = _COLOUR_CODE.sub("", data.decode("latin-1")).encode("latin-1")
+        shown = shown_as("text", data, characters_max=CUT_AT_CHARACTERS)
+    if data is None or matches is None or shown.form == "bytes":
+        return shown
+    text = _decoded(data)
+    if shown.form == "JSON":
+        text = _ESCAPED.sub(_unescaped, text)
+    found = matches.search(text)
+    if found is None or found.end() <= 3 * MATCH_CONTEXT or found.start() <= MATCH_CONTEXT:
+        return shown
+    start = found.start() - MATCH_CONTEXT
+    return Shown(f"…{text[start : start + CUT_AT_CHARACTERS]}", "text", is_cut=True)
+
+
 def shown_as(form: str, data: bytes, *, characters_max: int) -> Shown:
     """Return bytes in one of the forms; JSON is indented if it is shown whole."""
     is_list = characters_max <= CUT_AT_CHARACTERS
@@ -84,20 +94,23 @@ def shown_as(form: str, data: bytes, *, characters_max: int) -> Shown:
         count = characters_max // (8 if is_list else 4)
         text = data[:count].hex(" ") if is_list else _hexadecimal(data[:count])
         return Shown(text, form, is_cut=len(data) > count)
-    text = data.decode("utf-8", "replace")
+    text = _decoded(data)
     if form == "JSON":
-        # Not by the parsed values: numbers and names that come twice would not be what was sent.
+        # Parsing would change numbers and drop duplicate names.
         text = _ESCAPED.sub(_unescaped, text[: 8 * characters_max] if is_list else indented(text))
     return Shown(text[:characters_max], form, is_cut=len(text) > characters_max)
 
 
 def form_of(data: bytes) -> str:
-    """Return ``JSON``, ``text`` or ``bytes``."""
-    try:
-        text = data.decode("utf-8")
-    except UnicodeDecodeError:
+    """Return ``JSON``, ``text`` or ``bytes``. Text may have colour codes and a few odd bytes."""
+    text = data.decode("utf-8", "surrogateescape")
+    plain = _COLOUR_CODE.sub("", text)
+    rest, controls = _CONTROL.subn("", plain)
+    undecoded = _UNDECODED.subn("", rest)[1]
+    controls_max = 0 if len(text) < _TEXT_WITH_CONTROL_MIN else max(1, len(text) // 20)
+    if controls > controls_max or undecoded > max(2, len(text) // 5):
         return "bytes"
-    if _CONTROL.search(text):
+    if undecoded and 2 * undecoded >= len(text):
         return "bytes"
     if text.lstrip()[:1] in {"{", "["}:
         try:
@@ -106,6 +119,11 @@ def form_of(data: bytes) -> str:
             return "text"
         return "JSON"
     return "text"
+
+
+def _decoded(data: bytes) -> str:
+    text = data.decode("utf-8", "surrogateescape")
+    return text.translate(_VISIBLE) if _CONTROL.search(text) or _UNDECODED.search(text) else text
 
 
 def _unescaped(escaped: re.Match[str]) -> str:

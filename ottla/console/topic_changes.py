@@ -1,27 +1,28 @@
-"""What makes, enlarges, empties and deletes a topic: first a page that says what would happen.
+"""Creates, extends, empties and deletes topics, each after a page that asks for confirmation.
 
-Such a page is asked for, and changes nothing. Its button sends what it says, and no more: offsets
-to delete up to are those of the moment when the records were counted.
+The confirmation page changes nothing, and its button sends exactly what the page describes: a topic
+is emptied up to the offsets at which its records were counted.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Final
 
 from starlette.responses import Response
 
+from ottla.client.admin.consequences import of_altering
+from ottla.client.admin.emptying import plan_emptying
+from ottla.client.admin.logs import records_of_topics
 from ottla.client.admin.sizes import with_sizes
 from ottla.client.admin.values import NewTopic
-from ottla.client.offset_lookup import EARLIEST, LATEST
-from ottla.config.points_in_time import timestamp_of
 from ottla.console.cluster_view import topic_row
-from ottla.console.page import Page, now_ms, number_in, places_in, places_text
-from ottla.console.text import duration, number, size
+from ottla.console.page import Page, number_in, places_in, places_text, sentence_of, time_in
+from ottla.console.text import number
 from ottla.model.errors import InvalidRequestError
-from ottla.model.ids import TopicPartition
+from ottla.model.wording import as_size, counted, duration
 
-_COMPACTED: Final = "Of each key, the last record stays."
+_COMPACTED: Final = "Compaction keeps the latest record of each key."
 
 
 async def ask_to_create(page: Page) -> Response:
@@ -34,19 +35,19 @@ async def ask_to_create(page: Page) -> Response:
     (topic,) = await (await page.admin()).create_topics([wanted], validate_only=True)
     retention = wanted.configs.get("retention.ms")
     kept = (
-        "Records are kept as long as the brokers say."
+        "The brokers' default retention applies."
         if retention is None
         else "Records are never deleted."
         if retention == "-1"
-        else f"Records are deleted after {duration(int(retention)).removesuffix(' 0 h')}."
+        else f"Records are deleted after {duration(int(retention))}."
     )
-    return _ask(
-        page,
-        title=f"Create {topic.name}",
-        says=[
+    return page.ask(
+        f"Create {topic.name}",
+        [
             (
-                f"The topic {topic.name} gets {_count(topic.partitions, 'partition')}, each on "
-                f"{_count(topic.replication_factor, 'broker')}."
+                f"The topic {topic.name} will have {counted(topic.partitions, 'partition')}, "
+                "each on "
+                f"{counted(topic.replication_factor, 'broker')}."
             ),
             _COMPACTED if fields["compact"] else kept,
         ],
@@ -57,10 +58,10 @@ async def ask_to_create(page: Page) -> Response:
 
 
 async def create_topic(page: Page) -> Response:
-    """Create one."""
+    """Create a topic."""
     topic = _new_topic(await page.form())
     await (await page.admin()).create_topics([topic])
-    page.clients.topics(page.user).changed()
+    (await page.viewer()).topics.changed()
     return page.go_to("topics", topic.name, done="Created.")
 
 
@@ -70,18 +71,19 @@ async def ask_to_enlarge(page: Page) -> Response:
     total = number_in("partitions", page.asked("partitions"))
     (topic,) = await admin.describe_topics([name])
     await admin.create_partitions({name: total}, validate_only=True)
-    return _ask(
-        page,
-        title=f"Enlarge {name}",
-        says=[
+    warnings = await of_altering(admin, name, partitions=total, configs={}, deleted_configs=())
+    return page.ask(
+        f"Add partitions to {name}",
+        [
             (
-                f"{name} gets {_count(total - len(topic.partitions), 'partition')} more: "
-                f"{number(total)} instead of {number(len(topic.partitions))}. There is no way back."
+                f"{name} will have {number(total)} partitions instead of "
+                f"{number(len(topic.partitions))}. Partitions cannot be removed later."
             ),
             (
-                "Records stay where they are. From then on, records of a key may come into another "
-                "partition than those before them."
+                "Existing records stay where they are, so a key may map to another partition "
+                "afterwards."
             ),
+            *map(sentence_of, warnings),
         ],
         action=f"/topics/{name}/enlarge",
         fields={"partitions": str(total)},
@@ -94,46 +96,28 @@ async def enlarge_topic(page: Page) -> Response:
     name, form = page.path("topic"), await page.form()
     total = number_in("partitions", form.get("partitions", ""))
     await (await page.admin()).create_partitions({name: total})
-    page.clients.topics(page.user).changed()
+    (await page.viewer()).topics.changed()
     return page.go_to("topics", name, done=f"There are {number(total)} partitions now.")
 
 
 async def ask_to_empty(page: Page) -> Response:
-    """Count the records that would go."""
+    """Count the records that would be deleted."""
     name, before, admin = page.path("topic"), page.asked("before"), await page.admin()
-    (topic,) = await admin.describe_topics([name])
-    partitions = [TopicPartition(name, each.partition) for each in topic.partitions]
-    starts = await admin.list_offsets(dict.fromkeys(partitions, EARLIEST))
-    ends = await admin.list_offsets(dict.fromkeys(partitions, LATEST))
-    if before:
-        try:
-            timestamp_ms = timestamp_of(before, now_ms=now_ms())
-        except ValueError as error:
-            raise InvalidRequestError(str(error)) from None
-        later = await admin.list_offsets(dict.fromkeys(partitions, timestamp_ms))
-        ends |= {each: found for each, found in later.items() if found.offset >= 0}
-    ends_at = {
-        each: found.offset for each, found in ends.items() if found.offset > starts[each].offset
-    }
-    count = sum(end - starts[each].offset for each, end in ends_at.items())
-    if not count:
-        raise InvalidRequestError(f"{name} has no records {'from before then' if before else ''}")
-    return _ask(
-        page,
-        title=f"Empty {name}",
-        says=[
+    plan = await plan_emptying(admin, name, before_ms=time_in(before) if before else None)
+    if not plan.ends:
+        raise InvalidRequestError(f"{name} has no records{f' before {before}' if before else ''}")
+    return page.ask(
+        f"Empty {name}",
+        [
+            f"This permanently deletes {plan.deleted.text()} of {name}.",
+            "The topic, its settings, and records that are written from now on are kept.",
             (
-                f"On all brokers, {_count(count, 'record')} of {name} "
-                f"{'are' if count > 1 else 'is'} deleted, and there is no way back."
-            ),
-            "What is written meanwhile stays, and so do the topic and its settings.",
-            (
-                "Disk space comes back in whole segments, after file.delete.delay.ms (a minute by "
-                "default); that of the newest ones after the next check of retention."
+                "Disk space is freed in whole segments after file.delete.delay.ms (one minute by "
+                "default); that of the newest segments only after the next retention check."
             ),
         ],
         action=f"/topics/{name}/empty",
-        fields={"ends": places_text({each.partition: end for each, end in ends_at.items()})},
+        fields={"ends": places_text({each.partition: end for each, end in plan.ends.items()})},
         back=f"/topics/{name}",
         name=name,
     )
@@ -144,25 +128,25 @@ async def empty_topic(page: Page) -> Response:
     form, name = await page.form(), page.path("topic")
     _check_name(form, name, "empty")
     await (await page.admin()).delete_records(places_in(form.get("ends", ""), name))
-    page.clients.topics(page.user).changed()
-    return page.go_to("topics", name, done="The records are deleted.")
+    (await page.viewer()).topics.changed()
+    return page.go_to("topics", name, done="The records were deleted.")
 
 
 async def ask_to_delete(page: Page) -> Response:
     """Show what would be lost."""
     name, admin = page.path("topic"), await page.admin()
     (topic,) = await with_sizes(admin, await admin.describe_topics([name]))
-    row = topic_row(topic)
-    return _ask(
-        page,
-        title=f"Delete {name}",
-        says=[
+    row = topic_row(topic, (await records_of_topics(admin, [topic]))[name])
+    records = "all its records" if row.records is None else f"its {row.records.text()}"
+    return page.ask(
+        f"Delete {name}",
+        [
             (
-                f"The topic {name}, its settings and its {_count(row.kept, 'record')} "
-                f"({size(row.amount.bytes)}) are deleted on all brokers, and there is no way back."
+                f"This permanently deletes the topic {name}, its settings and {records} "
+                f"({as_size(row.amount.bytes)})."
             ),
-            "Applications that read or write it get an error from then on.",
-            "Disk space comes back after file.delete.delay.ms (a minute by default).",
+            "Applications that read or write it will get errors.",
+            "Disk space is freed after file.delete.delay.ms (one minute by default).",
         ],
         action=f"/topics/{name}/delete",
         fields={},
@@ -172,28 +156,12 @@ async def ask_to_delete(page: Page) -> Response:
 
 
 async def delete_topic(page: Page) -> Response:
-    """Delete one, if its name was typed."""
+    """Delete a topic, if its name was typed."""
     form, name = await page.form(), page.path("topic")
     _check_name(form, name, "delete")
     await (await page.admin()).delete_topics([name])
-    page.clients.topics(page.user).changed()
+    (await page.viewer()).topics.changed()
     return page.go_to("topics")
-
-
-def _ask(
-    page: Page,
-    *,
-    title: str,
-    says: Sequence[str],
-    action: str,
-    fields: Mapping[str, str],
-    back: str,
-    name: str = "",
-) -> Response:
-    """Show what would happen, with a button that does it; ``name`` has to be typed first."""
-    return page.render(
-        "ask.html", title=title, says=says, action=action, fields=fields, back=back, name=name
-    )
 
 
 def _new_topic(fields: Mapping[str, str]) -> NewTopic:
@@ -213,7 +181,3 @@ def _new_topic(fields: Mapping[str, str]) -> NewTopic:
 def _check_name(form: Mapping[str, str], name: str, what: str) -> None:
     if form.get("confirm", "").strip() != name:
         raise InvalidRequestError(f"to {what} {name}, type its name")
-
-
-def _count(count: int, what: str) -> str:
-    return f"{number(count)} {what}{'' if count == 1 else 's'}"

@@ -1,8 +1,8 @@
-"""All topics with their sizes, as a user saw them last.
+"""All topics with their sizes, cached per user.
 
-Every broker is asked for all that it leads, which takes a second for ten thousand topics. So only
-a short list is read for each page. A long one is kept while it is looked at, and read again in the
-background (:mod:`ottla.console.pace`): the second time soon, because rates need two readings.
+Reading ten thousand topics takes a second, so only a short list is read for every page, and only
+its records are counted. A long list is refreshed in the background (:mod:`ottla.console.pace`), the
+second time soon, because rates need two readings.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.logs import records_of_topics
 from ottla.console.cluster_view import TopicRow, topic_row, topics_of
 from ottla.console.pace import topics_pause_ms
 from ottla.console.rates import Rates
@@ -23,7 +24,7 @@ FEW_PARTITIONS: Final = 500
 
 
 class TopicList:
-    """Those of one user."""
+    """The topics that one user may see."""
 
     def __init__(self, rates: Rates) -> None:
         self.read_at_ms = 0
@@ -33,17 +34,22 @@ class TopicList:
         self._due_s = 0.0
         self._reading: asyncio.Task[Sequence[TopicRow] | OttlaError] | None = None
 
+    @property
+    def has_counts(self) -> bool:
+        """Whether records are counted. A long list has only the number of offsets."""
+        return self._kept is None
+
     def changed(self) -> None:
-        """Show nothing that was read before now."""
+        """Discard the cached list."""
         self._kept = self._reading = None
 
     def keep_current(self, admin: Admin) -> None:
-        """Begin to read them if that is due."""
+        """Start a refresh if one is due."""
         if self._reading is None and time.monotonic() >= self._due_s:
             self._reading = asyncio.create_task(self._read(admin))
 
     async def rows(self, admin: Admin) -> Sequence[TopicRow]:
-        """Return them; raises as :meth:`Admin.describe_topics`."""
+        """Return the topics; raises as :meth:`Admin.describe_topics`."""
         if self._kept is not None:
             self.keep_current(admin)
             return self._kept
@@ -57,16 +63,19 @@ class TopicList:
     async def _read(self, admin: Admin) -> Sequence[TopicRow] | OttlaError:
         began_s = time.process_time()
         try:
-            rows = [topic_row(each) for each in await topics_of(admin, include_internal=True)]
+            topics = await topics_of(admin, include_internal=True)
+            is_short = sum(len(each.partitions) for each in topics) <= FEW_PARTITIONS
+            counts = await records_of_topics(admin, topics) if is_short else {}
+            rows = [topic_row(each, counts.get(each.name)) for each in topics]
         except OttlaError as error:
-            return error  # not raised, for nobody may be waiting
+            return error  # not raised, because no page may be waiting
         finally:
             if is_wanted := self._reading is asyncio.current_task():
                 self._reading = None
         if is_wanted:
             cost_s = time.process_time() - began_s if self.read_at_ms else 0
             self._due_s = time.monotonic() + topics_pause_ms(cost_s) / 1000
-            self._kept = rows if sum(row.partitions for row in rows) > FEW_PARTITIONS else None
+            self._kept = None if is_short else rows
             self.read_at_ms = time.time_ns() // 1_000_000
             self._rates.add(self.read_at_ms, {row.name: row.amount for row in rows})
         return rows

@@ -1,4 +1,4 @@
-"""Topics: the list, one of them with its settings."""
+"""Pages of topics: the list, and the Partitions and Settings tabs of one topic."""
 
 from __future__ import annotations
 
@@ -8,14 +8,17 @@ from typing import Any, Final, NamedTuple
 
 from starlette.responses import Response
 
+from ottla.client.admin import consequences
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.consequences import POLICY
+from ottla.client.admin.emptying import allows_emptying
+from ottla.client.admin.logs import Logs, records_of_topics
 from ottla.client.admin.sizes import with_sizes
-from ottla.client.admin.values import PartitionDescription
+from ottla.client.admin.values import PartitionDescription, TopicDescription
 from ottla.client.errors import PartialFailureError
 from ottla.console.cluster_view import TopicRow, topic_row
 from ottla.console.page import Page, address
 from ottla.console.rates import Amount
-from ottla.console.text import duration, size
 from ottla.model.administration import (
     ConfigChange,
     ConfigEntry,
@@ -24,7 +27,9 @@ from ottla.model.administration import (
     ConfigSource,
 )
 from ottla.model.errors import TopicAuthorizationError, UnknownTopicOrPartitionError
-from ottla.model.ids import NO_BROKER
+from ottla.model.ids import NO_BROKER, TopicPartition
+from ottla.model.replica_health import is_under_replicated, lagging_replicas, required_replicas
+from ottla.model.wording import as_size, duration, named, plural
 
 ROWS: Final = 100
 PARTITIONS_SHOWN: Final = 500
@@ -52,28 +57,31 @@ COLUMNS: Final[Mapping[str, Callable[[Listed], Any]]] = {
     "name": lambda each: each.topic.name,
     "partitions": lambda each: each.topic.partitions,
     "replicas": lambda each: each.topic.replicas,
-    "records": lambda each: each.topic.kept,
+    "records": lambda each: (
+        each.topic.records.records if each.topic.records else each.topic.offsets
+    ),
     "size": lambda each: each.topic.amount.bytes,
     "rate": lambda each: (each.rate or NOTHING).records,
     "bytes": lambda each: (each.rate or NOTHING).bytes,
-    "trouble": lambda each: each.topic.troubles,
+    "trouble": lambda each: (each.topic.offline, each.topic.under_replicated),
 }
-"""What topics are sorted by; with a ``-``, the largest first."""
+"""The sort keys. A leading ``-`` in the address reverses the order."""
 
 
 async def topics_page(page: Page) -> Response:
     """List topics, those that match by name."""
     asked = {name: page.asked(name) for name in ("find", "internal", "sort")}
+    viewer = await page.viewer()
     if page.asked("now"):
-        page.clients.topics(page.user).changed()
+        viewer.topics.changed()
         return page.go_to("topics", **asked)
     sort = asked["sort"].removeprefix("-")
     column = COLUMNS.get(sort, COLUMNS["name"])
-    admin, rates = await page.admin(), page.clients.rates(page.user)
+    admin, rates = viewer.admin, viewer.rates
     wanted = asked["find"].lower()
     found = [
         row
-        for row in await page.clients.topics(page.user).rows(admin)
+        for row in await viewer.topics.rows(admin)
         if wanted in row.name.lower() and (asked["internal"] or not row.is_internal)
     ]
     found.sort(key=lambda row: row.name)
@@ -88,29 +96,20 @@ async def topics_page(page: Page) -> Response:
         rows=rows,
         retention=await _retention(admin, [row.topic.name for row in rows]),
         count=len(found),
-        read_at_ms=page.clients.topics(page.user).read_at_ms,
+        read_at_ms=viewer.topics.read_at_ms,
         skip=skip,
-        pages=_pages(asked, skip, len(found)),
+        has_counts=viewer.topics.has_counts,
+        pages=page.pages(("topics",), asked, skip=skip, rows=ROWS, count=len(found)),
         asked=asked,
         sort=asked["sort"] or "name",
         sorted_by=lambda key: address("topics", **{**asked, "sort": key}),
     )
 
 
-def _pages(asked: Mapping[str, str], skip: int, count: int) -> Sequence[tuple[str, str]]:
-    """Return names and addresses of the pages before and after this one."""
-    places = (("previous", skip - ROWS), ("next", skip + ROWS))
-    return [
-        (name, address("topics", **asked, skip=max(0, at)))
-        for name, at in places
-        if -ROWS < at < count and at != skip and (name == "next" or skip)
-    ]
-
-
 async def _settings(
     admin: Admin, names: Sequence[str], *, keys: Sequence[str] = ()
 ) -> Mapping[ConfigResource, Sequence[ConfigEntry]]:
-    """Return those that the user may see, of the topics that are still there."""
+    """Return the settings of the topics that exist and that the user may see."""
     try:
         return await admin.describe_configs(map(ConfigResource.topic, names), keys=keys)
     except PartialFailureError as error:
@@ -120,7 +119,7 @@ async def _settings(
 
 
 async def _retention(admin: Admin, names: Sequence[str]) -> Mapping[str, str]:
-    """Return in some words what becomes of the records of each topic."""
+    """Describe the retention of each topic in a few words."""
     if not names:
         return {}
     found = await _settings(admin, names, keys=("cleanup.policy", "retention.ms"))
@@ -128,31 +127,41 @@ async def _retention(admin: Admin, names: Sequence[str]) -> Mapping[str, str]:
     for resource, entries in found.items():
         values = {entry.key: entry.value for entry in entries}
         kept_ms = int(values.get("retention.ms") or -1)
-        kept = duration(kept_ms).removesuffix(" 0 h") if kept_ms >= 0 else "for ever"
+        kept = duration(kept_ms) if kept_ms >= 0 else "forever"
         policy = values.get("cleanup.policy", "")
         if "compact" in policy:
-            kept = "last of each key" + (f", {kept}" if "delete" in policy else "")
+            kept = "compacted" + (f", {kept}" if "delete" in policy else "")
         texts[resource.name] = kept
     return texts
 
 
+async def summary_of(page: Page, topic: TopicDescription) -> TopicRow | None:
+    """Return the figures above a topic's tabs; none for a refresh, which does not show them."""
+    if page.is_refresh:
+        return None
+    admin = await page.admin()
+    (sized,), counts = await asyncio.gather(
+        with_sizes(admin, [topic]), records_of_topics(admin, [topic])
+    )
+    return topic_row(sized, counts[topic.name])
+
+
 async def topic_page(page: Page) -> Response:
-    """Show one topic."""
+    """Show the settings of a topic, and the forms that change it."""
     name, admin = page.path("topic"), await page.admin()
-    topics, configs = await asyncio.gather(admin.describe_topics([name]), _settings(admin, [name]))
-    (topic,) = await with_sizes(admin, topics)
+    (topic,), configs = await asyncio.gather(
+        admin.describe_topics([name]), _settings(admin, [name])
+    )
     entries = sorted(
         configs.get(ConfigResource.topic(name), ()),
         key=lambda entry: (entry.source is not ConfigSource.DYNAMIC_TOPIC_CONFIG, entry.key),
     )
-    least = next((int(each.value) for each in entries if each.key == "min.insync.replicas"), 1)
     return page.render(
         "topic.html",
-        topic=topic,
-        row=topic_row(topic),
-        partitions=[
-            (each, trouble_of(each, least)) for each in topic.partitions[:PARTITIONS_SHOWN]
-        ],
+        topic=name,
+        summary=await summary_of(page, topic),
+        partitions=len(topic.partitions),
+        can_empty=allows_emptying(next((e.value for e in entries if e.key == POLICY), "")),
         entries=[each for each in entries if _is_common(each)],
         more_entries=[each for each in entries if not _is_common(each)],
         meaning=_meaning,
@@ -161,41 +170,71 @@ async def topic_page(page: Page) -> Response:
     )
 
 
+async def partitions_page(page: Page) -> Response:
+    """Show the partitions of a topic; of many, those with a problem first."""
+    name, admin = page.path("topic"), await page.admin()
+    topics, configs = await asyncio.gather(
+        admin.describe_topics([name]), _settings(admin, [name], keys=["min.insync.replicas"])
+    )
+    (topic,) = await with_sizes(admin, topics)
+    least = next((int(each.value) for each in configs.get(ConfigResource.topic(name), ())), 1)
+    rows = [(each, *status_of(each, least)) for each in topic.partitions]
+    if len(rows) > PARTITIONS_SHOWN:
+        rows = sorted(rows, key=lambda row: row[1] == "ok")[:PARTITIONS_SHOWN]
+    logs = Logs(admin, [topic])
+    bounds = await logs.bounds(TopicPartition(name, each.partition) for each, *_ in rows)
+    return page.render(
+        "topic_partitions.html",
+        topic=name,
+        summary=await summary_of(page, topic),
+        rows=rows,
+        counts={each.partition: count for each, count in (await logs.count(bounds)).items()},
+        count=len(topic.partitions),
+    )
+
+
 def _is_common(entry: ConfigEntry) -> bool:
     return entry.source is ConfigSource.DYNAMIC_TOPIC_CONFIG or entry.key in COMMON
 
 
 def _meaning(key: str, value: str) -> str:
-    """Return a time or a size as people say it; empty for everything else."""
+    """Return a time or a size in readable units; empty for everything else."""
     if not value.isdecimal() or int(value) >= 1 << 62:
         return ""
     if key.endswith(".ms"):
-        return duration(int(value)).removesuffix(" 0 h")
-    return size(int(value)) if key.endswith(".bytes") else ""
+        return duration(int(value))
+    return as_size(int(value)) if key.endswith(".bytes") else ""
 
 
-def trouble_of(partition: PartitionDescription, least_in_sync: int) -> str:
-    """Return what is wrong with a partition, and what that means; empty: nothing."""
-    missing = [each for each in partition.replicas if each not in partition.in_sync_replicas]
-    brokers = f"broker{'s' if len(missing) > 1 else ''} {', '.join(map(str, missing))}"
+def status_of(partition: PartitionDescription, least_in_sync: int) -> tuple[str, str, str]:
+    """Return the level of a partition's badge, its text, and an explanation."""
+    lagging = lagging_replicas(required_replicas(partition), partition.in_sync_replicas)
+    not_in_sync = f"{plural(len(lagging), 'broker')} {named(lagging)} not in sync"
     if partition.leader == NO_BROKER:
-        return "no leader: nothing can be read or written until one of its replicas is back"
-    if len(partition.in_sync_replicas) < min(least_in_sync, len(partition.replicas)):
-        return f"{brokers} not in sync: writes with acks=all are refused"
+        return "bad", "offline", "no leader: it cannot be read or written until a replica is back"
+    if len(partition.in_sync_replicas) < min(least_in_sync, len(required_replicas(partition))):
+        return "bad", "under-replicated", f"{not_in_sync}: writes with acks=all are rejected"
+    if is_under_replicated(partition):
+        return "warn", "under-replicated", not_in_sync
     if partition.adding_replicas or partition.removing_replicas:
-        return f"moving to broker {', '.join(map(str, partition.adding_replicas))}".removesuffix(
-            " to broker "
-        )
-    if missing:
-        return f"{brokers} not in sync: catching up, or away"
-    return ""
+        adding = partition.adding_replicas
+        return "warn", "reassigning", f"to broker {named(adding)}" if adding else ""
+    return "ok", "healthy", ""
 
 
 async def change_topic(page: Page) -> Response:
-    """Set a setting, or take it back."""
+    """Change a setting, or reset it to its default."""
     form, name, admin = await page.form(), page.path("topic"), await page.admin()
     key = form.get("key", "")
     operation = ConfigOperation.DELETE if form.get("reset") else ConfigOperation.SET
     change = ConfigChange(key, form.get("value", ""), operation)
-    await admin.alter_configs({ConfigResource.topic(name): [change]})
-    return page.go_to("topics", name, done=f"{key} is changed.")
+    changes = {ConfigResource.topic(name): [change]}
+    if key == POLICY and not form.get("confirmed"):
+        await admin.alter_configs(changes, validate_only=True)
+        configs, deleted = ({}, [key]) if form.get("reset") else ({key: change.value}, [])
+        if warnings := await consequences.of_altering(
+            admin, name, partitions=None, configs=configs, deleted_configs=deleted
+        ):
+            return page.warn(f"Change {key} of {name}", warnings, form, "topics", name)
+    await admin.alter_configs(changes)
+    return page.go_to("topics", name, done=f"{key} was changed.")

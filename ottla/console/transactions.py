@@ -1,4 +1,4 @@
-"""Transactions: which are open, for how long, what they keep back; and one that hangs, aborted."""
+"""Open transactions: list them, and abort one that hangs."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ DESCRIBED_AT_ONCE: Final = 16
 """Each is a request to a coordinator."""
 
 DESCRIBED_MAX: Final = 500
-"""Open ones; no cluster in good health has more that last."""
+"""A healthy cluster has fewer long-running transactions."""
 
 
 async def transactions_page(page: Page) -> Response:
-    """List those that are open, the longest first, or every transactional id."""
+    """List open transactions, the oldest first, or every transactional id."""
     admin, wants_all = await page.admin(), page.asked("all") == "1"
     wanted = page.asked("find").lower()
     listed = [
@@ -52,7 +52,7 @@ async def transactions_page(page: Page) -> Response:
 
 
 async def abort_transaction(page: Page) -> Response:
-    """Abort what a transactional id has open."""
+    """Abort the open transaction of a transactional id."""
     name = (await page.form()).get("id", "")
     await (await page.admin()).abort_transaction(name)
     return page.go_to("transactions", aborted=name)
@@ -69,7 +69,7 @@ async def _opened(
         async with places:
             try:
                 return await admin.describe_transaction(name)
-            except OttlaError:  # forgotten since, or its coordinator is away
+            except OttlaError:  # expired since, or its coordinator is unavailable
                 return None
 
     found = await asyncio.gather(*map(described, names[:DESCRIBED_MAX]))

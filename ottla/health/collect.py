@@ -13,8 +13,7 @@ from typing import Final, TypeVar
 from ottla.client.addresses import Address, parse_addresses
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.checked_access import known_users
-from ottla.client.admin.groups import GroupDescription
-from ottla.client.admin.lags import lags_of_groups
+from ottla.client.admin.lags import GroupLag, lags_of_groups
 from ottla.client.admin.stalled_brokers import describe_if_stalled
 from ottla.client.admin.transactions import TransactionDescription
 from ottla.client.admin.values import BrokerAddress, ClusterDescription, TopicDescription
@@ -62,6 +61,8 @@ class Collector:
 
         With a ``watch`` that has earlier observations, groups are looked at only once.
         """
+        self.groups: Sequence[tuple[GroupLag, Observation]] = ()
+        """The groups with their lags, once they are collected."""
         self._admin = admin
         self._bootstrap = bootstrap
         self._looks_twice = watch is None
@@ -81,6 +82,7 @@ class Collector:
             self._transactions(),
             self._seen("recent changes", admin.list_recent_changes()),
         )
+        self.groups = groups
         serving = [number for number, each in answers.items() if not each.broker.has_stalled_disk]
         settings, endpoints, broker_settings, stored = await asyncio.gather(
             self._settings(topics or ()),
@@ -98,12 +100,14 @@ class Collector:
             hidden_brokers=frozenset(self._hidden_brokers),
             endpoints=endpoints,
             topic_settings=settings,
-            groups=tuple(group for group, _ in groups),
+            groups=tuple(lag.group for lag, _ in groups),
             rebalancing_ms={
-                group.group_id: seen.rebalancing_ms for group, seen in groups if seen.rebalancing_ms
+                lag.group.group_id: seen.rebalancing_ms
+                for lag, seen in groups
+                if seen.rebalancing_ms
             },
             transactions=tuple(transactions),
-            backlogs={group.group_id: seen.backlog for group, seen in groups if seen.backlog},
+            backlogs={lag.group.group_id: seen.backlog for lag, seen in groups if seen.backlog},
             broker_settings=dict(zip(serving, broker_settings, strict=True)),
             unmatchable=stored or Unmatchable(),
             recent_changes=tuple(changes or ()),
@@ -176,7 +180,7 @@ class Collector:
             quotas=sum(quota_problem(entity, users) is not None for entity in quotas),
         )
 
-    async def _groups(self) -> list[tuple[GroupDescription, Observation]]:
+    async def _groups(self) -> list[tuple[GroupLag, Observation]]:
         listed = await self._seen("groups", self._admin.list_groups()) or []
         listed.sort(key=lambda each: each.state == "Empty")
         names = [each.group_id for each in listed if each.state != "Dead"]
@@ -188,9 +192,7 @@ class Collector:
             found |= await self._observe(again)
         return list(found.values())
 
-    async def _observe(
-        self, names: Sequence[str]
-    ) -> dict[str, tuple[GroupDescription, Observation]]:
+    async def _observe(self, names: Sequence[str]) -> dict[str, tuple[GroupLag, Observation]]:
         try:
             lags = await lags_of_groups(self._admin, names)
         except OttlaError as error:
@@ -199,7 +201,7 @@ class Collector:
         found = {}
         for name, lag in lags.items():
             if not isinstance(lag, OttlaError):
-                found[name] = lag.group, self._watch.observe(lag, _now_ms())
+                found[name] = lag, self._watch.observe(lag, _now_ms())
             elif not isinstance(lag, GroupIdNotFoundError):
                 self._unseen.append(f"group {name}: {lag}")
         return found

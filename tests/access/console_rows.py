@@ -57,6 +57,8 @@ CONSOLE_ROWS = [
     row("GET /new-topic", CREATE, name=MISSING_TOPIC),
     row("POST /topics", CREATE, name=TOPIC),
     row("GET /topics/{topic}", "describe topic"),
+    row("GET /topics/{topic}/partitions", "describe topic"),
+    row("GET /topics/{topic}/groups", "describe topic"),
     row("POST /topics/{topic}", "alter_configs topic", key="retention.bytes", reset="1"),
     row("GET /topics/{topic}/enlarge", "alter topic", partitions="2"),
     row("POST /topics/{topic}/enlarge", "alter topic", partitions="1"),

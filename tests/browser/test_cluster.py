@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from ottla.client.blocking import Producer
@@ -19,26 +21,26 @@ def confirm(row, label: str) -> None:
 def test_overview_follows_a_broker_that_dies_and_comes_back(page, cluster):
     cluster.topic(partitions=3)
     page.goto("/")
-    page.get_by_text("All partitions have a leader").wait_for()
+    page.get_by_text("the checks of").wait_for()
     page.get_by_role("link", name="broker 1").focus()
 
     cluster.brokers[2].kill()
-    page.get_by_text("Broker 2 is not serving").wait_for()
-    page.get_by_text("with a copy out of sync on broker 2").wait_for()
+    page.get_by_text(re.compile("Broker 2 at .* is not serving")).wait_for()
+    page.get_by_role("alert").get_by_text("under-replicated").wait_for()
     assert page.locator(":focus").inner_text() == "broker 1"
     assert page.locator("polyline.in").get_attribute("points")
 
     cluster.brokers[2].start()
     page.reload()
-    page.get_by_text("All partitions have a leader").wait_for()
-    page.get_by_text("Broker 2 went away").first.wait_for()
+    page.get_by_role("alert").get_by_text("under-replicated").wait_for(state="detached")
+    page.get_by_text("Broker 2 started serving").first.wait_for()
 
 
 def test_page_says_that_its_own_broker_is_gone(page, cluster):
     page.goto(cluster.brokers[2].http)
     cluster.brokers[2].kill()
 
-    page.get_by_text("This broker does not answer").wait_for()
+    page.get_by_text("This broker does not respond").wait_for()
 
 
 def test_quorum_is_shown_and_a_setting_of_brokers_changed(page, cluster):
@@ -48,11 +50,11 @@ def test_quorum_is_shown_and_a_setting_of_brokers_changed(page, cluster):
     page.get_by_text("set for all brokers").wait_for()
 
     cluster.brokers[2].kill()
-    page.get_by_role("button", name="Default").click()
+    page.get_by_role("button", name="Reset").click()
     page.get_by_text("set for all brokers").wait_for(state="detached")
-    page.get_by_text("log.retention.ms is changed.").wait_for()
-    page.get_by_role("link", name="Brokers", exact=True).click()
-    page.get_by_role("row", name="broker 2 voter no").wait_for()
+    page.get_by_text("log.retention.ms was changed.").wait_for()
+    page.get_by_role("link", name="Brokers", exact=True).first.click()
+    page.get_by_role("row", name="broker 2 voter disconnected").wait_for()
 
 
 def test_open_transaction_is_aborted(page, cluster):
@@ -91,7 +93,8 @@ def test_user_sees_what_a_rule_allows_until_it_is_removed(page, cluster, chromiu
         tab.goto("/topics")
         assert tab.locator("td.name").all_inner_texts() == [topic]
         tab.get_by_role("link", name=topic).click()
-        tab.get_by_text("You may not see them").wait_for()
+        tab.get_by_role("link", name="Settings").click()
+        tab.get_by_text("Viewing settings requires").wait_for()
 
     confirm(page.get_by_role("row", name=topic), "Remove")
     page.get_by_text("Removed: ").wait_for()
@@ -100,7 +103,7 @@ def test_user_sees_what_a_rule_allows_until_it_is_removed(page, cluster, chromiu
     form.locator("[name=operation]").select_option("read")
     form.locator("[name=name]").fill(topic)
     page.keyboard.press("Enter")
-    page.get_by_text("Refused: no rule allows it.").wait_for()
+    page.get_by_text("Denied: no rule allows it.").wait_for()
     confirm(page.get_by_role("row", name="billing SCRAM"), "Remove")
     page.get_by_text("No user has a password.").wait_for()
 
@@ -115,7 +118,7 @@ def test_quota_is_set_and_removed(page, cluster):
 
     cluster.brokers[2].kill()
     confirm(row, "Remove")
-    page.get_by_text("Nothing is limited.").wait_for()
+    page.get_by_text("There are no quotas.").wait_for()
 
 
 def test_failed_connector_is_restarted_paused_and_resumed(page, cluster, worker):
@@ -127,7 +130,7 @@ def test_failed_connector_is_restarted_paused_and_resumed(page, cluster, worker)
 
     cluster.brokers[2].kill()
     page.get_by_role("button", name="Restart").click()
-    page.get_by_text("shop is restarted.").wait_for()
+    page.get_by_text("shop was restarted.").wait_for()
     page.get_by_role("button", name="Pause").click()
     page.get_by_role("button", name="Resume").click()
     page.get_by_role("row", name="connector running").wait_for()

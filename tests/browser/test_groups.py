@@ -28,19 +28,19 @@ def test_group_is_moved_once_its_members_have_left(page: Page, cluster: OttlaClu
         page.get_by_role("link", name=group).click()
         page.get_by_role("cell", name="steady").wait_for()
         assert page.get_by_text("no member").count() == 0
-        page.get_by_role("button", name="Show what that does").click()
-        page.get_by_text("cannot be moved while it has members").wait_for()
+        page.get_by_role("button", name="Preview").click()
+        page.get_by_text("has 1 active member").wait_for()
 
     cluster.brokers[2].kill()
     page.go_back()
     page.locator("select[name=to]").select_option("shift")
     page.get_by_label("Value").fill("-4")
     page.keyboard.press("Enter")
-    page.get_by_text("They read 4 records again.").wait_for()
+    page.get_by_text("will read 4 records again.").wait_for()
     page.wait_for_load_state()
     assert page.locator("td").all_inner_texts() == [f"{topic}-0", "6", "2", "-4"]
-    page.get_by_role("button", name="Move the group").press("Enter")
-    page.get_by_text("The group goes on at these offsets.").wait_for()
+    page.get_by_role("button", name="Reset offsets").press("Enter")
+    page.get_by_text("The offsets were reset.").wait_for()
 
     with Admin(cluster.grpc) as admin:
         committed = admin.group_offsets(group)

@@ -23,10 +23,10 @@ def test_record_of_a_customer_is_found(page, cluster):
     page.get_by_label("From").fill("1h")
     page.get_by_label("JSON field").fill("customer.id=171")
     page.keyboard.press("Enter")
-    page.get_by_text("5,000 of 5,000 records searched").wait_for()
+    page.get_by_text("5,000 of 5,000 offsets searched").wait_for()
     page.locator("#rows a").click()
 
-    page.locator("pre", has_text='"order": 172').wait_for()
+    page.locator(".code", has_text='"order": 172').wait_for()
 
 
 def test_record_that_stopped_a_group_is_found_and_skipped_alone(page, cluster):
@@ -37,12 +37,12 @@ def test_record_that_stopped_a_group_is_found_and_skipped_alone(page, cluster):
     with Admin(cluster.grpc) as admin:
         admin.alter_group_offsets("stopped", {(topic, 0): 0, (topic, 1): 0})
         page.goto("/groups/stopped")
-        page.get_by_role("link", name="the record that has waited longest").click()
+        page.get_by_role("link", name="the oldest unread record").click()
         page.get_by_role("cell", name="not JSON").wait_for()
         page.go_back()
         page.get_by_role("link", name="Skip it").click()
-        page.get_by_role("button", name="Move the group").click()
-        page.get_by_text("The group goes on at these offsets.").wait_for()
+        page.get_by_role("button", name="Reset offsets").click()
+        page.get_by_text("The offsets were reset.").wait_for()
 
         committed = admin.group_offsets("stopped")
     assert [committed[topic, partition].offset for partition in (0, 1)] == [0, 1]
@@ -64,12 +64,13 @@ def test_full_disk_is_freed(page, tmp_path, request):
         sent[20].result()
         page.goto(broker.http_url)
         page.get_by_role("alert").get_by_text("is full").wait_for()
-        page.get_by_role("link", name="What fills the disks").click()
+        page.get_by_role("link", name="Largest topics").click()
         page.wait_for_url("**sort=-size")
         page.locator("td.name a").first.click()
+        page.get_by_role("link", name="Settings").click()
         page.get_by_role("button", name="Empty…").click()
-        page.get_by_label("Type its name").fill("debug")
+        page.get_by_label("name to confirm").fill("debug")
         page.keyboard.press("Enter")
-        page.get_by_text("The records are deleted.").wait_for()
+        page.get_by_text("The records were deleted.").wait_for()
 
         assert sent[-1].result(timeout_s=40).offset == 35

@@ -23,7 +23,10 @@ def test_nothing_scrolls_sideways_at_400_pixels(page, cluster):
     too_wide = []
     for path in (
         *("/", "/topics", "/groups", f"/groups/{name}", "/access", "/quotas", "/brokers/0"),
-        *(f"/topics/{name}{rest}" for rest in ("", "/records", "/records/0/0", "/delete")),
+        *(
+            f"/topics/{name}{rest}"
+            for rest in ("", "/records", "/records/0/0", "/partitions", "/groups", "/delete")
+        ),
     ):
         assert page.goto(path).ok
         if page.locator("html, .wide").evaluate_all(TOO_WIDE):

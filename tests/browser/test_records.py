@@ -27,12 +27,12 @@ def test_search_shows_how_far_it_is_and_can_be_stopped(page: Page, cluster: Ottl
         producer.send(topic, b"a needle").result()
         page.goto(f"/topics/{topic}/records?from=start&find=needle")
         page.get_by_role("button", name="Stop").click()
-        page.get_by_role("button", name="Search on").wait_for()
+        page.get_by_role("button", name="Continue").wait_for()
         assert 0 < int(page.get_by_role("progressbar").get_attribute("value")) < 100
         admin.alter_quotas(slow, {"consumer_byte_rate": None})
 
     page.keyboard.press("Enter")
-    page.get_by_text("100 of 100 records searched").wait_for()
+    page.get_by_text("100 of 100 offsets searched").wait_for()
     page.get_by_role("cell", name="a needle").wait_for()
 
 
@@ -61,13 +61,12 @@ def test_record_is_written_and_sent_to_another_topic(page: Page, cluster: OttlaC
     form.get_by_label("Key", exact=True).fill("<script>alert(1)</script>")
     form.get_by_label("Value", exact=True).fill(json.dumps({"a": [1, 2]}))
     form.get_by_label("Headers").fill("source=browser")
-    page.get_by_role("button", name="Write").click()
+    page.get_by_role("button", name="Produce").click()
     page.get_by_text("partition 0, offset 0").click()
 
     page.get_by_text('"a": [').wait_for()
-    page.get_by_text("Send it again").click()
-    page.get_by_label("To the topic").fill(other)
-    page.get_by_role("button", name="Show what that does").click()
+    page.get_by_label("To topic").fill(other)
+    page.get_by_role("button", name="Send again").click()
     page.get_by_role("button", name=f"Send to {other}").click()
     page.get_by_text("partition 0, offset 0").click()
 
@@ -81,9 +80,42 @@ def test_value_is_downloaded(page: Page, cluster: OttlaCluster) -> None:
     with Producer(cluster.grpc) as producer:
         producer.send(topic, bytes(range(256)) * 200)
     page.goto(f"/topics/{topic}/records")
-    page.get_by_role("link", name="all of it").click()
+    page.locator("[data-open]").click()
     with page.expect_download() as download:
-        page.get_by_role("link", name="download").click()
+        page.get_by_role("link", name="Download").click()
 
     assert download.value.suggested_filename == f"{topic}-0-0.bin"
     assert download.value.path().read_bytes() == bytes(range(256)) * 200
+
+
+def test_record_opens_in_place_and_its_json_folds(page: Page, cluster: OttlaCluster) -> None:
+    topic = cluster.topic()
+    with Producer(cluster.grpc) as producer:
+        producer.send(topic, b'{"customer": {"name": "Ann"}}')
+    page.goto(f"/topics/{topic}/records?find=ann")
+    page.get_by_role("cell", name="customer").click()
+    match = page.locator(".detail mark")
+    match.wait_for()
+
+    page.locator(".code summary", has_text="customer").click()
+    match.wait_for(state="hidden")
+    page.locator(".detail").get_by_role("link", name="bytes").click()
+    page.get_by_text("7b 22 63").wait_for()
+    assert page.url.endswith("/records?find=ann")
+
+
+def test_times_are_shown_and_typed_in_the_chosen_zone(chromium, cluster: OttlaCluster) -> None:
+    topic = cluster.topic(**{"retention.ms": "-1"})
+    with Producer(cluster.grpc) as producer:
+        producer.send(topic, b"noon", timestamp_ms=1_704_110_400_000)
+    with chromium.new_context(base_url=cluster.brokers[0].http, timezone_id="Asia/Tokyo") as tokyo:
+        page = tokyo.new_page()
+        page.goto(f"/topics/{topic}/records")
+        page.get_by_text("2024-01-01 21:00:00.000").wait_for()
+        page.get_by_label("Until").fill("2024-01-01 20:59")
+        page.keyboard.press("Enter")
+        page.get_by_text("No record matches.").wait_for()
+
+        page.get_by_role("button", name="Local time").click()
+        page.goto(f"/topics/{topic}/records")
+        page.get_by_text("2024-01-01 12:00:00.000").wait_for()

@@ -22,17 +22,17 @@ def test_topic_lives_and_dies_by_keyboard(page: Page, cluster: OttlaCluster) -> 
     page.get_by_label("Name").fill("made-in-a-browser")
     page.get_by_label("Partitions").fill("2")
     page.keyboard.press("Enter")
-    page.get_by_text("gets 2 partitions, each on 3 brokers.").wait_for()
+    page.get_by_text("will have 2 partitions, each on 3 brokers.").wait_for()
     page.locator("button:focus").press("Enter")
     page.get_by_text("Created.").wait_for()
 
     page.get_by_label("retention.ms", exact=True).fill("3600000")
     page.keyboard.press("Enter")
-    page.get_by_text("retention.ms is changed.").wait_for()
+    page.get_by_text("retention.ms was changed.").wait_for()
 
-    page.get_by_label("Partitions in all").fill("3")
+    page.get_by_label("Total partitions").fill("3")
     page.keyboard.press("Enter")
-    page.get_by_text("gets 1 partition more: 3 instead of 2.").wait_for()
+    page.get_by_text("will have 3 partitions instead of 2.").wait_for()
     page.locator("button:focus").press("Enter")
     page.get_by_text("There are 3 partitions now.").wait_for()
 
@@ -40,10 +40,10 @@ def test_topic_lives_and_dies_by_keyboard(page: Page, cluster: OttlaCluster) -> 
     with Producer(cluster.grpc) as producer:
         producer.send("made-in-a-browser", b"x").result()
     page.get_by_role("button", name="Empty…").press("Enter")
-    page.get_by_text("1 record of made-in-a-browser is deleted").wait_for()
+    page.get_by_text("deletes 1 record of made-in-a-browser").wait_for()
     page.locator("[name=confirm]:focus").press_sequentially("made-in-a-browser")
     page.keyboard.press("Enter")
-    page.get_by_text("The records are deleted.").wait_for()
+    page.get_by_text("The records were deleted.").wait_for()
 
     page.get_by_role("button", name="Delete the topic…").press("Enter")
     page.locator("[name=confirm]:focus").press_sequentially("made-in-a-browser")

@@ -8,10 +8,9 @@ from click.testing import CliRunner
 from ottla.cli.failure import CommandError
 from ottla.cli.records.csv_layout import CsvOptions
 from ottla.cli.records.inputs import Input, InputFormat
-from ottla.cli.records.key_placement import partitioner_of
 from ottla.cli.records.line_records import BadLineError
 from ottla.cli.records.produce import produce
-from ottla.client.partitioners import crc32_partitioner, partition_for_key
+from ottla.client.partitioners import crc32_partitioner, partition_for_key, partitioner_of
 
 TABLE = 'id,name,note\n007,Jürgen,"a, b"\n2,Zoë,"two\nlines"\n'
 ROWS = [

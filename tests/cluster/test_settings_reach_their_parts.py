@@ -48,6 +48,7 @@ LOOKED_UP = {
     "grpc.security.protocol.map": "test_securing_a_cluster",
     "http.console.enable": "test_console",
     "http.console.connect.worker": "test_console_cluster",
+    "http.console.cluster.name": "test_application",
     "http.console.hosts": "test_console",
     "http.listen": "test_broker",
     "http.metrics.authentication.required": "test_closed_http_port",

@@ -167,3 +167,9 @@ async def test_links_and_redirects_have_the_prefix_of_the_proxy(given, prefix):
     assert f"{prefix}/groups" in links
     assert all(link.startswith(f"{prefix}/") for link in links)
     assert redirect.headers["location"] == f"{prefix}/topics?a=b"
+
+
+async def test_header_has_the_configured_name_of_the_cluster():
+    page = await visit(configured({"http.console.cluster.name": "eu <1>"}), "GET", "/")
+
+    assert "<b>eu &lt;1&gt;</b>" in page.text

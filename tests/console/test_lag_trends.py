@@ -14,7 +14,6 @@ def test_lag_that_falls_has_a_negative_growth() -> None:
     trends.add("g", 2_000, {WEB: 40})
 
     assert trends.growth("g") == {WEB: -30}
-    assert trends.totals("g") == [100, 40]
 
 
 def test_growth_is_not_known_after_a_pause() -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ottla.console.rates import SAMPLE_AGE_MAX_MS, Amount, Rates, Traffic
+from ottla.console.rates import SAMPLE_AGE_MAX_MS, Amount, Rates
 
 
 def rates(*samples: tuple[int, Amount]) -> Rates:
@@ -38,11 +38,3 @@ def test_two_looks_within_a_second_count_as_one() -> None:
     found = rates((100_000, Amount(0, 0)), (100_900, Amount(9, 9)), (101_000, Amount(10, 10)))
 
     assert found.of("web") == Amount(10, 10)
-
-
-def test_traffic_is_that_of_all_brokers_also_when_one_counts_anew() -> None:
-    traffic = Traffic()
-    traffic.add(100_000, {0: (1_000, 0), 1: (5_000, 10)})
-    traffic.add(102_000, {0: (3_000, 0), 1: (400, 30)})
-
-    assert list(traffic.history) == [(1_200, 10)]

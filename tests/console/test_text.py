@@ -1,4 +1,4 @@
-"""Bytes, sizes and times are shown as people read them."""
+"""Bytes and times are shown as people read them."""
 
 from __future__ import annotations
 
@@ -7,35 +7,11 @@ import pytest
 from ottla.console.text import (
     CUT_AT_CHARACTERS,
     Shown,
-    duration,
     indented,
     moment,
     readable,
     shown_as,
-    size,
 )
-
-
-@pytest.mark.parametrize(
-    ("count", "text"),
-    [(0, "0 B"), (999, "999 B"), (1_500, "1.5 KB"), (123_456, "123 KB"), (2 * 10**12, "2.0 TB")],
-)
-def test_size(count: int, text: str) -> None:
-    assert size(count) == text
-
-
-@pytest.mark.parametrize(
-    ("duration_ms", "text"),
-    [
-        (-5, "0 s"),
-        (59_000, "59 s"),
-        (61_000, "1 min 1 s"),
-        (3_600_000, "1 h 0 min"),
-        (90_000_000, "1 d 1 h"),
-    ],
-)
-def test_duration(duration_ms: int, text: str) -> None:
-    assert duration(duration_ms) == text
 
 
 @pytest.mark.parametrize(
@@ -55,6 +31,12 @@ def test_moment(timestamp_ms: int, text: str) -> None:
         (b'{"a": 1}', Shown('{"a": 1}', "JSON")),
         (b"{broken", Shown("{broken", "text")),
         (b"\x00\x01A", Shown("00 01 41", "bytes")),
+        (b"\x1b[31mERROR\x1b[0m", Shown("␛[31mERROR␛[0m", "text")),
+        ("Größe".encode("latin-1"), Shown("Größe", "text")),
+        ('{"a": "é"}'.encode("latin-1"), Shown('{"a": "é"}', "JSON")),
+        (b"C string\x00", Shown("C string␀", "text")),
+        (b"\xff\xfe", Shown("ff fe", "bytes")),
+        ((17).to_bytes(8), Shown("00 00 00 00 00 00 00 11", "bytes")),
         (b'{"a": "Gr\\u00f6\\u00dfe \\u0022"}', Shown('{"a": "Größe \\u0022"}', "JSON")),
         ("👨‍👩‍👧".encode(), Shown("👨‍👩‍👧", "text")),
     ],

@@ -5,14 +5,17 @@ from __future__ import annotations
 import base64
 import html
 import re
+import shutil
 import urllib.error
 import urllib.request
 from collections.abc import Iterator
+from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import quote, urlencode
 
 import pytest
 
+import ottla
 from ottla.client.blocking import Admin, Consumer, Producer
 from ottla.testing.broker_process import BrokerProcess
 from ottla.testing.sandbox import OttlaBroker
@@ -60,11 +63,11 @@ def browser(ottla_shared_broker: OttlaBroker) -> Browser:
     return Browser(ottla_shared_broker.http)
 
 
-def test_overview_says_that_all_is_well(browser: Browser) -> None:
+def test_overview_shows_the_checks_and_the_brokers(browser: Browser) -> None:
     answer = browser.get("/")
 
     assert answer.status == 200
-    assert "All partitions have a leader" in answer.text
+    assert "the checks of ottla doctor" in answer.text
     assert "0 controller serving" in answer.text
 
 
@@ -99,7 +102,7 @@ def test_invalid_setting_is_refused_in_a_sentence(browser: Browser, ottla_topic:
 def test_record_that_is_written_is_shown_as_text(browser: Browser, ottla_topic: str) -> None:
     written = browser.post(f"/topics/{ottla_topic}/records", key="k", value="<b>größer</b>")
 
-    assert "Written: partition 0, offset 0." in written.text
+    assert "Produced to partition 0, offset 0." in written.text
     assert "&lt;b&gt;größer&lt;/b&gt;" in written.raw
 
 
@@ -134,7 +137,10 @@ def test_newest_records_come_first_and_each_once(browser: Browser, numbers: str)
 
 def test_record_is_found_by_a_part_of_it(browser: Browser, numbers: str) -> None:
     answer = browser.get(f"/topics/{numbers}/records?find={quote('needle &')}")
-    while "needle & co" not in answer.text.partition("Show")[2]:
+    while (
+        "needle & co"
+        not in answer.text.partition("Committed only")[2].partition("In a terminal")[0]
+    ):
         answer = next_page(browser, answer)
 
     assert "1:38" in answer.text
@@ -215,3 +221,12 @@ def test_wrong_password_is_refused(closed: BrokerProcess) -> None:
 
 def test_login_asks_for_a_user(closed: BrokerProcess) -> None:
     assert Browser(f"http://{closed.ready_line['http']}").get("/login").status == 401
+
+
+def test_console_that_was_uninstalled_asks_for_a_restart(tmp_path: Path) -> None:
+    shutil.copytree(Path(ottla.__file__).parent, tmp_path / "ottla")
+    with BrokerProcess(environment={"PYTHONPATH": str(tmp_path), "PYTHONSAFEPATH": "1"}) as broker:
+        shutil.rmtree(tmp_path / "ottla" / "console")
+        answer = Browser(broker.http_url).get("/")
+
+    assert (answer.status, "Restart the broker" in answer.text) == (503, True)

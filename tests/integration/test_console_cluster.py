@@ -63,9 +63,7 @@ def test_user_is_removed(browser: Browser) -> None:
     browser.post("/access/users", name="bob", password="x")
     assert "bob" in browser.get("/access").text.partition("Users")[2]
 
-    assert (
-        "bob cannot log in any more." in browser.post("/access/users", name="bob", remove="1").text
-    )
+    assert "bob can no longer log in." in browser.post("/access/users", name="bob", remove="1").text
 
 
 def test_rule_that_decides_is_named(browser: Browser) -> None:
@@ -73,7 +71,7 @@ def test_rule_that_decides_is_named(browser: Browser) -> None:
     refused = browser.get("/access?user=ann&operation=write&type=topic&name=diary")
 
     assert "Allowed: a rule allows it: User:ann may read topic diary." in allowed.text
-    assert "Refused: no rule allows it." in refused.text
+    assert "Denied: no rule allows it." in refused.text
 
 
 def test_rule_is_removed_alone(browser: Browser) -> None:
@@ -84,7 +82,7 @@ def test_rule_is_removed_alone(browser: Browser) -> None:
     removed = browser.post("/access/rules", **rule, host="*", deny="1", remove="1")
 
     assert "Removed: User:eve may not all group g." in removed.text
-    assert "eve may all group g" in removed.text
+    assert "eve allow all group g" in removed.text
 
 
 def test_quota_is_set_and_removed(browser: Browser) -> None:
@@ -111,7 +109,7 @@ def test_open_transaction_is_aborted(browser: Browser, broker: BrokerProcess) ->
     assert "till &lt;1&gt;" in shown.raw
 
     aborted = browser.post("/transactions", id="till <1>")
-    assert "What till <1> had open is aborted." in aborted.text
+    assert "The transaction of till <1> was aborted." in aborted.text
     assert "No transaction is open." in aborted.text
     with pytest.raises(ProducerFencedError):
         producer.stop()
@@ -124,7 +122,7 @@ def test_failed_task_has_its_reason_and_secrets_are_hidden(
     assert "the table <orders> is gone" in browser.get("/connectors").text
 
     shown = browser.post("/connectors/shop", action="restart")
-    assert "shop is restarted." in shown.text
+    assert "shop was restarted." in shown.text
     assert ("db1" in shown.text, "geheim" in shown.raw) == (True, False)
 
 

@@ -59,8 +59,8 @@ def test_records_are_filtered(browser: Browser, orders: str, asked: str, found: 
 
 
 def test_command_on_the_page_reads_what_it_shows(browser: Browser, orders: str) -> None:
-    note = quote("it's $HOME")
-    page = browser.get(f"/topics/{orders}/records?find={note}&key=customer-7").raw
+    note = quote("IT'S $home")
+    page = browser.get(f"/topics/{orders}/records?find={note}&key=customer-7&until=0s").raw
     command = re.search(r"<code>(ottla .*?)</code>", page)
     assert command is not None
 
@@ -117,6 +117,6 @@ def test_transactions_of_records_are_named(
         certain = browser.get(f"/topics/{ottla_topic}/records?committed=1").text
         producer.abort_transaction()
 
-    assert re.findall(r"open|aborted", every) == ["open", "aborted"]
+    assert re.findall(r"\bopen\b|aborted", every) == ["open", "aborted"]
     assert ("committed" in every, "taken back" in every, "under way" in every) == (True,) * 3
     assert ("taken back" in certain, "under way" in certain) == (False, False)

@@ -13,7 +13,7 @@ from ottla.cli.confirmation import confirm, warn
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, print_table, say
-from ottla.cli.topic import consequences
+from ottla.client.admin import consequences
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.values import ClusterDescription, ReportedLog
 from ottla.client.errors import PartialFailureError

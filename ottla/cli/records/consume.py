@@ -86,6 +86,13 @@ def _parse_format(
     default="",
     help="Only records whose JSON value has this field, such as customer.id=17, or PATH.",
 )
+@click.option("--ignore-case", is_flag=True, help="Match --containing in any letter case.")
+@click.option(
+    "--until",
+    metavar="TIME",
+    callback=time_option,
+    help="Print only records with a timestamp up to TIME, written as for --from-timestamp.",
+)
 @click.option(
     "--rack",
     metavar="NAME",
@@ -115,6 +122,8 @@ def consume(
     containing: str,
     header: str,
     field: str,
+    ignore_case: bool,
+    until: AtTime | None,
     rack: str | None,
     group: str | None,
     connection: Connection,
@@ -164,6 +173,13 @@ def consume(
         committed=committed,
         rack=rack,
         group=group,
-        wanted=RecordFilter(key=key, text=containing, header=header, field=field),
+        wanted=RecordFilter(
+            key=key,
+            text=containing,
+            header=header,
+            field=field,
+            ignore_case=ignore_case,
+            until_ms=None if until is None else until.timestamp_ms,
+        ),
     )
     return run_reading(reading, connection)

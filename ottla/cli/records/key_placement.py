@@ -9,14 +9,13 @@ where they are. Without a sample, for example without the right to read, it uses
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
 from contextlib import suppress
 from typing import Final
 
 from ottla.cli.connection import Connection
 from ottla.cli.output import say
 from ottla.client.consumer.consumer import Consumer
-from ottla.client.partitioners import crc32_partitioner, partition_for_key
+from ottla.client.partitioners import partitioner_of
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
 
@@ -45,16 +44,6 @@ async def uses_crc32(connection: Connection, topic: str, partitions: int) -> boo
             "to another partition than its earlier records; --partition or --partitioner decides."
         )
     return found == "crc32"
-
-
-def partitioner_of(sample: Mapping[bytes, int], partitions: int) -> str | None:
-    """Return the partitioner that puts every key into its partition, preferring murmur2."""
-    if all(partition_for_key(key, partitions) == found for key, found in sample.items()):
-        return "murmur2"
-    numbers = range(partitions)
-    if all(crc32_partitioner(key, numbers, numbers) == found for key, found in sample.items()):
-        return "crc32"
-    return None
 
 
 async def _sample(

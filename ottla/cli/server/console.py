@@ -3,20 +3,41 @@
 from __future__ import annotations
 
 import socket
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from ottla.config.addresses import Address
+from ottla.http.asgi import PAGE_FAILED
+from ottla.runtime.logging import emit
 
 if TYPE_CHECKING:
     from ottla.broker.lifecycle import Broker
     from ottla.client.settings import ConnectionOptions
     from ottla.config.broker_config import BrokerConfig
     from ottla.console.clients import Reach
-    from ottla.http.asgi import Application
+    from ottla.http.asgi import Application, Message, Receive, Send
+
+_RESTART: Final = (
+    b"Ottla was reinstalled or removed while this broker was running, so the console cannot be "
+    b"loaded. Restart the broker. Clients are not affected.\n"
+)
 
 
 def console_of(config: BrokerConfig, broker: Broker) -> Application:
-    """Make the console of a broker. Only one that is looked at pays for its imports."""
+    """Create the console of a broker. It is imported only when its first page is requested."""
+    try:
+        return _console_of(config, broker)
+    except (ImportError, FileNotFoundError) as error:
+        emit(PAGE_FAILED, path="/", error=error)
+        return _ask_for_restart
+
+
+async def _ask_for_restart(_scope: Message, _receive: Receive, send: Send) -> None:
+    headers = [(b"content-type", b"text/plain; charset=utf-8"), (b"cache-control", b"no-store")]
+    await send({"type": "http.response.start", "status": 503, "headers": headers})
+    await send({"type": "http.response.body", "body": _RESTART})
+
+
+def _console_of(config: BrokerConfig, broker: Broker) -> Application:
     from ottla.console.application import console  # noqa: PLC0415
     from ottla.console.clients import Reach  # noqa: PLC0415
 
@@ -39,6 +60,7 @@ def console_of(config: BrokerConfig, broker: Broker) -> Application:
         needs_user=config.access.is_enforced and is_exposed,
         closed=lambda transport: why_closed(config, **transport._asdict()),
         connect_worker=config.listeners.connect_worker,
+        cluster_name=config.listeners.console_cluster_name,
     )
 
 

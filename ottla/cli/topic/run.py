@@ -10,7 +10,7 @@ from ottla.cli.admin_call import with_admin
 from ottla.cli.confirmation import warn
 from ottla.cli.connection import Connection
 from ottla.cli.output import ByteCount, print_facts, print_json, print_table, say
-from ottla.cli.topic import consequences
+from ottla.client.admin import consequences
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import Count, records_of_topics
 from ottla.client.admin.sizes import compaction_of, with_sizes

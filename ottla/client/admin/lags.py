@@ -117,10 +117,9 @@ async def lags_of_groups(
     admin: Admin,
     names: Sequence[str],
     *,
-    topic: str | None = None,
     timeout_s: float | None = COORDINATOR_TIMEOUT_S,
 ) -> dict[str, GroupLag | OttlaError]:
-    """Return the lag of each group, or its error. With ``topic``, only its partitions count."""
+    """Return the lag of each group, or its error."""
     places = asyncio.Semaphore(GROUPS_AT_ONCE)
 
     async def progress_of(name: str) -> _Progress | OttlaError:
@@ -135,20 +134,20 @@ async def lags_of_groups(
 
     found = await asyncio.gather(*map(progress_of, names))
     topics = {each for one in found if isinstance(one, _Progress) for each in one.topics}
-    logs = await Logs.of(admin, topics if topic is None else topics & {topic})
+    logs = await Logs.of(admin, topics)
     bounds = await logs.bounds(each for name in sorted(topics) for each in logs.partitions(name))
 
     async def measured(progress: _Progress | OttlaError) -> GroupLag | OttlaError:
         if isinstance(progress, OttlaError):
             return progress
         async with places:
-            return await _measure(progress, logs, bounds, topic)
+            return await _measure(progress, logs, bounds)
 
     return dict(zip(names, await asyncio.gather(*map(measured, found)), strict=True))
 
 
 async def _measure(
-    progress: _Progress, logs: Logs, bounds: Mapping[TopicPartition, range], topic: str | None
+    progress: _Progress, logs: Logs, bounds: Mapping[TopicPartition, range]
 ) -> GroupLag:
     group, committed = progress
     members = {each: member for member in group.members for each in member.assignment}
@@ -157,7 +156,6 @@ async def _measure(
     rows = [
         PartitionLag(each, committed.get(each), members.get(each), bounds.get(each))
         for each in sorted(partitions)
-        if topic in (None, each.topic)
     ]
     counts = await logs.count(
         {

@@ -1,25 +1,71 @@
 "use strict";
-// The part of a page with data-refresh is loaded again while the page is seen: after so many
-// milliseconds, or as many more as the broker asks for. The keyboard's place and what was scrolled to
-// stay. A page that does not load says so and goes on trying.
-const ANSWER_TIMEOUT_MS = 60000;
+// Refreshes the element with data-refresh while the page is visible: after that many milliseconds, or
+// later if the broker asks for it. Focus and scroll positions are kept. If a refresh fails, the page
+// says so and retries. Also shows times in the zone that the user chose.
+const RESPONSE_TIMEOUT_MS = 60000;
 const FOCUSABLE = "a[href], button, summary";
-let pauses = [0, 0]; // the last two that the broker asked for: one slow answer does not count
+let pauses = [0, 0]; // the last two that the broker asked for, so that one slow response does not count
 
 const pause = (least) => new Promise((wake) => setTimeout(wake, Math.max(least, Math.min(...pauses))));
 
-// Returns the page at an address, which must have the element `id`; throws a sentence.
+let isUtc = false;
+try {
+  isUtc = localStorage.getItem("zone") === "UTC";
+} catch { /* storage is blocked, so the choice lasts for one page */ }
+
+const offsetOf = (date) => {
+  const minutes = isUtc ? 0 : -date.getTimezoneOffset();
+  const clock = new Date(Math.abs(minutes) * 60000).toISOString().slice(11, 16);
+  return { minutes, text: `${minutes < 0 ? "-" : "+"}${clock}` };
+};
+
+const showTimes = (root) => {
+  for (const time of root.querySelectorAll("time[data-ms]")) {
+    const date = new Date(Number(time.dataset.ms));
+    if (!(date.getUTCFullYear() < 9999)) continue;
+    time.textContent = new Date(+date + offsetOf(date).minutes * 60000).toISOString().replace("T", " ").slice(0, -1);
+    time.title = date.toISOString();
+  }
+  for (const zone of root.querySelectorAll("[data-zone]")) zone.textContent = isUtc ? "UTC" : "local";
+};
+
+const zone = document.getElementById("zone");
+const showZone = () => {
+  zone.textContent = isUtc ? "UTC" : "Local time";
+  zone.hidden = false;
+  showTimes(document);
+};
+zone.addEventListener("click", () => {
+  isUtc = !isUtc;
+  try {
+    localStorage.setItem("zone", isUtc ? "UTC" : "local");
+  } catch { /* as above */ }
+  showZone();
+});
+showZone();
+
+// A time typed without a zone means the zone in which times are shown, not the broker's.
+document.addEventListener("submit", ({ target }) => {
+  for (const input of target.querySelectorAll("[data-time]")) {
+    const typed = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::[\d.]+)?))?$/.exec(input.value.trim());
+    const text = typed && `${typed[1]}T${typed[2] ?? "00:00"}`;
+    if (text && !Number.isNaN(Date.parse(text))) input.value = text + offsetOf(new Date(text)).text;
+  }
+});
+
+// Returns the page at an address, which must have the element `id`. Throws an error for the user.
 const load = async (address, id) => {
   let text;
   try {
-    const response = await fetch(address, { signal: AbortSignal.timeout(ANSWER_TIMEOUT_MS) });
+    const response = await fetch(address, { headers: { "Ottla-Refresh": "1" }, signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS) });
     pauses = [pauses[1], Number(response.headers.get("Ottla-Pause-Ms"))];
     text = await response.text();
   } catch {
-    throw new Error("This broker does not answer; the others have the same console.");
+    throw new Error("This broker does not respond; every other broker serves the same console.");
   }
   const page = new DOMParser().parseFromString(text, "text/html");
   if (!page.getElementById(id)) throw new Error((page.querySelector("[role=alert]") ?? page.body).textContent);
+  showTimes(page);
   return page;
 };
 

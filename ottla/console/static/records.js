@@ -1,7 +1,7 @@
 "use strict";
-// A search goes on by itself, the newest records can be followed, and commands can be copied. What is
-// shown comes from the same addresses that the links have, which work without this. `load` and
-// `pause` are those of console.js.
+// Continues searches, follows new records, opens a record in place, and copies commands. All content
+// comes from the addresses of ordinary links, which also work without this script. `load` and `pause`
+// are in console.js.
 const ROWS_MAX = 1000; // a page that is open all day must not grow all day
 const ROWS_AT_ONCE = 50;
 const FOLLOW_PAUSE_MS = 1000;
@@ -33,7 +33,7 @@ const note = (text) => {
   line.textContent = text;
 };
 
-// One button stops a search and lets it go on. It is never taken out meanwhile: a click would be lost.
+// One button stops and continues a search. It is never replaced meanwhile, which could lose a click.
 const search = (link) => {
   let address = link.href;
   let searches = false;
@@ -52,12 +52,12 @@ const search = (link) => {
         address = page.querySelector("[data-search]")?.href;
       }
     } catch (error) {
-      note(`The search does not go on. ${error.message}`);
+      note(`The search has stopped. ${error.message}`);
     }
-    [searches, toggle.textContent] = [false, "Search on"];
+    [searches, toggle.textContent] = [false, "Continue"];
     if (!address) toggle.remove();
   };
-  const toggle = button("Search on", () => {
+  const toggle = button("Continue", () => {
     if (searches) [stopped, toggle.textContent] = [true, "Stopping…"]; else run();
   });
   link.replaceWith(toggle);
@@ -78,7 +78,7 @@ const follow = (link) => {
         while (rows.children.length > ROWS_MAX) rows.lastElementChild.remove();
         const fresh = page.querySelector("[data-follow]");
         address = fresh.href;
-        note(fresh.dataset.missed ? `Following. ${Number(fresh.dataset.missed).toLocaleString("en")} came too fast to be shown.` : "Following.");
+        note(fresh.dataset.missed ? `Following. Records arrive too fast to show all: ${Number(fresh.dataset.missed).toLocaleString("en")} offsets were skipped.` : "Following.");
       } catch (error) {
         if (press === presses) note(`Trying again. ${error.message}`);
       }
@@ -92,20 +92,54 @@ const follow = (link) => {
   link.replaceWith(toggle);
 };
 
-for (const copy of document.querySelectorAll("[data-copy]")) {
-  copy.hidden = false;
-  copy.addEventListener("click", async () => {
-    const code = copy.previousElementSibling;
-    getSelection().selectAllChildren(code);
-    // Browsers give the clipboard to secure pages only; elsewhere the text is selected.
-    try {
-      await navigator.clipboard.writeText(code.textContent);
-      copy.textContent = "Copied";
-    } catch {
-      copy.textContent = document.execCommand("copy") ? "Copied" : "Press Ctrl-C";
-    }
-  });
-}
+const copy = async (button) => {
+  const code = button.previousElementSibling;
+  getSelection().selectAllChildren(code);
+  // Browsers give the clipboard only to secure pages; elsewhere the text is selected.
+  try {
+    await navigator.clipboard.writeText(code.textContent);
+    button.textContent = "Copied";
+  } catch {
+    button.textContent = document.execCommand("copy") ? "Copied" : "Press Ctrl-C";
+  }
+};
 
+const showCopyButtons = (root) => root.querySelectorAll("[data-copy]").forEach((each) => { each.hidden = false; });
+
+// The search's parameters go along, so that the opened record highlights the same matches.
+const showRecord = async (cell, link) => {
+  const address = new URL(link.href);
+  new URLSearchParams(location.search).forEach((value, name) => address.searchParams.append(name, value));
+  try {
+    cell.replaceChildren((await load(address, "record")).getElementById("record"));
+    cell.firstChild.removeAttribute("id");
+    showCopyButtons(cell);
+  } catch (error) {
+    cell.textContent = error.message;
+  }
+};
+
+const toggleRecord = (row) => {
+  const link = row.querySelector("[data-open]");
+  const opens = row.classList.toggle("open");
+  link.setAttribute("aria-expanded", opens);
+  if (!opens) return row.nextElementSibling?.remove();
+  const detail = rows.insertRow(row.sectionRowIndex + 1);
+  detail.className = "detail";
+  return showRecord(Object.assign(detail.insertCell(), { colSpan: row.cells.length, textContent: "Loading…" }), link);
+};
+
+rows?.addEventListener("click", (event) => {
+  if (event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
+  const row = event.target.closest("tr");
+  const link = event.target.closest("a");
+  if (link?.matches("[data-view]")) showRecord(row.firstChild, link);
+  else if (row.matches(".detail") || (!link && !getSelection().isCollapsed)) return;
+  else toggleRecord(row);
+  event.preventDefault();
+});
+
+document.addEventListener("click", ({ target }) => target.matches("[data-copy]") && copy(target));
+showCopyButtons(document);
 document.querySelectorAll("[data-follow]").forEach(follow);
 document.querySelectorAll("[data-search]").forEach(search);

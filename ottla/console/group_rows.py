@@ -1,0 +1,77 @@
+"""Consumer groups as table rows, each with a status that says whether it needs attention."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any, Final, NamedTuple
+
+from ottla.client.admin.lags import GroupLag
+from ottla.health.group_watch import REBALANCING, Observation
+
+BEHIND_S: Final = 60
+
+STATUSES: Final = {
+    "stuck": "bad",
+    "unavailable": "bad",
+    "behind": "warn",
+    "rebalancing": "warn",
+    "no consumers": "warn",
+    "healthy": "ok",
+    "idle": "idle",
+    "unknown": "idle",
+}
+"""In order of urgency, each with the shape and colour of its badge."""
+
+_RANKS: Final = {status: rank for rank, status in enumerate(STATUSES)}
+
+
+class GroupRow(NamedTuple):
+    """A group in a list."""
+
+    name: str
+    state: str
+    status: str = "unknown"
+    lag: GroupLag | None = None
+    seconds: int | None = None
+    note: str = ""
+    """Why the lag is unknown or incomplete."""
+
+    @property
+    def topics(self) -> list[str]:
+        """The topics that the group reads or has committed for."""
+        partitions = self.lag.partitions if self.lag else ()
+        return sorted({each.topic_partition.topic for each in partitions})
+
+
+COLUMNS: Final[Mapping[str, Callable[[GroupRow], Any]]] = {
+    "status": lambda row: (_RANKS[row.status], -(row.seconds or 0)),
+    "name": lambda row: row.name,
+    "state": lambda row: row.state,
+    "members": lambda row: len(row.lag.group.members) if row.lag else -1,
+    "records": lambda row: -1 if row.lag is None or row.lag.records is None else row.lag.records,
+    "time": lambda row: -1 if row.seconds is None else row.seconds,
+}
+"""The sort keys."""
+
+
+def group_row(lag: GroupLag, seen: Observation, now_ms: int) -> GroupRow:
+    """Return the row of a group. It is stuck by the same rule as in ``ottla doctor``."""
+    group, seconds = lag.group, lag.seconds(now_ms)
+    if seen.backlog is not None and seen.backlog.unmoved:
+        status = "stuck"
+    elif lag.unavailable:
+        status = "unavailable"
+    elif group.state in REBALANCING:
+        status = "rebalancing"
+    elif not group.members:
+        status = "no consumers" if lag.records else "idle"
+    else:
+        status = "behind" if (seconds or 0) > BEHIND_S else "healthy"
+    note = f"Incomplete: {lag.unavailable[0].error}" if lag.unavailable else ""
+    return GroupRow(group.group_id, group.state, status, lag, seconds, note)
+
+
+def sorted_rows(rows: list[GroupRow], sort: str = "status") -> list[GroupRow]:
+    """Sort by a key of :data:`COLUMNS`; a leading ``-`` reverses the order."""
+    column = COLUMNS.get(sort.removeprefix("-"), COLUMNS["status"])
+    return sorted(sorted(rows, key=COLUMNS["name"]), key=column, reverse=sort.startswith("-"))
