@@ -13,7 +13,7 @@ from ottla.config.points_in_time import timestamp_of
 
 
 def parse_configs(texts: Sequence[str]) -> dict[str, str]:
-    """Return the settings by key; raises :exc:`click.BadParameter` for what is none."""
+    """Return the settings by key; raises :exc:`click.BadParameter` for invalid input."""
     configs = {}
     for text in texts:
         key, equals, value = text.partition("=")
@@ -24,19 +24,19 @@ def parse_configs(texts: Sequence[str]) -> dict[str, str]:
 
 
 def parse_broker_ids(text: str | None) -> tuple[int, ...]:
-    """Return the ids in ``0,3``; raises :exc:`click.BadParameter` for what is no such list."""
+    """Return the ids in ``0,3``; raises :exc:`click.BadParameter` for invalid input."""
     try:
         return tuple(int(each) for each in text.split(",")) if text else ()
     except ValueError:
-        raise click.BadParameter(f"{text!r} is no list of broker ids, such as 0,3") from None
+        raise click.BadParameter(f"{text!r} is not a list of broker ids, such as 0,3") from None
 
 
 def time_option(
     context: click.Context, parameter: click.Parameter, text: str | None
 ) -> AtTime | None:
-    """Read ``1h30m`` (so long ago), milliseconds since 1970, or ISO 8601 (local without a zone).
+    """Read ``1h30m`` (that long ago), milliseconds since 1970, or ISO 8601 (local without a zone).
 
-    For ``callback=``; raises :exc:`click.BadParameter` for what is no time.
+    For ``callback=``; raises :exc:`click.BadParameter` for invalid input.
     """
     del context, parameter
     if text is None:
@@ -56,17 +56,17 @@ class Beginning(NamedTuple):
 
 
 class End(NamedTuple):
-    """Behind the last record."""
+    """At the end of the log."""
 
 
 class AtOffset(NamedTuple):
-    """At an offset; negative: so many before the end, or at the beginning if there are fewer."""
+    """At an offset. A negative one counts records back from the end."""
 
     offset: int
 
 
 class AtTime(NamedTuple):
-    """At the first record of that time or later; behind the last record if there is none."""
+    """At the first record of that time or later; at the end of the log if there is none."""
 
     timestamp_ms: int
 

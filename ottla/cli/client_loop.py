@@ -1,8 +1,8 @@
-"""Runs what a command asks of a broker: an event loop, and silence about retries.
+"""Runs a command's client calls on an event loop, and translates their errors.
 
-The client library logs to the standard library's logging. A command says one sentence when it fails
-and nothing while it may still succeed, so that story is not shown. And the library speaks of its
-arguments, where a person at a command line knows options.
+The client library's log of retries is suppressed: a command prints one message when it fails, and
+nothing while it may still succeed. The library's errors name keyword arguments, which are replaced
+by the corresponding options.
 """
 
 from __future__ import annotations

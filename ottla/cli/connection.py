@@ -1,9 +1,9 @@
-"""How a client command finds its brokers: ``--bootstrap``, the TLS files, and a profile.
+"""Connection options of client commands: ``--bootstrap``, TLS files, user and profile.
 
-The same options stand before a subcommand (``ottla --bootstrap b:7092 topic list``) and after it;
-the latter win. Names of the files are those of a broker's settings, ``ssl.ca.location`` and so on;
-``--certs`` stands for the three that ``ottla certs create`` made for a client. What no option says
-comes from the environment and the profile (:mod:`ottla.client.profile`).
+The options can come before a subcommand (``ottla --bootstrap b:7092 topic list``) or after it; the
+latter take precedence. The file options are named like the broker settings, such as
+``ssl.ca.location``, and ``--certs`` selects the three client files of ``ottla certs create``. Other
+values come from the environment and the profile (:mod:`ottla.client.profile`).
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ _PROTOCOLS: Final[Mapping[bool | None, Literal["SSL", "PLAINTEXT"] | None]] = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Connection:
-    """The options that reach a broker; ``None``: not given."""
+    """The connection options; ``None``: not given."""
 
     bootstrap: str | None = None
     certs: Path | None = None
@@ -80,7 +80,7 @@ class Connection:
         return cast("ConnectionOptions", options)
 
     def _profile(self) -> Profile:
-        """Return what the options say, completed by the environment and the profile."""
+        """Return the options, completed by the environment and the profile."""
         given: dict[str, Any] = {} if self.certs is None else dict(client_files(self.certs))
         named = {
             "bootstrap_servers": self.bootstrap,
@@ -105,7 +105,7 @@ def _password_of(user: str) -> str:
             f"user {user!r} has no password, and there is no terminal to ask for it; set "
             "OTTLA_PASSWORD, or use a profile of that user"
         )
-    return str(click.prompt(f"Password of {user}", hide_input=True, err=True))
+    return str(click.prompt(f"Password for {user}", hide_input=True, err=True))
 
 
 def _has_terminal() -> bool:
@@ -148,29 +148,32 @@ def _options() -> list[Callable[[Callable[..., R]], Callable[..., R]]]:
         click.option(
             "--bootstrap",
             metavar="HOST:PORT",
-            help="gRPC address of a broker, or of several with commas.  "
-            "[default: $OTTLA_BOOTSTRAP or ports 7092 to 7094 of this machine]",
+            help="gRPC addresses of brokers, separated by commas.  [default: $OTTLA_BOOTSTRAP, "
+            "or local ports 7092 to 7094]",
         ),
         click.option(
             "--profile",
             metavar="NAME",
-            help="Profile, or its file, with addresses, certificates, user, password or token.  "
-            "[default: $OTTLA_PROFILE]",
+            help="Connection profile with addresses, certificates and credentials: a TOML file, "
+            "or NAME for ~/.config/ottla/NAME.toml.  [default: $OTTLA_PROFILE]",
         ),
         click.option(
             "--certs",
             metavar="DIR",
             type=click.Path(file_okay=False, path_type=Path),
-            help="Mutual TLS with ca.pem, client.pem and client-key.pem of 'ottla certs create'.",
+            help="Use mutual TLS with ca.pem, client.pem and client-key.pem from 'ottla certs "
+            "create'.",
         ),
         click.option(
             "--ssl/--no-ssl",
             default=None,
-            help="Connect over TLS; implied by the files below.",
+            help="Connect over TLS; implied by the certificate options.",
         ),
-        _file_option("ca", "PEM file of the authorities to trust."),
-        _file_option("certificate", "PEM file of your certificate, for brokers that ask for one."),
-        _file_option("key", "PEM file of that certificate's private key."),
+        _file_option("ca", "PEM file with the certificate authorities to trust."),
+        _file_option(
+            "certificate", "PEM file with the client certificate, if brokers require one."
+        ),
+        _file_option("key", "PEM file with the client certificate's private key."),
         click.option(
             "--user",
             metavar="NAME",

@@ -1,4 +1,4 @@
-"""How a command ends that could not do its work."""
+"""The error and the exit statuses of a failed command."""
 
 from __future__ import annotations
 
@@ -11,4 +11,4 @@ INTERRUPTED: Final = 130
 
 
 class CommandError(click.ClickException):
-    """The message has the reason and the remedy in one sentence; status 1."""
+    """A failure with exit status 1. The message states the reason and the remedy."""

@@ -53,13 +53,13 @@ class LazyGroup(click.Group):
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        """Find the subcommand, or say which one may have been meant."""
+        """Find the subcommand, or suggest the closest name."""
         name = args[0]
         if name not in self._commands_by_name and not name.startswith("-"):
             nearest = difflib.get_close_matches(name, self._commands_by_name, n=1)
             known = ", ".join(self._commands_by_name)
-            hint = f"did you mean {nearest[0]!r}?" if nearest else f"there is {known}"
-            ctx.fail(f"there is no command {name!r} ({hint})")
+            hint = f"did you mean {nearest[0]!r}?" if nearest else f"the commands are {known}"
+            ctx.fail(f"unknown command {name!r} ({hint})")
         return super().resolve_command(ctx, args)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:

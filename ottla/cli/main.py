@@ -1,15 +1,15 @@
-"""The command ``ottla``: its subcommands, and what becomes of their errors.
+"""The ``ottla`` command: its subcommands, error reporting and exit statuses.
 
-Nothing of a subcommand is imported until it is called: ``ottla --help`` has no use for gRPC.
+A subcommand is imported only when it runs, so ``ottla --help`` does not load gRPC.
 
-Whatever goes wrong ends here, once: one sentence to standard error and an exit status.
+Every error is reported here, once: a message on standard error and an exit status.
 
 =====  ======================================================================
     0  done
-    1  it could not be done; the sentence says why, and what to do
+    1  the command failed; the message gives the reason and the remedy
     2  the command line itself is invalid
   130  interrupted with Ctrl-C
-  141  the reader of the output has gone away, as in ``ottla consume t | head``
+  141  the reader of the output has exited, as in ``ottla consume t | head``
 =====  ======================================================================
 """
 
@@ -33,49 +33,53 @@ WIDTH_MAX: Final = 100
 READER_GONE: Final = 141
 
 _COMMANDS: Final = {
-    "up": LazyCommand("ottla.cli.server.up:up", "Start a cluster on this machine and serve."),
+    "up": LazyCommand("ottla.cli.server.up:up", "Run a cluster on this machine."),
     "broker": LazyCommand("ottla.cli.server.broker:broker", "Run one broker."),
     "health": LazyCommand(
-        "ottla.cli.server.health:health", "Ask the broker here whether it is ready."
+        "ottla.cli.server.health:health", "Check whether the local broker is ready."
     ),
     "cluster": LazyCommand(
-        "ottla.cli.cluster.commands:cluster", "See how a cluster is, and manage its brokers."
+        "ottla.cli.cluster.commands:cluster",
+        "Show cluster status, reassign partitions and manage brokers.",
     ),
     "doctor": LazyCommand(
-        "ottla.cli.doctor.command:doctor", "Find what is wrong with a cluster, and what to do."
+        "ottla.cli.doctor.command:doctor", "Diagnose a cluster and suggest fixes."
     ),
-    "certs": LazyCommand("ottla.cli.tools.certs:certs", "Make certificates for mutual TLS."),
+    "certs": LazyCommand(
+        "ottla.cli.tools.certs:certs", "Create and renew certificates for mutual TLS."
+    ),
     "topic": LazyCommand(
         "ottla.cli.topic.commands:topic",
-        "Create, list, describe, alter, move, empty and delete topics.",
+        "Create, list, describe, alter, reassign, empty and delete topics.",
     ),
     "produce": LazyCommand(
-        "ottla.cli.records.produce:produce", "Send records from standard input to a topic."
+        "ottla.cli.records.produce:produce", "Send files or standard input to a topic."
     ),
-    "consume": LazyCommand(
-        "ottla.cli.records.consume:consume", "Write a topic's records to standard output."
-    ),
+    "consume": LazyCommand("ottla.cli.records.consume:consume", "Print the records of a topic."),
     "group": LazyCommand(
         "ottla.cli.group.commands:group",
-        "See how far consumer groups are, and set them back or forward.",
+        "Show consumer groups and their lag, and reset their offsets.",
     ),
     "transaction": LazyCommand(
         "ottla.cli.transaction.commands:transaction",
-        "List open transactions, and abort those that hang.",
+        "List, describe and abort transactions.",
     ),
     "connect": LazyCommand(
         "ottla.cli.connect.commands:connect",
-        "Copy databases into topics, with Kafka Connect and Debezium. Needs Java.",
+        "Copy databases and other clusters into topics with Kafka Connect. Needs Java.",
     ),
-    "acl": LazyCommand("ottla.cli.access.commands:acl", "Say who may do what."),
-    "quota": LazyCommand("ottla.cli.access.quotas:quota", "Limit what clients take of a broker."),
-    "user": LazyCommand("ottla.cli.access.commands:user", "Give users passwords."),
+    "acl": LazyCommand("ottla.cli.access.commands:acl", "Manage access control rules (ACLs)."),
+    "quota": LazyCommand(
+        "ottla.cli.access.quotas:quota", "Manage quotas on throughput, requests and connections."
+    ),
+    "user": LazyCommand("ottla.cli.access.commands:user", "Manage users and their passwords."),
     "settings": LazyCommand(
         "ottla.cli.settings:settings", "List the settings of topics and brokers."
     ),
-    "log": LazyCommand("ottla.cli.tools.log:log", "Look into the files of a log."),
+    "log": LazyCommand("ottla.cli.tools.log:log", "Dump and verify log files."),
     "simulate": LazyCommand(
-        "ottla.cli.tools.simulate:simulate", "Play clusters through failures, in virtual time."
+        "ottla.cli.tools.simulate:simulate",
+        "Test simulated clusters under failures, in virtual time.",
     ),
 }
 
@@ -86,7 +90,7 @@ _HELP: Final = """Run and use Ottla, a replicated commit log for streams of even
 \b
 ottla up                              start three brokers
 ottla topic create web                create a topic
-ottla produce web < access.log        send a record for each line
+ottla produce web < access.log        send one record per line
 ottla consume web --from-beginning    read them
 """
 
@@ -101,7 +105,7 @@ ottla consume web --from-beginning    read them
 @connection_options
 @click.pass_context
 def cli(context: click.Context, connection: Connection) -> None:
-    """Every subcommand finds the connection in the context."""
+    """Store the connection options for the subcommands."""
     context.obj = connection
 
 

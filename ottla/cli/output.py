@@ -1,8 +1,8 @@
-"""One look for everything that is printed.
+"""Output formats that all commands share.
 
-A person at a terminal gets tables, drawn by rich; a pipe gets the same cells separated by tabs,
-one line a row, without a heading; ``--json`` gets a JSON document. What is *about* the work
-(progress, counts, advice) goes to standard error, so that standard output is the result alone.
+A terminal gets tables, drawn by rich. A pipe gets the same cells separated by tabs, one row per
+line, without a header. ``--json`` prints a JSON document. Progress, counts and advice go to
+standard error, so that standard output contains only the result.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ def terminal_width() -> int:
 
 
 def guard_output() -> None:
-    """Have whatever prints to standard output do it by way of :func:`_write_some` from now on."""
+    """Route all further writes to standard output through :func:`_write_some`."""
     is_terminal = sys.stdout.isatty()
     sys.stdout = io.TextIOWrapper(
         io.BufferedWriter(_GuardedOutput(sys.stdout.fileno(), "w", closefd=False)),
@@ -81,7 +81,7 @@ def guard_output() -> None:
 
 
 class _GuardedOutput(io.FileIO):
-    """Standard output, whose failures are sentences wherever something is printed."""
+    """Standard output that raises :exc:`CommandError` when a write fails."""
 
     def write(self, content: ReadableBuffer, /) -> int:
         """Write some of ``content``; return how much."""
@@ -121,7 +121,7 @@ def _write_some(descriptor: int, content: memoryview) -> int:
 
 
 def say(text: str) -> None:
-    """Say something about the work on standard error, if that is a terminal."""
+    """Print a message to standard error, ignoring write errors."""
     with contextlib.suppress(OSError):
         print(text, file=sys.stderr)
 

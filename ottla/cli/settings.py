@@ -1,6 +1,6 @@
 """``ottla settings``: every setting of brokers and topics, with what it does.
 
-Made of the tables that the brokers go by, so that it is true for the version that is installed.
+The list comes from the brokers' own tables, so it matches the installed version.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ def _of_brokers() -> Iterator[Row]:
     for row in SETTINGS.values():
         documentation = row.documentation
         if row.section is Section.TOPIC_DEFAULTS:
-            documentation = f"The {topic_keys[row.key]} of topics that do not set it themselves."
+            documentation = f"The default {topic_keys[row.key]} for topics that do not set it."
         if row.dynamic:
             documentation += " Can be changed while brokers run."
         yield Row(row.key, "broker", row.default, row.kind.takes, documentation)
@@ -50,19 +50,19 @@ def _of_brokers() -> Iterator[Row]:
 
 @click.command
 @click.argument("words", metavar="[WORD]...", nargs=-1)
-@click.option("--topics", "topics_only", is_flag=True, help="Only settings of topics.")
-@click.option("--brokers", "brokers_only", is_flag=True, help="Only settings of brokers.")
+@click.option("--topics", "topics_only", is_flag=True, help="List only topic settings.")
+@click.option("--brokers", "brokers_only", is_flag=True, help="List only broker settings.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def settings(words: Sequence[str], *, topics_only: bool, brokers_only: bool, as_json: bool) -> None:
-    """List the settings of topics and brokers: default, what each takes, what it does.
+    """List topic and broker settings with their defaults, valid values and effects.
 
-    With WORDs, those that have one of them in their name: 'ottla settings retention'.
+    With WORDs, list the settings whose names contain one of them, as in 'ottla settings retention'.
 
-    'ottla topic create' and 'ottla topic alter' take settings of topics with --config; 'ottla up'
-    and 'ottla broker' take those of brokers with --set, in a file, and from the environment.
+    Topic settings go to --config of 'ottla topic create' and 'ottla topic alter'. Broker settings
+    go to --set of 'ottla up' and 'ottla broker', into their file, or into the environment.
     """
     if topics_only and brokers_only:
-        raise click.UsageError("--topics and --brokers exclude each other")
+        raise click.UsageError("--topics and --brokers cannot be combined")
     rows = [
         row
         for row in (*_of_topics(), *_of_brokers())
@@ -84,7 +84,7 @@ def settings(words: Sequence[str], *, topics_only: bool, brokers_only: bool, as_
 
 
 def _for_people(row: Row, width: int) -> str:
-    about = f"{row.documentation} Takes {row.takes}."
+    about = f"{row.documentation} Valid values: {row.takes}."
     default = f"default {row.default}" if row.default else "not set"
     indent = "    "
     text = textwrap.fill(about, width, initial_indent=indent, subsequent_indent=indent)

@@ -1,4 +1,4 @@
-"""A line on standard error that shows progress; nothing if that is no terminal."""
+"""A progress line on standard error, shown only at a terminal."""
 
 from __future__ import annotations
 

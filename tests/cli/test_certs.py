@@ -59,7 +59,7 @@ def test_second_run_adds_and_overwrites_nothing(tmp_path: Path, capsys: CaptureF
     assert after.keys() - before.keys() == {
         "broker-3.pem", "broker-3-key.pem", "billing.pem", "billing-key.pem"
     }  # fmt: skip
-    assert "broker-0.pem is there already and is kept" in capsys.readouterr().err
+    assert "broker-0.pem already exists and is kept" in capsys.readouterr().err
 
 
 def test_it_says_what_to_do_next(tmp_path: Path, capsys: CaptureFixture) -> None:
@@ -75,14 +75,14 @@ def test_name_that_is_no_clients_is_refused(
     tmp_path: Path, capsys: CaptureFixture, name: str
 ) -> None:
     assert create(tmp_path / "out", "--client", name) == 1
-    assert "cannot be a client's name" in capsys.readouterr().err
+    assert "is not a valid client name" in capsys.readouterr().err
     assert not (tmp_path / "out").exists()
 
 
 @pytest.mark.parametrize("host", ["a.example:7092", "a b", "", "-x", "ä.example"])
 def test_host_that_is_none_is_refused(tmp_path: Path, capsys: CaptureFixture, host: str) -> None:
     assert create(tmp_path / "out", "--host", host) == 1
-    assert "neither a host name nor an address" in capsys.readouterr().err
+    assert "neither a host name nor an IP address" in capsys.readouterr().err
 
 
 def test_half_an_authority_is_not_replaced(tmp_path: Path, capsys: CaptureFixture) -> None:
@@ -91,7 +91,7 @@ def test_half_an_authority_is_not_replaced(tmp_path: Path, capsys: CaptureFixtur
 
     assert create(tmp_path, "--brokers", "4") == 1
 
-    assert "ca.pem is there and" in capsys.readouterr().err
+    assert "ca.pem exists, but" in capsys.readouterr().err
     assert not (tmp_path / "broker-3.pem").exists()
 
 
@@ -99,7 +99,7 @@ def test_directory_that_cannot_be_made_is_named(tmp_path: Path, capsys: CaptureF
     (tmp_path / "file").touch()
 
     assert create(tmp_path / "file" / "below") == 1
-    assert f"cannot use {tmp_path / 'file'}" in capsys.readouterr().err
+    assert f"cannot write to {tmp_path / 'file'}" in capsys.readouterr().err
 
 
 def test_one_option_gives_a_client_its_files(tmp_path: Path) -> None:

@@ -83,7 +83,7 @@ def test_nothing_is_added_to_an_authority_that_has_ended(
 ) -> None:
     assert certs("create", "--out", str(ended), "--client", "billing") == 1
 
-    assert f"renew it first, with all that it has signed: ottla certs renew --out {ended}" in (
+    assert f"renew it and its certificates first: ottla certs renew --out {ended}" in (
         capsys.readouterr().err
     )
 

@@ -35,7 +35,7 @@ def refused(served: ServedCluster, capsys: CaptureFixture, *arguments: str) -> s
 
 
 def test_undrain_takes_a_drain_back(served: ServedCluster, capsys: CaptureFixture) -> None:
-    assert "broker 7 may have replicas again" in done(served, capsys, "cluster", "undrain", "7")
+    assert "broker 7 can have replicas again" in done(served, capsys, "cluster", "undrain", "7")
     assert served.do(lambda cluster: ("draining", 7, False) in cluster.changes)
 
 
@@ -78,10 +78,7 @@ def test_nothing_is_done_without_a_terminal(served: ServedCluster, capsys: Captu
 
 @pytest.mark.parametrize(
     ("voter", "message"),
-    [
-        ("9", "broker 9 is no voter"),
-        ("1", "broker 1 is not refused: it is linked and votes"),
-    ],
+    [("9", "broker 9 is not a voter"), ("1", "broker 1 does not need to be readmitted")],
 )
 def test_only_a_voter_that_is_refused_is_readmitted(
     served: ServedCluster, capsys: CaptureFixture, voter: str, message: str
@@ -114,12 +111,14 @@ def test_where_nothing_moves_nothing_is_cancelled(
 ) -> None:
     printed = done(served, capsys, "cluster", "rebalance", "--cancel")
 
-    assert printed == "nothing is being moved\n"
+    assert printed == "no reassignment is in progress\n"
     assert done(served, capsys, "topic", "reassign", "web", "--cancel") == printed
 
 
 def test_rebalance_of_a_broker_that_does_not_exist_fails(served, capsys):
-    assert "no broker 77" in refused(served, capsys, "cluster", "rebalance", "--brokers", "77")
+    assert "broker 77 does not exist" in refused(
+        served, capsys, "cluster", "rebalance", "--brokers", "77"
+    )
 
 
 def test_dry_run_prints_the_plan_and_moves_nothing(

@@ -112,7 +112,7 @@ def test_any_ports_are_all_different(cluster: Cluster) -> None:
 
 
 def test_rows_that_meet_are_refused(cluster: Cluster) -> None:
-    with pytest.raises(CommandError, match="would be for gRPC and for HTTP"):
+    with pytest.raises(CommandError, match="would be used for both gRPC and HTTP"):
         cluster.plan(grpc_port=61_100, http_port=61_102)
 
 
@@ -136,7 +136,7 @@ def test_one_port_for_several_listeners_is_refused(cluster: Cluster) -> None:
         "listener.security.protocol.map=LAN:PLAINTEXT,NET:PLAINTEXT",
     ]
 
-    with pytest.raises(CommandError, match="there are the listeners LAN, NET; say the ports"):
+    with pytest.raises(CommandError, match=r"several listeners \(LAN, NET\); specify their ports"):
         cluster.plan(settings=settings, kafka_port=61_210)
 
 
@@ -224,7 +224,7 @@ def test_copies_are_what_the_user_said(
 def test_setting_of_one_broker_is_refused_to_several(cluster: Cluster, said: str) -> None:
     key = said.partition("=")[0]
 
-    assert f"{key} is set, and 3 brokers cannot share it" in cluster.refusal(settings=[said])
+    assert f"{key} is set, but 3 brokers cannot share it" in cluster.refusal(settings=[said])
 
 
 # --- Who votes ------------------------------------------------------------------------
@@ -250,8 +250,8 @@ def test_data_of_a_single_broker_is_not_started_as_three(cluster: Cluster) -> No
 
     sentence = cluster.refusal(3)
 
-    assert f"the cluster in {cluster.directory / 'broker-0'} is kept by broker 0 alone" in sentence
-    assert "--brokers 1, or begin a new cluster in another directory" in sentence
+    assert f"of the cluster in {cluster.directory / 'broker-0'} are broker 0 alone" in sentence
+    assert "--brokers 1, or start a new one with --data" in sentence
 
 
 @pytest.mark.parametrize("count", [2, 1])
@@ -260,7 +260,7 @@ def test_data_of_three_brokers_is_not_started_as_fewer(cluster: Cluster, count: 
 
     sentence = cluster.refusal(count)
 
-    assert "is kept by brokers 0, 1 and 2" in sentence
+    assert "are brokers 0, 1 and 2" in sentence
     assert "--brokers 3" in sentence
 
 
@@ -292,7 +292,8 @@ def test_summary_has_a_line_for_each_broker(cluster: Cluster) -> None:
         assert f"broker {broker.node_id}  gRPC  {broker.grpc}" in line
         assert f"http://{broker.http}" in line
         assert line.endswith(f"data  {broker.log_dir}")
-    assert f"ottla topic create web --bootstrap {plan.bootstrap}" in lines[6]
+    assert lines[6] == f"Open  http://{plan.brokers[0].http}  (console)"
+    assert f"ottla topic create web --bootstrap {plan.bootstrap}" in lines[7]
 
 
 def test_restricted_brokers_get_one_secret_and_require_it(cluster: Cluster) -> None:

@@ -151,7 +151,7 @@ def test_broker_imports_nothing_for_certificates_and_tokens_until_it_has_some() 
 def test_unknown_command_is_answered_with_the_nearest(capsys: CaptureFixture) -> None:
     assert said(capsys, "prduce") == (
         2,
-        "ottla: there is no command 'prduce' (did you mean 'produce'?); see 'ottla --help'",
+        "ottla: unknown command 'prduce' (did you mean 'produce'?); see 'ottla --help'",
     )
 
 
@@ -177,17 +177,17 @@ def test_unknown_option_is_a_usage_error_of_its_command(capsys: CaptureFixture) 
         (["produce", "web", "--acks", "2"], "'2' is not one of"),
         (["produce", "web", "--partition", "-1"], "-1 is not in the range"),
         (["consume", "web", "--offset", "3"], "--offset needs --partition"),
-        (["consume", "web", "--from-beginning", "--offset", "-3"], "exclude each other"),
+        (["consume", "web", "--from-beginning", "--offset", "-3"], "cannot be combined"),
         (["consume", "web", "--from-timestamp", "noon"], "'noon' is not a valid time; specify"),
         (["consume", "web", "--from-timestamp", "9" * 30], "milliseconds"),
         (["consume", "web", "--from-timestamp", "1767225600"], "write 1767225600000"),
-        (["settings", "--topics", "--brokers"], "exclude each other"),
+        (["settings", "--topics", "--brokers"], "cannot be combined"),
         (["produce", "web", "--json", "--raw"], "cannot be combined"),
-        (["consume", "web", "--format", "%x"], "'%x' names no field"),
-        (["consume", "web", "--json", "--format", "%v"], "exclude each other"),
-        (["up", "--ephemeral", "--data", "/tmp"], "exclude each other"),
+        (["consume", "web", "--format", "%x"], "'%x' is not a field"),
+        (["consume", "web", "--json", "--format", "%v"], "cannot be combined"),
+        (["up", "--ephemeral", "--data", "/tmp"], "cannot be combined"),
         (["up", "--grpc-port", "70000"], "70000 is not in the range"),
-        (["up", "--brokers", "0"], "0 is not in the range"),
+        (["up", "--brokers", "0"], "0 is neither a number"),
         (["up", "--certs", "/nowhere"], "'/nowhere' does not exist"),
         (["certs", "create"], "Missing option '--out'"),
         (["cluster", "status", "--interval", "0"], "0.0 is not in the range"),

@@ -172,7 +172,7 @@ def test_file_may_be_json_or_properties(worker, tmp_path, text):
     ("arguments", "said"),
     [
         (["pause", "none"], "Connector none not found"),
-        (["add", "a/b", "--from", ADDRESS], "cannot be a connector's name"),
+        (["add", "a/b", "--from", ADDRESS], "is not a valid connector name"),
         (["add", "a", "--from", "mysql://h/d"], "--config FILE"),
         (["list", "--worker", "http://127.0.0.1:1"], "start one with 'ottla connect up'"),
     ],

@@ -102,8 +102,8 @@ def test_description_is_a_document() -> None:
 @pytest.mark.parametrize(
     ("arguments", "sentence"),
     [
-        (["reset-offsets", "mine"], "say where to, once"),
-        (["reset-offsets", "mine", "--to-earliest", "--to-latest"], "say where to, once"),
+        (["reset-offsets", "mine"], "specify exactly one of"),
+        (["reset-offsets", "mine", "--to-earliest", "--to-latest"], "specify exactly one of"),
         (["reset-offsets", "mine", "--to-offset", "-1"], "--to-offset"),
         (["reset-offsets", "mine", "--to-timestamp", "yesterday"], "--to-timestamp"),
         (["reset-offsets"], "NAME"),

@@ -124,4 +124,4 @@ def test_file_that_is_none_of_a_log_is_refused(capfd: CaptureFixture, tmp_path: 
 
     captured = capfd.readouterr()
     assert captured.out == ""
-    assert captured.err.startswith(f"ottla: {tmp_path / 'notes'} is no file of a log")
+    assert captured.err.startswith(f"ottla: {tmp_path / 'notes'} is not a log file")

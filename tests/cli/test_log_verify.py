@@ -74,7 +74,7 @@ def test_directory_that_cannot_be_checked_is_status_2(
 ) -> None:
     assert run(["log", "verify", str(tmp_path / name)]) == 2
 
-    assert "name the data directory of a broker" in capfd.readouterr().err
+    assert "specify a broker's data directory" in capfd.readouterr().err
 
 
 def with_journal(directory):

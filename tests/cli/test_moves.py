@@ -167,13 +167,11 @@ def plan(*moves: PlannedMove, sizes: dict[TopicPartition, int]) -> Plan:
 def test_sum_counts_each_copy_that_is_made() -> None:
     planned = plan(move(0, (1, 2), (3, 4)), move(1, (1, 2), (2, 1)), sizes={web(0): 1_000})
 
-    assert (
-        summary(planned) == "1 partition to copy, 2.0 kB; 1 partition to be led by another broker"
-    )
+    assert summary(planned) == "1 partition to copy, 2.0 kB; 1 partition to change leader"
 
 
 def test_unknown_size_is_said_to_be_unknown() -> None:
-    assert "of unknown size not counted" in summary(plan(move(0, (1,), (2,)), sizes={}))
+    assert "excluding partitions of unknown size" in summary(plan(move(0, (1,), (2,)), sizes={}))
 
 
 def test_interrupted_command_says_what_continues_and_how_to_resume() -> None:
@@ -185,9 +183,10 @@ def test_interrupted_command_says_what_continues_and_how_to_resume() -> None:
     text = interrupted(moving, "ottla cluster drain 1")
 
     assert text == (
-        "interrupted: 1 of 3 partitions have moved; the cluster finishes web-1 by itself; "
-        "1 did not begin\n"
-        "'ottla cluster drain 1' goes on, 'ottla cluster rebalance --cancel' takes back what began"
+        "interrupted: 1 of 3 partitions have moved; web-1 will finish in the background; "
+        "1 did not start\n"
+        "continue with 'ottla cluster drain 1', or cancel the started moves with "
+        "'ottla cluster rebalance --cancel'"
     )
 
 
@@ -199,5 +198,5 @@ def test_progress_shows_how_much_of_what_is_under_way_is_there() -> None:
 
     progress.copied(1_200_000, of_bytes=3_000_000)
 
-    assert before == "moved 0 of 3 partitions; under way: web-0, web-1"
+    assert before == "moved 0 of 3 partitions; in progress: web-0, web-1"
     assert progress.text == f"{before}, 1.2 MB of 3.0 MB"

@@ -48,8 +48,10 @@ def test_free_ports_are_different() -> None:
 def test_taken_port_is_answered_with_a_free_one(taken: Address) -> None:
     sentence = refusal(Endpoint("gRPC", taken))
 
-    assert sentence.startswith(f"port {taken.port}, for gRPC, is taken by another program, ")
-    alternative = re.search(r"--grpc-port (\d+) is free, --grpc-port 0 takes any", sentence)
+    assert sentence.startswith(f"gRPC port {taken.port} is already in use, ")
+    alternative = re.search(
+        r"--grpc-port (\d+) is free, --grpc-port 0 picks any free port", sentence
+    )
     assert alternative is not None
     check_port(Endpoint("gRPC", taken._replace(port=int(alternative[1]))))
 
@@ -57,8 +59,8 @@ def test_taken_port_is_answered_with_a_free_one(taken: Address) -> None:
 def test_taken_port_in_a_row_is_answered_with_a_row_that_is_free(taken: Address) -> None:
     sentence = refusal(Endpoint("HTTP", taken._replace(port=taken.port - 1), 3))
 
-    assert sentence.startswith(f"port {taken.port}, for HTTP, is taken")
-    alternative = re.search(r"--http-port (\d+) has 3 in a row that are free", sentence)
+    assert sentence.startswith(f"HTTP port {taken.port} is already in use")
+    alternative = re.search(r"--http-port (\d+) starts 3 free ports", sentence)
     assert alternative is not None
     check_port(Endpoint("HTTP", taken._replace(port=int(alternative[1])), 3))
 
@@ -75,7 +77,7 @@ def test_port_that_others_share_is_taken_all_the_same() -> None:
         holder.bind(("127.0.0.1", 0))
         holder.listen()
 
-        assert "is taken" in refusal(
+        assert "is already in use" in refusal(
             Endpoint("gRPC", Address("127.0.0.1", holder.getsockname()[1]))
         )
 

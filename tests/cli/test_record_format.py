@@ -59,7 +59,9 @@ def test_headers_are_listed() -> None:
 
 @pytest.mark.parametrize(("template", "field"), [("%q", "%q"), ("%v %", "%"), ("%é", "%")])
 def test_unknown_field_is_refused_with_the_known_ones(template: str, field: str) -> None:
-    with pytest.raises(ValueError, match="there is %v, %k, %o, %p, %t, %T, %h, %%") as refused:
+    with pytest.raises(
+        ValueError, match="the fields are %v, %k, %o, %p, %t, %T, %h, %%"
+    ) as refused:
         format_writer(template)
 
     assert field in str(refused.value)

@@ -26,7 +26,7 @@ def test_a_seed_that_breaks_one_is_reported_with_the_command_that_plays_it_again
 
     output = capsys.readouterr().out
     assert "AcknowledgedIsDurable: " in output
-    again = r"play it again: ottla simulate --seeds (\d)-\1 --fault early-acknowledgement\n"
+    again = r"repeat it with: ottla simulate --seeds (\d)-\1 --fault early-acknowledgement\n"
     assert re.search(again, output) is not None
 
 
@@ -42,13 +42,13 @@ def test_what_is_no_range_of_seeds_is_refused(
 ) -> None:
     assert run(["simulate", "--seeds", seeds]) == 2
 
-    assert "give a seed, or a range as 1-200" in capsys.readouterr().err
+    assert "specify a seed, or a range such as 1-200" in capsys.readouterr().err
 
 
 def test_an_unknown_fault_is_refused(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["simulate", "--fault", "gremlins"]) == 1
 
-    assert "there is no fault 'gremlins'" in capsys.readouterr().err
+    assert "unknown fault 'gremlins'" in capsys.readouterr().err
 
 
 @pytest.mark.slow
@@ -61,7 +61,7 @@ def test_profile_chooses_the_history_of_a_seed(capsys):
 def test_unknown_profile_is_rejected_with_the_known_ones(capsys):
     assert run(["simulate", "--profile", "calm"]) == 1
 
-    assert "no profile 'calm'; use one of usual, transactions" in capsys.readouterr().err
+    assert "unknown profile 'calm'; use one of usual, transactions" in capsys.readouterr().err
 
 
 def test_profile_and_planted_fault_exclude_each_other(capsys):

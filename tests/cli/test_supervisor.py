@@ -142,7 +142,7 @@ async def test_child_that_does_not_stop_in_time_is_killed() -> None:
         world.supervisor.stop()
 
         assert await task == 1
-    assert world.said == ["child-0 did not stop within 0.1 s and is killed"]
+    assert world.said == ["child-0 did not stop within 0.1 s and is being killed"]
 
 
 async def test_immediate_stop_waits_for_no_child() -> None:
@@ -187,7 +187,7 @@ async def test_child_that_dies_is_said_and_started_again() -> None:
         os.kill(first, signal.SIGKILL)
         await world.until(lambda: world.shown.count("child-1: hello") == 2)
 
-        assert world.said == ["child-1 was killed by SIGKILL; it will be started again"]
+        assert world.said == ["child-1 was killed by SIGKILL; restarting it"]
         assert world.supervisor.pids["child-1"] != first
         world.supervisor.stop()
         assert await task == 0
@@ -198,9 +198,7 @@ async def test_child_that_dies_again_and_again_is_given_longer_and_longer_pauses
     async with running(world):
         await world.until(lambda: len(world.said) == 4)
 
-    assert set(world.said) == {
-        "child-0 ended by itself with status 3 (no luck); it will be started again"
-    }
+    assert set(world.said) == {"child-0 exited with status 3 (no luck); restarting it"}
 
 
 async def test_child_that_ran_for_long_is_started_again_at_once() -> None:

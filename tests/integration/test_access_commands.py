@@ -89,7 +89,7 @@ def test_quota_of_nobody_is_refused(shell: Shell) -> None:
     status, said = shell.refusal("quota", "set", "producer_byte_rate=1")
 
     assert status == 2
-    assert "name a user" in said
+    assert "specify a user" in said
 
 
 def test_changes_are_recorded_without_secrets(

@@ -38,7 +38,7 @@ def test_broker_that_is_open_to_other_machines_says_so_and_what_to_do(tmp_path: 
         arguments=["--set", "grpc.listen=0.0.0.0:0"],
     ) as broker:
         (warning,) = re.findall(r"WARNING broker\.open_to_all .*", broker.stderr())
-        assert "ssl.ca.location, for which 'ottla certs create' makes files" in warning
+        assert "ssl.ca.location ('ottla certs create' creates the files)" in warning
 
 
 @pytest.mark.slow

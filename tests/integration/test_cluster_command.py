@@ -314,7 +314,7 @@ def test_broker_that_dies_is_said_and_comes_back(
         if len(re.findall(r"broker-1 \| .* broker\.started", up.said)) == 2:
             break
         time.sleep(0.05)
-    assert "ottla: broker-1 was killed by SIGKILL; it will be started again" in up.said
+    assert "ottla: broker-1 was killed by SIGKILL; restarting it" in up.said
     assert [broker["state"] for broker in status(ready, certificates)["brokers"]] == ["serving"] * 3
 
 
@@ -337,7 +337,7 @@ def test_all_brokers_stop_together_and_in_good_order(plain: Up) -> None:
     # None of them waits for a majority that is gone.
     assert "handed_over" not in plain.said
     assert "3 brokers are ready" in text
-    (data,) = set(re.findall(r"data  (\S+)/broker-\d, gone when they stop", text))
+    (data,) = set(re.findall(r"data  (\S+)/broker-\d, deleted on exit", text))
     assert not Path(data).exists()
     assert len(re.findall(r"broker-\d \| .* broker\.stopped .*clean=true", plain.said)) == 3
 
@@ -363,7 +363,7 @@ def test_broker_that_stops_alone_leaves_the_data_of_all(tmp_path: Path) -> None:
         brokers = json.loads(up.read_lines()[0])["brokers"]
 
         os.kill(brokers[0]["pid"], signal.SIGTERM)
-        wait_until(lambda: "broker-0 ended by itself with status 0" in up.said)
+        wait_until(lambda: "broker-0 exited with status 0" in up.said)
 
         assert all(Path(each["data"]).is_dir() for each in brokers)
 

@@ -105,7 +105,7 @@ async def test_broker_is_added_filled_drained_and_removed_under_load(
         assert (await replicas_of(admin, "moves")).count(NEW) == shares[NEW]
 
         drained = await ottla(cluster, "cluster", "drain", str(NEW), "--yes")
-        assert f"then 'ottla cluster remove {NEW}'" in drained
+        assert f"unregister it with 'ottla cluster remove {NEW}'" in drained
         assert NEW not in await replicas_of(admin, "moves")
         await until(
             lambda: not list(cluster.directory_of(NEW).glob("moves-?")), "the logs stay there"

@@ -185,7 +185,7 @@ def test_offset_that_is_not_there_is_answered_with_those_that_are(shell: Shell, 
     )  # fmt: skip
 
     assert status == 1
-    assert "ten-0 has the offsets 0 to 10, and 11 is outside" in sentence
+    assert "offset 11 is out of range for ten-0; specify an offset from 0 to 10" in sentence
 
 
 @pytest.mark.parametrize("start", [[], ["--from-beginning"], ["--offset", "0"]], ids=" ".join)
@@ -197,7 +197,7 @@ def test_partition_that_is_not_there_is_answered_with_how_many_are(
     )
 
     assert status == 1
-    assert "topic 'ten' has no partition 99: it has 1, numbered from 0" in sentence
+    assert "topic 'ten' has no partition 99: it has 1 partition, numbered from 0" in sentence
 
 
 def test_follow_shows_what_comes_until_interrupted(shell: Shell) -> None:
@@ -679,7 +679,7 @@ def test_taken_port_is_refused_with_a_free_one() -> None:
         status, sentence = refusal(*ONE, "--ephemeral", "--grpc-port", str(taken))
 
     assert status == 1
-    assert f"port {taken}, for gRPC, is taken by another program" in sentence
+    assert f"gRPC port {taken} is already in use" in sentence
     assert re.search(r"--grpc-port \d+ is free", sentence)
 
 
@@ -694,7 +694,7 @@ def test_taken_kafka_port_is_refused_with_a_free_one() -> None:
         )
 
     assert status == 1
-    assert f"port {taken}, for Kafka, is taken by another program" in sentence
+    assert f"Kafka port {taken} is already in use" in sentence
     assert re.search(r"--kafka-port \d+ is free", sentence)
 
 

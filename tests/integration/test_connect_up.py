@@ -66,12 +66,12 @@ def test_failed_task_and_killed_worker_are_started_again(up: subprocess.Popen[st
     assert up.stderr is not None
     ready = json.loads(up.stdout.readline())
 
-    assert up.stderr.readline() == "shop failed: no such slot; it is restarted in 5 s\n"
+    assert up.stderr.readline() == "shop failed: no such slot; restarting in 5 s\n"
     assert up.stderr.readline() == "POST /connectors/shop/tasks/0/restart\n"
     os.kill(ready["pid"], signal.SIGKILL)
-    assert up.stderr.readline() == "Kafka Connect was killed by SIGKILL; it is started again\n"
+    assert up.stderr.readline() == "Kafka Connect was killed by SIGKILL; restarting it\n"
     # The new worker's task has failed as well: for the second time.
-    assert up.stderr.readline() == "shop failed: no such slot; it is restarted in 10 s\n"
+    assert up.stderr.readline() == "shop failed: no such slot; restarting in 10 s\n"
     up.send_signal(signal.SIGINT)
     assert up.wait() == 0
     with pytest.raises(ProcessLookupError):

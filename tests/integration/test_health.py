@@ -42,7 +42,7 @@ def test_port_is_the_one_that_is_set(cluster: ClusterProcesses) -> None:
 def test_port_without_a_broker_is_unhealthy(cluster: ClusterProcesses) -> None:
     status, said = health(cluster.brokers[0], "--set", "http.listen=127.0.0.1:1")
 
-    assert (status, "no broker answers at http://127.0.0.1:1/readyz" in said) == (1, True)
+    assert (status, "no broker responds at http://127.0.0.1:1/readyz" in said) == (1, True)
 
 
 def test_broker_without_a_majority_is_unhealthy(cluster: ClusterProcesses) -> None:

@@ -358,7 +358,7 @@ def test_an_owner_who_is_no_superuser_adds_and_removes_without_a_trace(source):
     source.records("users", 1)
     source.connect("pause", source.name)
 
-    assert source.connect("remove", source.name) == f"{source.name} is removed; its topics stay\n"
+    assert source.connect("remove", source.name) == f"{source.name} is removed; its topics remain\n"
     assert source.left() == []
     assert list(source.connect.home.glob("ottla/connect/secrets/*")) == []
 

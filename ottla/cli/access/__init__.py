@@ -1,1 +1,1 @@
-"""``ottla acl`` and ``ottla user``: who may do what."""
+"""``ottla acl``, ``ottla user`` and ``ottla quota``."""

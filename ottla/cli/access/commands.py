@@ -1,4 +1,4 @@
-"""``ottla acl`` and ``ottla user``: what they take; ``ottla.cli.access.run`` does the work."""
+"""Options and help of ``ottla acl`` and ``ottla user``, implemented in ``access.run``."""
 
 from __future__ import annotations
 
@@ -40,16 +40,22 @@ def _resource_options(function: Callable[..., R]) -> Callable[..., R]:
         chosen = [(kind, name) for kind, name in names.items() if name is not None]
         if len(chosen) > 1:
             raise click.UsageError(
-                "name one of --topic, --group, --transactional-id and --cluster, not several"
+                "specify only one of --topic, --group, --transactional-id and --cluster"
             )
         return function(resource=chosen[0] if chosen else None, **keywords)
 
     decorated: Callable[..., R] = with_resource
     for option in (
-        click.option("--cluster", "of_cluster", is_flag=True, help="The cluster as a whole."),
-        click.option("--transactional-id", metavar="ID", help="A transactional id; '*' is every."),
-        click.option("--group", metavar="ID", help="A consumer group; '*' is every one."),
-        click.option("--topic", metavar="NAME", help="A topic; '*' is every one."),
+        click.option("--cluster", "of_cluster", is_flag=True, help="The resource is the cluster."),
+        click.option(
+            "--transactional-id",
+            metavar="ID",
+            help="The resource is this transactional id; '*' means all.",
+        ),
+        click.option(
+            "--group", metavar="ID", help="The resource is this consumer group; '*' means all."
+        ),
+        click.option("--topic", metavar="NAME", help="The resource is this topic; '*' means all."),
     ):
         decorated = option(decorated)
     return decorated
@@ -57,7 +63,7 @@ def _resource_options(function: Callable[..., R]) -> Callable[..., R]:
 
 def _needed(resource: tuple[ResourceType, str] | None) -> tuple[ResourceType, str]:
     if resource is None:
-        raise click.UsageError("name one of --topic, --group, --transactional-id and --cluster")
+        raise click.UsageError("specify one of --topic, --group, --transactional-id and --cluster")
     return resource
 
 
@@ -70,9 +76,9 @@ def _checked(operation: str, kind: ResourceType) -> Operation:
 
 @click.group
 def acl() -> None:
-    """Say who may do what: rules of access control.
+    """Manage access control rules (ACLs).
 
-    They count where brokers have authorizer.enable=true.
+    Brokers enforce them if they have authorizer.enable=true.
     """
 
 
@@ -80,9 +86,15 @@ def acl() -> None:
 @click.argument("who", metavar="USER")
 @click.argument("operation", type=_operation, metavar="OPERATION")
 @_resource_options
-@click.option("--prefix", is_flag=True, help="Everything whose name begins like this.")
-@click.option("--deny", is_flag=True, help="Forbid it, whatever other rules allow.")
-@click.option("--host", default=EVERY, metavar="ADDRESS", help="Only from this IP address.")
+@click.option(
+    "--prefix", is_flag=True, help="Match every resource whose name starts with the given name."
+)
+@click.option(
+    "--deny", is_flag=True, help="Deny the operation. A deny rule overrides all allow rules."
+)
+@click.option(
+    "--host", default=EVERY, metavar="ADDRESS", help="Match only clients at this IP address."
+)
 @force_option
 @connection_options
 def add(
@@ -96,7 +108,9 @@ def add(
     force: bool,
     connection: Connection,
 ) -> None:
-    """Let USER do OPERATION: 'ottla acl add billing read --topic orders'.
+    """Allow or deny an OPERATION for USER.
+
+    Example: 'ottla acl add billing read --topic orders'. The operations for each resource:
 
     \b
     topic             read, write, create, delete, alter, describe, describe-configs, alter-configs
@@ -104,8 +118,8 @@ def add(
     transactional id  write, describe
     cluster           create, alter, describe, cluster-action, idempotent-write, ...
 
-    'all' stands for all of them, and USER '*' for everybody. A star within a name is not a
-    wildcard: use --prefix.
+    'all' means every operation, and USER '*' every user. A star within a name is not a wildcard:
+    use --prefix.
     """  # noqa: D301 -- click keeps the lines after a backspace as they are
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
@@ -127,7 +141,7 @@ def list_(
     as_json: bool,
     connection: Connection,
 ) -> None:
-    """List rules: all, those about a user, or those that count for a resource."""
+    """List all rules, or those for a user or a resource."""
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
     work.list_(connection, who, resource, as_json=as_json)
@@ -145,7 +159,10 @@ def remove(
     resource: tuple[ResourceType, str] | None,
     connection: Connection,
 ) -> None:
-    """Delete rules about USER: those with this operation and resource, or all."""
+    """Delete rules for USER.
+
+    Without OPERATION and a resource, this deletes all rules for the user.
+    """
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
     work.remove(connection, who, None if operation is None else _WORDS[operation], resource)
@@ -155,7 +172,7 @@ def remove(
 @click.argument("who", metavar="USER")
 @click.argument("operation", type=_operation, metavar="OPERATION")
 @_resource_options
-@click.option("--host", default=EVERY, metavar="ADDRESS", help="From this address.")
+@click.option("--host", default=EVERY, metavar="ADDRESS", help="IP address of the client.")
 @connection_options
 def test(
     who: str,
@@ -165,7 +182,10 @@ def test(
     host: str,
     connection: Connection,
 ) -> None:
-    """Say whether USER may do OPERATION, and which rule decides. Exit status 1: it may not."""
+    """Check whether USER may perform OPERATION.
+
+    Prints the rule that decides. The exit status is 1 if the operation is denied.
+    """
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
     kind, name = _needed(resource)
@@ -177,7 +197,7 @@ def test(
 
 @click.group
 def user() -> None:
-    """Give users passwords, for clients that log in with one."""
+    """Manage users and their passwords."""
 
 
 @user.command(name="add")
@@ -186,17 +206,17 @@ def user() -> None:
 def add_user(name: str, *, connection: Connection) -> None:
     """Add a user, or change its password.
 
-    The password comes from $OTTLA_NEW_PASSWORD, or you are asked for it.
+    The password comes from $OTTLA_NEW_PASSWORD, or from a prompt.
     """
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
     password = os.environ.get(NEW_PASSWORD)
     if password is None:
         password = click.prompt(
-            f"New password of {name}", hide_input=True, confirmation_prompt=True, err=True
+            f"New password for {name}", hide_input=True, confirmation_prompt=True, err=True
         )
     if not password:
-        raise click.UsageError(f"${NEW_PASSWORD} is empty; a password has at least one character")
+        raise click.UsageError(f"${NEW_PASSWORD} is empty; a password needs at least one character")
     work.set_password(connection, name, password)
 
 
@@ -214,7 +234,7 @@ def list_users(*, as_json: bool, connection: Connection) -> None:
 @click.argument("name", metavar="NAME")
 @connection_options
 def remove_user(name: str, *, connection: Connection) -> None:
-    """Take a user's password away. Rules about the user stay."""
+    """Delete a user's password, but not the user's ACLs."""
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
     work.delete_user(connection, name)

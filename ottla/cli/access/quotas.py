@@ -1,4 +1,4 @@
-"""``ottla quota``: what it takes; ``ottla.cli.access.run`` does the work."""
+"""Options and help of ``ottla quota``; :mod:`ottla.cli.access.run` implements it."""
 
 from __future__ import annotations
 
@@ -33,17 +33,23 @@ def _owner_options(function: Callable[..., R]) -> Callable[..., R]:
             user, *words = words
         names = [user, *(keywords.pop(kind) for kind in QuotaEntity._fields[1:])]
         if not any(names):
-            raise click.UsageError("name a user, a --client-id, an --ip or a --topic-prefix")
+            raise click.UsageError("specify a user, --client-id, --ip or --topic-prefix")
         if not words:
-            raise click.UsageError(f"name quotas of {user}, such as {ALL_KEYS[0]}")
+            raise click.UsageError(f"specify quotas for {user}, such as {ALL_KEYS[0]}")
         entity = QuotaEntity(*(DEFAULT_ENTITY if name == _EVERY else name for name in names))
         return function(entity=entity, words=words, **keywords)
 
     decorated: Callable[..., R] = with_owner
     for option in (
-        click.option("--topic-prefix", metavar="TEXT", help="All topics whose names begin so."),
-        click.option("--ip", metavar="ADDRESS", help="Connections from it; '*' is any."),
-        click.option("--client-id", metavar="ID", help="A client; '*' is any."),
+        click.option(
+            "--topic-prefix",
+            metavar="TEXT",
+            help="Apply to all topics whose names start with TEXT.",
+        ),
+        click.option(
+            "--ip", metavar="ADDRESS", help="Apply to connections from this address; '*' means any."
+        ),
+        click.option("--client-id", metavar="ID", help="Apply to this client id; '*' means any."),
     ):
         decorated = option(decorated)
     return decorated
@@ -54,12 +60,14 @@ def _value(text: str) -> tuple[str, float]:
     try:
         return key, float(number)
     except ValueError:
-        raise click.UsageError(f"{text!r} is no quota; write it as {ALL_KEYS[0]}=1000000") from None
+        raise click.UsageError(
+            f"{text!r} is not a quota; write it as {ALL_KEYS[0]}=1000000"
+        ) from None
 
 
 @click.group
 def quota() -> None:
-    """Limit what users, clients, addresses and topics take of each broker."""
+    """Manage per-broker quotas for users, clients, IP addresses and topics."""
 
 
 @quota.command(name="set")
@@ -68,16 +76,18 @@ def quota() -> None:
 @force_option
 @connection_options
 def set_(words: Sequence[str], *, entity: QuotaEntity, force: bool, connection: Connection) -> None:
-    """Set quotas: 'ottla quota set billing producer_byte_rate=1000000'.
+    """Set quotas.
+
+    Example: 'ottla quota set billing producer_byte_rate=1000000'. The keys:
 
     \b
-    producer_byte_rate, consumer_byte_rate  bytes of records a second
-    request_percentage                      of the broker's time
-    controller_mutation_rate                partitions created and deleted a second
-    max_connections                         of a user at a time
-    connection_creation_rate                of an address, a second
+    producer_byte_rate, consumer_byte_rate  bytes of records per second
+    request_percentage                      percentage of the broker's time
+    controller_mutation_rate                partitions created and deleted per second
+    max_connections                         concurrent connections of a user
+    connection_creation_rate                new connections per second from an address
 
-    USER '*' stands for all that have no quotas by their own name.
+    USER '*' sets the default for users without quotas of their own.
     """  # noqa: D301 -- click keeps the lines after a backspace as they are
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
@@ -89,7 +99,10 @@ def set_(words: Sequence[str], *, entity: QuotaEntity, force: bool, connection: 
 @_owner_options
 @connection_options
 def remove(words: Sequence[str], *, entity: QuotaEntity, connection: Connection) -> None:
-    """Remove quotas: 'ottla quota remove billing producer_byte_rate'."""
+    """Remove quotas.
+
+    Example: 'ottla quota remove billing producer_byte_rate'.
+    """
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
     work.remove_quotas(connection, entity, words)

@@ -1,4 +1,4 @@
-"""The work of ``ottla acl``, ``ottla user`` and ``ottla quota``."""
+"""Implements ``ottla acl``, ``ottla user`` and ``ottla quota``."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ def remove(
 
     deleted = with_admin(connection, call)
     if not deleted:
-        raise CommandError("there is no such rule; 'ottla acl list' shows those that there are")
+        raise CommandError("no rule matches; 'ottla acl list' shows all rules")
     for acl in deleted:
         print(f"removed: {acl}")
 
@@ -121,7 +121,7 @@ def set_password(connection: Connection, user: str, password: str) -> None:
 def delete_user(connection: Connection, user: str) -> None:
     """Take a user's password away."""
     with_admin(connection, lambda admin: admin.delete_user(user))
-    print(f"user {user} cannot log in any more")
+    print(f"user {user} can no longer log in")
 
 
 def list_users(connection: Connection, *, as_json: bool) -> None:

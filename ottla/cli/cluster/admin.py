@@ -1,4 +1,4 @@
-"""The work of those subcommands of ``ottla cluster`` that neither show it nor move partitions."""
+"""Implements the ``ottla cluster`` commands for leaders, voters, upgrades and settings."""
 
 from __future__ import annotations
 
@@ -72,12 +72,12 @@ def elect_any_leaders(
     leaderless, logs = with_admin(connection, find)
     if leaderless:
         say(
-            f"{counted(len(leaderless), 'partition')} without a leader: "
-            "no replica that has everything is alive. Electing another one LOSES every record that "
-            "it does not have, also acknowledged ones. Wait instead if the others may come back."
+            f"{counted(len(leaderless), 'partition')} without a leader: no replica with all "
+            "records is available. Electing another replica LOSES every record that it lacks, "
+            "including acknowledged ones. Wait instead if the other brokers may return."
         )
         _say_what_there_is(leaderless, logs)
-        confirm("Lose records to have leaders?", yes=yes)
+        confirm("Elect leaders and lose those records?", yes=yes)
 
     async def call(admin: Admin) -> tuple[list[TopicPartition], dict[str, OttlaError]]:
         return await _elect(admin, leaderless, unclean=True)
@@ -103,10 +103,10 @@ def elect_named_leader(
 
     partitions = with_admin(connection, find)
     say(
-        f"Broker {leader} is to lead {', '.join(map(str, partitions))}. Every record that it "
-        "does not have is LOST, also acknowledged ones that others have."
+        f"Broker {leader} will lead {', '.join(map(str, partitions))}. Every record that it "
+        "lacks is LOST, including acknowledged records on other replicas."
     )
-    confirm("Go by what this broker has?", yes=yes)
+    confirm("Keep only this broker's records?", yes=yes)
 
     async def call(admin: Admin) -> tuple[list[TopicPartition], dict[str, OttlaError]]:
         return await _elect(admin, partitions, unclean=True, leader=leader)
@@ -119,7 +119,7 @@ def _say_what_there_is(partitions: Sequence[TopicPartition], logs: Sequence[Repo
     for partition in partitions:
         copies = [log for log in logs if log.topic_partition == partition]
         if not copies:
-            say(f"{partition}: no replica has reported what it has")
+            say(f"{partition}: no replica has reported its offsets")
             continue
         committed = max(copy.high_watermark for copy in copies)
         most = max((copy.end_offset for copy in copies if copy.condition != "damaged"), default=0)
@@ -167,7 +167,7 @@ def _report(
     elif elected:
         print(f"elected {counted(len(elected), 'leader')}")
     elif not errors:
-        print("nothing to elect: every partition has the leader that it should have")
+        print("nothing to elect: no partition needs a new leader")
     if errors:
         raise CommandError("\n".join(f"{name}: {error}" for name, error in errors.items()))
 
@@ -180,15 +180,20 @@ def readmit_voter(connection: Connection, broker_id: int, *, yes: bool) -> None:
     node = with_admin(connection, lambda admin: _voter(admin, broker_id))
     offered = node.offered_directory_id
     if offered is None:
-        how = "it is linked and votes" if node.is_connected else "it asks for nothing; start it"
-        raise CommandError(f"broker {broker_id} is not refused: {how}")
+        how = (
+            "it is connected and voting"
+            if node.is_connected
+            else "it has not asked to join; start it first"
+        )
+        raise CommandError(f"broker {broker_id} does not need to be readmitted: {how}")
     say(
-        f"Broker {broker_id} comes with another data directory ({offered.hex()}) than the one it "
-        "voted from. It has forgotten its votes and the metadata that it acknowledged, and copies "
-        "both again. That is safe as long as the other voters have all there is: have them "
-        "serving, and readmit one voter at a time. The former directory must never come back."
+        f"Broker {broker_id} now has a different data directory ({offered.hex()}) than when it "
+        "last voted. It has lost its votes and the metadata that it acknowledged, and will "
+        "replicate both again. That is safe if the other voters have all metadata: keep them "
+        "running, and readmit one voter at a time. The previous directory must never be used "
+        "again."
     )
-    confirm(f"Let broker {broker_id} vote with the directory it has now?", yes=yes)
+    confirm(f"Let broker {broker_id} vote with its new directory?", yes=yes)
 
     async def readmit(admin: Admin) -> bool:
         await admin.readmit_voter(broker_id, offered)
@@ -204,7 +209,9 @@ def readmit_voter(connection: Connection, broker_id: int, *, yes: bool) -> None:
         print(f"broker {broker_id} votes again")
     else:
         print(f"broker {broker_id} may vote again")
-        say("it has not linked with the others yet; 'ottla cluster status' shows when it has")
+        say(
+            "it has not connected to the other voters yet; 'ottla cluster status' shows when it has"
+        )
 
 
 async def _voter(admin: Admin, broker_id: int) -> QuorumNode:
@@ -214,7 +221,7 @@ async def _voter(admin: Admin, broker_id: int) -> QuorumNode:
             return node
     voters = ", ".join(str(node.broker_id) for node in quorum.nodes if node.is_voter)
     raise CommandError(
-        f"broker {broker_id} is no voter of the metadata quorum; voters are {voters}"
+        f"broker {broker_id} is not a voter of the metadata quorum; the voters are {voters}"
     )
 
 
@@ -243,8 +250,9 @@ def finish_upgrade(connection: Connection, *, dry_run: bool, yes: bool) -> None:
         print(f"nothing to finish: the cluster is at metadata level {cluster.metadata_level}")
         return
     say(
-        f"The cluster is at metadata level {cluster.metadata_level}, and all its brokers can read "
-        f"level {level}. Once it is there, no broker can be started with an older version again."
+        f"The cluster is at metadata level {cluster.metadata_level}, and all its brokers can "
+        f"read level {level}. After raising the level, no broker can be downgraded to an older "
+        "version."
     )
     if dry_run:
         return

@@ -1,7 +1,7 @@
-"""``ottla cluster``: what its subcommands take.
+"""Options and help of ``ottla cluster``.
 
-The work of ``status`` is in :mod:`ottla.cli.cluster.status_command`, that of moves between brokers
-in :mod:`ottla.cli.cluster.rebalance`, the rest in :mod:`ottla.cli.cluster.admin`.
+:mod:`ottla.cli.cluster.status_command` implements ``status``, :mod:`ottla.cli.cluster.rebalance`
+the reassignments, and :mod:`ottla.cli.cluster.admin` the rest.
 """
 
 from __future__ import annotations
@@ -22,15 +22,15 @@ AT_ONCE_DEFAULT: Final = 4
 
 _broker_argument = click.argument("broker_id", metavar="BROKER", type=click.IntRange(min=0))
 _json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-_yes_option = click.option("--yes", "-y", is_flag=True, help="Do not ask.")
-_dry_run_option = click.option("--dry-run", is_flag=True, help="Show the plan, and do nothing.")
+_yes_option = click.option("--yes", "-y", is_flag=True, help="Do not ask for confirmation.")
+_dry_run_option = click.option("--dry-run", is_flag=True, help="Show the plan without running it.")
 _at_once_option = click.option(
     "--at-once",
     type=click.IntRange(min=1),
     default=AT_ONCE_DEFAULT,
     show_default=True,
     metavar="N",
-    help="Partitions that one broker sends or receives at the same time.",
+    help="Maximum number of partitions that one broker sends or receives at a time.",
 )
 
 
@@ -43,11 +43,11 @@ def _broker_ids(
 
 @click.group
 def cluster() -> None:
-    """See how a cluster is, move partitions between brokers, manage brokers."""
+    """Show cluster status, reassign partitions and manage brokers."""
 
 
 @cluster.command
-@click.option("--watch", is_flag=True, help="Show it again and again, until Ctrl-C.")
+@click.option("--watch", is_flag=True, help="Refresh until Ctrl-C.")
 @click.option(
     "--interval",
     "interval_s",
@@ -55,18 +55,18 @@ def cluster() -> None:
     default=INTERVAL_DEFAULT_S,
     show_default=True,
     metavar="SECONDS",
-    help="With --watch, how often.",
+    help="Time between refreshes with --watch.",
 )
-@click.option("--json", "as_json", is_flag=True, help="Print JSON, one line each time.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON, one line per refresh.")
 @connection_options
 def status(*, watch: bool, interval_s: float, as_json: bool, connection: Connection) -> int:
-    """Show how brokers and partitions are.
+    """Show the state of brokers and partitions.
 
-    Brokers, controller, quorum, and partitions in trouble.
+    Lists the brokers, the controller, the quorum, and unhealthy partitions.
 
-    The exit status is 1 if a partition is offline, or if there is no controller or no majority
-    of the voters. Where standard output is no terminal, each line begins with what it is about,
-    and columns are separated by tabs.
+    The exit status is 1 if a partition is offline, there is no controller, or a majority of the
+    voters is unavailable. If standard output is not a terminal, each line starts with its kind, and
+    columns are separated by tabs.
     """
     from ottla.cli.cluster import status_command as cluster_work  # noqa: PLC0415 -- brings gRPC along
 
@@ -83,12 +83,12 @@ def status(*, watch: bool, interval_s: float, as_json: bool, connection: Connect
     "--brokers",
     metavar="ID,...",
     callback=_broker_ids,
-    help="Only moves from or to these brokers.",
+    help="Only move replicas from or to these brokers.",
 )
 @_at_once_option
 @_dry_run_option
 @_yes_option
-@click.option("--cancel", is_flag=True, help="Take back every move that is under way.")
+@click.option("--cancel", is_flag=True, help="Cancel all reassignments in progress.")
 @_json_option
 @connection_options
 def rebalance(
@@ -101,10 +101,11 @@ def rebalance(
     as_json: bool,
     connection: Connection,
 ) -> None:
-    """Move partitions so that every broker has its share.
+    """Spread replicas and leaders evenly across brokers.
 
-    Shows what it would move, asks, and waits until all has moved. Partitions are written and read
-    meanwhile. Ctrl-C ends the waiting; what has begun is finished all the same.
+    Shows the plan, asks for confirmation, and waits until all reassignments have finished.
+    Partitions stay available meanwhile. Ctrl-C stops waiting; reassignments that have started still
+    finish.
     """
     from ottla.cli.cluster import rebalance as cluster_moving  # noqa: PLC0415 -- brings gRPC along
 
@@ -132,10 +133,10 @@ def drain(
     as_json: bool,
     connection: Connection,
 ) -> None:
-    """Move everything off a broker.
+    """Move all replicas off a broker.
 
-    Like rebalance, it shows its plan first, and can be interrupted. The broker gets nothing new,
-    also after a restart, until 'ottla cluster undrain'.
+    Like rebalance, it shows the plan first and can be interrupted. The broker gets no new replicas,
+    even after a restart, until you run 'ottla cluster undrain'.
     """
     from ottla.cli.cluster import rebalance as cluster_moving  # noqa: PLC0415 -- brings gRPC along
 
@@ -148,7 +149,7 @@ def drain(
 @_broker_argument
 @connection_options
 def undrain(broker_id: int, *, connection: Connection) -> None:
-    """Let a drained broker have replicas again."""
+    """Allow replicas on a drained broker again."""
     from ottla.cli.cluster import rebalance as cluster_moving  # noqa: PLC0415 -- brings gRPC along
 
     cluster_moving.undrain(connection, broker_id)
@@ -158,9 +159,9 @@ def undrain(broker_id: int, *, connection: Connection) -> None:
 @_broker_argument
 @connection_options
 def remove(broker_id: int, *, connection: Connection) -> None:
-    """Forget a broker that is gone for good.
+    """Unregister a broker permanently.
 
-    It must have been drained and stopped. A voter cannot be removed.
+    The broker must be drained and stopped. A voter of the metadata quorum cannot be removed.
     """
     from ottla.cli.cluster import rebalance as cluster_moving  # noqa: PLC0415 -- brings gRPC along
 
@@ -171,19 +172,25 @@ def remove(broker_id: int, *, connection: Connection) -> None:
 
 
 @cluster.command
-@click.option("--topic", "topics", metavar="NAME", multiple=True, help="Only its partitions.")
+@click.option(
+    "--topic",
+    "topics",
+    metavar="NAME",
+    multiple=True,
+    help="Elect leaders only for this topic; can be repeated.",
+)
 @click.option(
     "--unclean",
     is_flag=True,
-    help="Elect the most complete replica that is there where there is no leader. LOSES what only "
-    "the others have.",
+    help="For partitions without a leader, elect the most complete available replica. This LOSES "
+    "the records that only other replicas have.",
 )
 @click.option(
     "--leader",
     type=click.IntRange(min=0),
     metavar="ID",
-    help="With --unclean and --topic: this broker is to lead, also where another one does. Of two "
-    "copies that differ it says which one counts.",
+    help="With --unclean and --topic: make this broker the leader, even if another one leads. If "
+    "replicas have diverged, its records win.",
 )
 @_yes_option
 @_json_option
@@ -197,16 +204,16 @@ def elect_leaders(
     as_json: bool,
     connection: Connection,
 ) -> None:
-    """Let preferred leaders lead again.
+    """Move leadership back to the preferred replicas.
 
-    That is the first replica of each partition. Brokers do it by themselves now and then, unless
+    The preferred replica is the first in a partition's list. Brokers do this periodically, unless
     auto.leader.rebalance.enable is false.
     """
     from ottla.cli.cluster import admin as cluster_admin  # noqa: PLC0415 -- brings gRPC along
 
     if leader is not None:
         if not unclean or not topics:
-            raise click.UsageError("--leader goes with --unclean and --topic")
+            raise click.UsageError("--leader needs --unclean and --topic")
         cluster_admin.elect_named_leader(connection, topics, leader, yes=yes, as_json=as_json)
     elif unclean:
         cluster_admin.elect_any_leaders(connection, topics, yes=yes, as_json=as_json)
@@ -221,8 +228,8 @@ def elect_leaders(
 def readmit_voter(broker_id: int, *, yes: bool, connection: Connection) -> None:
     """Let a voter that has lost its data vote again.
 
-    A voter that comes back with an empty directory has forgotten what it voted for, and is refused.
-    This says that its former directory is gone for good and will never come back.
+    A voter that restarts with an empty data directory has lost its votes, so the quorum rejects it.
+    Run this only if its previous directory will never be used again.
     """
     from ottla.cli.cluster import admin as cluster_admin  # noqa: PLC0415 -- brings gRPC along
 
@@ -230,14 +237,15 @@ def readmit_voter(broker_id: int, *, yes: bool, connection: Connection) -> None:
 
 
 @cluster.command
-@click.option("--dry-run", is_flag=True, help="Say whether it can be done, and do nothing.")
+@click.option("--dry-run", is_flag=True, help="Only check whether the upgrade can be finished.")
 @_yes_option
 @connection_options
 def finish_upgrade(*, dry_run: bool, yes: bool, connection: Connection) -> None:
-    """Let the cluster use what a new version brings.
+    """Enable a new version's features. Cannot be undone.
 
-    Until then every broker can be started with the version before; afterwards none can. Refused
-    while a broker of an older version is registered.
+    This raises the metadata level. Before that, any broker can be downgraded to the previous
+    version; afterwards none can. The command fails while a broker of an older version is
+    registered.
     """
     from ottla.cli.cluster import admin as cluster_admin  # noqa: PLC0415 -- brings gRPC along
 
@@ -251,29 +259,35 @@ _of_broker_option = click.option(
     "broker_id",
     type=click.IntRange(min=0),
     metavar="ID",
-    help="Of this broker.  [default: of all brokers]",
+    help="Apply to this broker only.  [default: all brokers]",
 )
 
 
 @cluster.group
 def config() -> None:
-    """List and change settings of brokers while they run.
+    """List and change the settings of running brokers.
 
-    'ottla settings --brokers' says which can be changed so; the others are in a broker's file.
+    'ottla settings --brokers' shows which settings can be changed at runtime. Set the others in the
+    broker's configuration file.
     """
 
 
 @config.command(name="list")
 @_of_broker_option
-@click.option("--all", "everything", is_flag=True, help="With --broker: also the defaults.")
+@click.option(
+    "--all",
+    "everything",
+    is_flag=True,
+    help="With --broker: include settings that have their default value.",
+)
 @_json_option
 @connection_options
 def list_configs(
     *, broker_id: int | None, everything: bool, as_json: bool, connection: Connection
 ) -> None:
-    """List settings that differ from the defaults, and where they were set.
+    """List non-default settings and where they were set.
 
-    Without --broker, those that were set for all brokers while they ran.
+    Without --broker, list the settings that were changed at runtime for all brokers.
     """
     from ottla.cli.cluster import admin as cluster_admin  # noqa: PLC0415 -- brings gRPC along
 
@@ -288,7 +302,7 @@ def list_configs(
 def set_configs(
     texts: Sequence[str], *, broker_id: int | None, yes: bool, connection: Connection
 ) -> None:
-    """Change settings. If one is refused, none is changed."""
+    """Change settings. If one is rejected, none is changed."""
     from ottla.cli.cluster import admin as cluster_admin  # noqa: PLC0415 -- brings gRPC along
 
     cluster_admin.set_configs(connection, broker_id, parse_configs(texts), yes=yes)
@@ -299,7 +313,7 @@ def set_configs(
 @_of_broker_option
 @connection_options
 def unset_configs(keys: Sequence[str], *, broker_id: int | None, connection: Connection) -> None:
-    """Take changes back: what the broker was started with counts again."""
+    """Revert settings to the values that the brokers started with."""
     from ottla.cli.cluster import admin as cluster_admin  # noqa: PLC0415 -- brings gRPC along
 
     cluster_admin.unset_configs(connection, broker_id, keys)

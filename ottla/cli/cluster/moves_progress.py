@@ -1,6 +1,6 @@
-"""How far moves of partitions have come, on standard error.
+"""Reports the progress of reassignments on standard error.
 
-At a terminal that is a line that changes; elsewhere a line now and then.
+A terminal gets one line that is updated; a pipe gets a new line every few seconds.
 """
 
 from __future__ import annotations
@@ -53,12 +53,12 @@ class MovesProgress(StatusLine):
 
     @property
     def text(self) -> str:
-        """``moved 3 of 12 partitions; under way: web-1, web-4, 1.2 GB of 3.0 GB``."""
+        """``moved 3 of 12 partitions; in progress: web-1, web-4, 1.2 GB of 3.0 GB``."""
         moving = self._moving
         text = f"moved {len(moving.done):,} of {self._total:,} partitions"
         names = [str(move.topic_partition) for move in moving.begun]
         if names:
-            text += f"; under way: {', '.join(names[:NAMED_MAX])}"
+            text += f"; in progress: {', '.join(names[:NAMED_MAX])}"
         if (more := len(names) - NAMED_MAX) > 0:
             text += f" and {more:,} more"
         if names and self._copied is not None:

@@ -1,16 +1,15 @@
-"""Moves of partitions between brokers: what a plan means, and how it runs in steps.
+"""Reassignment plans: their effect on brokers, and their execution in steps.
 
-A move copies all records of a partition to each broker that it brings, so moves are begun a few at
-a time: at most so many that any one broker sends (it leads the partition) or receives. What costs
-nothing, another order of the same replicas, is done at once.
+A move copies all records of a partition to each new replica, so only a few moves run at a time: the
+limit applies to each broker that sends (as the leader) or receives. Reordering the same replicas
+copies nothing and happens at once.
 
     waiting ──begin──► under way ──replicas as planned──► done
        │ gone                │ gone, or changed by others
        └────────► dropped ◄──┘
 
-The cluster itself finishes what was begun. The command that runs a plan may end at any time; what
-had not begun by then does not move, and what had begun is found, and waited for, by the command
-that plans next.
+The cluster finishes started moves by itself, so the command may exit at any time. Moves that have
+not started do not happen; the next command finds the started ones and waits for them.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""A plan to move partitions, as a person reads it, and as programs do.
+"""Prints a reassignment plan for a terminal, a pipe or JSON.
 
-At a terminal: what it comes to, a table of the moves, a table of the brokers. In a pipe, one line
-for each of these, its kind first, tabs between the cells::
+A terminal gets a summary, a table of moves and a table of brokers. A pipe gets one line per move or
+broker, with its kind first and tabs between the cells::
 
     move    partition  replicas now  replicas then  bytes to copy
     broker  id  replicas now  replicas then  leaders now  leaders then
@@ -65,18 +65,18 @@ def summary(plan: Plan) -> str:
     reordered = [move for move in plan.moves if not brings(move) and not takes(move)]
     others = len(plan.moves) - len(copying) - len(reordered)
     known = [size for move in copying if (size := plan.bytes_to_copy(move)) is not None]
-    unknown = "" if len(known) == len(copying) else ", those of unknown size not counted"
+    unknown = "" if len(known) == len(copying) else ", excluding partitions of unknown size"
     parts = []
     if copying:
         parts.append(
             f"{counted(len(copying), 'partition')} to copy, {as_size(sum(known))}{unknown}"
         )
     if others:
-        parts.append(f"{counted(others, 'partition')} to have fewer replicas")
+        parts.append(f"{counted(others, 'partition')} to lose replicas")
     if reordered:
-        parts.append(f"{counted(len(reordered), 'partition')} to be led by another broker")
+        parts.append(f"{counted(len(reordered), 'partition')} to change leader")
     if plan.under_way:
-        parts.append(f"{counted(len(plan.under_way), 'partition')} on the move already")
+        parts.append(f"{counted(len(plan.under_way), 'partition')} already being reassigned")
     return "; ".join(parts) or "nothing to move"
 
 

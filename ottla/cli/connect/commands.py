@@ -1,6 +1,6 @@
-"""``ottla connect``: what its subcommands take.
+"""Options and help of ``ottla connect``.
 
-:mod:`ottla.cli.connect.up` runs a worker, :mod:`ottla.cli.connect.run` asks one.
+:mod:`ottla.cli.connect.up` runs a worker; :mod:`ottla.cli.connect.run` calls its REST API.
 """
 
 from __future__ import annotations
@@ -25,14 +25,15 @@ _worker_option = click.option(
     metavar="URL",
     envvar="OTTLA_CONNECT_WORKER",
     default=URL_DEFAULT,
-    help=f"REST address of a worker.  [default: $OTTLA_CONNECT_WORKER or {URL_DEFAULT}]",
+    help="REST address of a Kafka Connect worker.  [default: $OTTLA_CONNECT_WORKER or "
+    f"{URL_DEFAULT}]",
 )
 _name_argument = click.argument("name")
 
 
 @click.group
 def connect() -> None:
-    """Copy databases and other clusters into topics, with Kafka Connect. Needs Java."""
+    """Copy databases and other clusters into topics with Kafka Connect. Needs Java."""
 
 
 @connect.command
@@ -41,46 +42,52 @@ def connect() -> None:
     metavar="HOST:PORT",
     envvar="OTTLA_KAFKA_BOOTSTRAP",
     default=KAFKA_DEFAULT,
-    help="Kafka address of a broker, or of several with commas.  "
-    "[default: $OTTLA_KAFKA_BOOTSTRAP or ports 9092 to 9094 of this machine]",
+    help="Kafka addresses of brokers, separated by commas.  [default: $OTTLA_KAFKA_BOOTSTRAP, or "
+    "local ports 9092 to 9094]",
 )
 @click.option(
     "--certs",
     metavar="DIR",
     envvar="OTTLA_CERTS",
     type=click.Path(exists=True, file_okay=False, path_type=Path),
-    help="Mutual TLS with ca.pem, client.pem and client-key.pem of 'ottla certs create'.",
+    help="Use mutual TLS with ca.pem, client.pem and client-key.pem from 'ottla certs create'.",
 )
 @click.option(
     "--host",
     metavar="ADDRESS",
     default="127.0.0.1",
     show_default=True,
-    help="Where to listen for 'ottla connect add' and other workers. There is no password.",
+    help="Address of the REST API, for 'ottla connect add' and other workers. The API has no "
+    "authentication.",
 )
 @click.option(
     "--port",
     type=click.IntRange(min=1, max=PORT_MAX),
+    metavar="PORT",
     default=PORT_DEFAULT,
     show_default=True,
-    help="The port for that.",
+    help="Port of the REST API.",
 )
 @click.option(
-    "--heap", metavar="SIZE", default=HEAP_DEFAULT, show_default=True, help="Java's -Xmx."
+    "--heap",
+    metavar="SIZE",
+    default=HEAP_DEFAULT,
+    show_default=True,
+    help="Maximum Java heap size (-Xmx).",
 )
 @click.option(
     "--set",
     "settings",
     metavar="KEY=VALUE",
     multiple=True,
-    help="A setting of Kafka Connect's worker. May be repeated.",
+    help="Kafka Connect worker setting; can be repeated.",
 )
 @click.option(
     "--log-level",
     type=click.Choice(["error", "warn", "info", "debug"]),
     default="warn",
     show_default=True,
-    help="Of the worker.",
+    help="Log level of the worker.",
 )
 @_json_option
 def up(
@@ -94,10 +101,10 @@ def up(
     log_level: str,
     as_json: bool,
 ) -> int:
-    """Run a worker of Kafka Connect until stopped with Ctrl-C or SIGTERM.
+    """Run a Kafka Connect worker until Ctrl-C or SIGTERM.
 
-    The first start fetches Kafka Connect and Debezium with Apache Maven, which goes by
-    ~/.m2/settings.xml. A task that fails is restarted, and so is the worker.
+    The first start downloads Kafka Connect and Debezium with Apache Maven, using
+    ~/.m2/settings.xml. Failed tasks and a failed worker are restarted automatically.
     """
     from ottla.cli.connect.up import Wanted, run  # noqa: PLC0415 -- only what the command needs
 
@@ -119,44 +126,47 @@ def up(
     "--from",
     "source",
     metavar="URL",
-    help="postgres://USER@HOST:PORT/DATABASE, or kafka://HOST:PORT of another cluster",
+    help="Source: postgres://USER@HOST:PORT/DATABASE, or kafka://HOST:PORT for another cluster.",
 )
 @click.option(
     "--table",
     "tables",
     metavar="[SCHEMA.]TABLE",
     multiple=True,
-    help="Only this table of the database. May be repeated.",
+    help="Copy only this table; can be repeated.",
 )
 @click.option(
     "--topic",
     "topics",
     metavar="PATTERN",
     multiple=True,
-    help="Topics of the cluster to copy. May be repeated.",
+    help="Topics to copy from the other cluster; can be repeated.",
 )
 @click.option(
     "--group",
     "groups",
     metavar="PATTERN",
     multiple=True,
-    help="Consumer groups of the cluster whose offsets to copy. May be repeated.",
+    help="Consumer groups whose offsets to copy from the other cluster; can be repeated.",
 )
 @click.option(
     "--config",
     "config_file",
     metavar="FILE",
     type=click.File(),
-    help="Settings of any connector, as JSON or KEY=VALUE lines; - is standard input.",
+    help="File with the settings of any connector, as JSON or KEY=VALUE lines; - is standard "
+    "input.",
 )
 @click.option(
     "--set",
     "settings",
     metavar="KEY=VALUE",
     multiple=True,
-    help="A setting of the connector, which outranks all others. May be repeated.",
+    help="Connector setting that overrides all others; can be repeated.",
 )
-@click.option("--replace", is_flag=True, help="Change a connector that exists; it goes on.")
+@click.option(
+    "--replace", is_flag=True, help="Reconfigure an existing connector, keeping its position."
+)
 @_worker_option
 def add(
     name: str,
@@ -170,20 +180,21 @@ def add(
     replace: bool,
     worker: str,
 ) -> None:
-    """Copy a database or another cluster: first what is there, then every change.
+    """Add a connector that copies a database or another cluster.
 
-    Each table becomes the topic NAME.SCHEMA.TABLE. The database's password comes from PGPASSWORD
-    and is kept in a file that only you can read. Topics and groups of a cluster keep their names.
+    It copies the existing data, then every change. Each table becomes the topic NAME.SCHEMA.TABLE.
+    The database's password comes from PGPASSWORD and is kept in a file that only you can read.
+    Topics and groups of a cluster keep their names.
     """
     if source is None and config_file is None:
         raise click.UsageError(
-            "say what to copy: --from postgres://USER@HOST/DATABASE, --from kafka://HOST:PORT or "
-            "--config"
+            "specify the source: --from postgres://USER@HOST/DATABASE, --from kafka://HOST:PORT "
+            "or --config"
         )
     if source is not None and config_file is not None:
-        raise click.UsageError("--from and --config exclude each other")
+        raise click.UsageError("--from and --config cannot be combined")
     if (tables or topics or groups) and source is None:
-        raise click.UsageError("--table, --topic and --group go with --from")
+        raise click.UsageError("--table, --topic and --group need --from")
     from ottla.cli.connect import run as work  # noqa: PLC0415 -- only what the command needs
 
     config = (
@@ -199,7 +210,10 @@ def add(
 @_json_option
 @_worker_option
 def list_(*, as_json: bool, worker: str) -> None:
-    """List connectors: state, tasks, why one failed, how a copy differs from its source."""
+    """List connectors with their state, tasks and problems.
+
+    Problems include failures, and differences between a copied topic and its source.
+    """
     from ottla.cli.connect import run as work  # noqa: PLC0415 -- only what the command needs
 
     work.list_(worker, as_json=as_json)
@@ -210,7 +224,7 @@ def list_(*, as_json: bool, worker: str) -> None:
 @_json_option
 @_worker_option
 def describe(name: str, *, as_json: bool, worker: str) -> None:
-    """Show a connector: its tasks, why one failed, its settings."""
+    """Show a connector's tasks, failures and settings."""
     from ottla.cli.connect import run as work  # noqa: PLC0415 -- only what the command needs
 
     work.describe(worker, name, as_json=as_json)
@@ -220,7 +234,10 @@ def describe(name: str, *, as_json: bool, worker: str) -> None:
 @_name_argument
 @_worker_option
 def pause(name: str, *, worker: str) -> None:
-    """Pause a connector. Its database keeps what changes meanwhile."""
+    """Pause a connector.
+
+    Its database retains the changes until the connector resumes.
+    """
     from ottla.cli.connect import run as work  # noqa: PLC0415 -- only what the command needs
 
     work.pause(worker, name)
@@ -230,7 +247,7 @@ def pause(name: str, *, worker: str) -> None:
 @_name_argument
 @_worker_option
 def resume(name: str, *, worker: str) -> None:
-    """Have a paused connector go on where it was."""
+    """Resume a paused connector."""
     from ottla.cli.connect import run as work  # noqa: PLC0415 -- only what the command needs
 
     work.resume(worker, name)
@@ -251,11 +268,15 @@ def restart(name: str, *, worker: str) -> None:
 @click.option(
     "--keep-slot",
     is_flag=True,
-    help="Keep the replication slot and the publication; PostgreSQL then keeps its log.",
+    help="Keep the replication slot and the publication; PostgreSQL then retains its write-ahead "
+    "log.",
 )
 @_worker_option
 def remove(name: str, *, keep_slot: bool, worker: str) -> None:
-    """Remove a connector, with its replication slot, publication and secrets. Topics stay."""
+    """Remove a connector, but not its topics.
+
+    Its replication slot, publication and secrets are removed too.
+    """
     from ottla.cli.connect import run as work  # noqa: PLC0415 -- only what the command needs
 
     work.remove(worker, name, keep_slot=keep_slot)

@@ -1,4 +1,4 @@
-"""The work of ``ottla connect``, but for a worker's: ask one."""
+"""Implements the ``ottla connect`` commands that call a worker's REST API."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}")
 _STARTED_WITHIN_S: Final = 30.0
 _LOOK_EVERY_S: Final = 0.25
 
-_IS_RESTARTED: Final = "it is restarted by itself, after some seconds at first, later minutes"
+_IS_RESTARTED: Final = "it restarts automatically, with a backoff from seconds to minutes"
 
 
 @contextmanager
@@ -52,16 +52,18 @@ def config_of(
         if mirror.is_kafka(source):
             if tables:
                 raise CommandError(
-                    "--table goes with a database; a cluster has --topic and --group"
+                    "--table applies to a database; for a cluster, use --topic and --group"
                 )
             return mirror.connector_config(source, topics=topics, groups=groups)
         if not postgres.is_postgres(source):
             raise CommandError(
-                "--from takes postgres://USER@HOST/DATABASE or kafka://HOST:PORT; for other "
+                "--from must be postgres://USER@HOST/DATABASE or kafka://HOST:PORT; for other "
                 "sources, describe the connector in a file: --config FILE"
             )
         if topics or groups:
-            raise CommandError("--topic and --group go with a cluster; a database has --table")
+            raise CommandError(
+                "--topic and --group apply to a cluster; for a database, use --table"
+            )
         return postgres.connector_config(name, source, tables, os.environ)
 
 
@@ -74,7 +76,7 @@ def read_config(text: str) -> dict[str, str]:
             raise CommandError(f"the --config file is not valid JSON: {error}") from error
         document = document.get("config", document)
         if not isinstance(document, dict):
-            raise CommandError("the file of --config has no settings in 'config'")
+            raise CommandError("'config' in the --config file is not a JSON object")
         return {
             key: value if isinstance(value, str) else json.dumps(value)
             for key, value in document.items()
@@ -92,7 +94,8 @@ def add(url: str, name: str, config: Mapping[str, str], *, replace: bool) -> Non
     """Make a connector, and say whether it runs."""
     if not _NAME.fullmatch(name):
         raise CommandError(
-            f"{name!r} cannot be a connector's name: up to 100 letters, digits, '_', '.' and '-'"
+            f"{name!r} is not a valid connector name; use up to 100 letters, digits, '_', '.' "
+            "and '-'"
         )
     client = WorkerClient(url)
     folder = secrets_directory(os.environ)
@@ -105,8 +108,8 @@ def add(url: str, name: str, config: Mapping[str, str], *, replace: bool) -> Non
         before = _status_if_any(client, name)
         if before is not None and not replace:
             raise ConnectError(
-                f"there is a connector {name} already; --replace changes it, 'ottla connect remove "
-                f"{name}' removes it"
+                f"connector {name} already exists; add --replace to reconfigure it, or remove it "
+                f"with 'ottla connect remove {name}'"
             )
         put_away = secrets.put_away(name, config, folder, declared)
         try:
@@ -121,7 +124,7 @@ def add(url: str, name: str, config: Mapping[str, str], *, replace: bool) -> Non
         secrets.keep_only(name, put_away, folder)
         added = report(client, status, folder)
     if status.state == FAILED:
-        raise CommandError(f"{name} was added, and failed: {added.status.reason}; {_IS_RESTARTED}")
+        raise CommandError(f"{name} was added, but failed: {added.status.reason}; {_IS_RESTARTED}")
     prefix = config.get("topic.prefix")
     topics = f"; its topics begin with '{prefix}.'" if prefix else ""
     print(f"{name} is {status.state.lower()}{topics}")
@@ -132,8 +135,8 @@ def add(url: str, name: str, config: Mapping[str, str], *, replace: bool) -> Non
 def _refuse_remote_secrets(client: WorkerClient, values: Sequence[str]) -> None:
     if values and not client.is_here:
         raise ConnectError(
-            f"a password would be readable for all who reach {client.url}, which is another "
-            "machine; run this command there"
+            f"the worker at {client.url} is on another machine, where anyone who reaches its API "
+            "could read the password; run this command on that machine"
         )
 
 
@@ -220,7 +223,7 @@ def pause(url: str, name: str) -> None:
         client = WorkerClient(url)
         client.status(name)  # Kafka Connect takes any name
         client.pause_connector(name)
-    print(f"{name} is paused; 'ottla connect resume {name}' has it go on")
+    print(f"{name} is paused; resume it with 'ottla connect resume {name}'")
 
 
 def resume(url: str, name: str) -> None:
@@ -229,7 +232,7 @@ def resume(url: str, name: str) -> None:
         client = WorkerClient(url)
         client.status(name)
         client.resume(name)
-    print(f"{name} goes on")
+    print(f"{name} is resumed")
 
 
 def restart(url: str, name: str) -> None:
@@ -255,7 +258,7 @@ def remove(url: str, name: str, *, keep_slot: bool) -> None:
     known = [*secrets.values_in(config), *secrets.stored_values(folder)]
     if client.is_here:
         secrets.remove(name, folder)
-    print(f"{name} is removed; its topics stay")
+    print(f"{name} is removed; its topics remain")
     for sentence in left:
         say(secrets.redact(sentence, known))
 

@@ -1,4 +1,4 @@
-"""``ottla connect up``: start a worker, print its address, restart what fails, stop it."""
+"""``ottla connect up``: runs a Kafka Connect worker, and restarts it and its tasks on failure."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from ottla.connect.plugin import build_plugin
 from ottla.connect.restarts import Failure, Restarts
 from ottla.connect.secrets import make_folder, redact, secrets_directory, stored_values, values_in
 from ottla.connect.worker import WorkerPlan, WorkerProcess, command, write_properties
-from ottla.connect.worker_client import WorkerClient
+from ottla.connect.worker_client import URL_DEFAULT, WorkerClient
 from ottla.model.limits import CONNECT_START_TIMEOUT_MS
 
 _LOOK_EVERY_S: Final = 1.0
@@ -114,15 +114,15 @@ class _Keeper:
         while not self._stopping.wait(_LOOK_EVERY_S / 4):
             if (status := self._worker.poll()) is not None:
                 raise CommandError(
-                    f"Kafka Connect ended with status {status} before it was ready; its log, "
-                    "above, says why"
+                    f"Kafka Connect exited with status {status} before it was ready; see its log "
+                    "above"
                 )
             if self._client.is_ready():
                 return
             if time.monotonic() > deadline_s:
                 raise CommandError(
                     f"Kafka Connect was not ready after {CONNECT_START_TIMEOUT_MS // 1000} s; "
-                    "'--log-level info' shows what it does"
+                    "add '--log-level info' to see its progress"
                 )
 
     def _keep(self) -> None:
@@ -134,14 +134,14 @@ class _Keeper:
                 pause_s = _PAUSE_MIN_S
                 self._tend_tasks()
                 continue
-            say(f"Kafka Connect {_ending(status)}; it is started again")
+            say(f"Kafka Connect {_ending(status)}; restarting it")
             while not self._stopping.wait(pause_s):
                 pause_s = min(2 * pause_s, _PAUSE_MAX_S)
                 try:
                     self._start()
                     break
                 except CommandError as error:
-                    say(f"{error}; it is started again in {pause_s:g} s")
+                    say(f"{error}; restarting in {pause_s:g} s")
 
     def _tend_tasks(self) -> None:
         """Restart the tasks of this worker that failed, when it is time."""
@@ -157,7 +157,7 @@ class _Keeper:
                     case Failure(task, restart_in_ms):
                         reason = redact(task.reason, self._secrets())
                         say(
-                            f"{task.id.connector} failed: {reason}; it is restarted in "
+                            f"{task.id.connector} failed: {reason}; restarting in "
                             f"{restart_in_ms / 1000:g} s"
                         )
                     case restart:
@@ -175,9 +175,10 @@ class _Keeper:
                 }
             )
             return
+        worker = "" if self._url == URL_DEFAULT else f" --worker {self._url}"
         print(
             f"Kafka Connect is ready at {self._url}.\n\n"
-            "Try   ottla connect add shop --from postgres://USER@HOST/DATABASE\n"
+            f"Try   ottla connect add shop --from postgres://USER@HOST/DATABASE{worker}\n"
             "Stop  Ctrl-C",
             flush=True,
         )
@@ -207,15 +208,17 @@ def _check_brokers(kafka: str) -> None:
     for address in kafka.split(","):
         host, _, port = address.strip().rpartition(":")
         if not host or not port.isdecimal():
-            raise ConnectError(f"--kafka takes HOST:PORT, several with commas, and not {kafka!r}")
+            raise ConnectError(
+                f"--kafka {kafka!r} is not HOST:PORT, or several of them separated by commas"
+            )
         with (
             suppress(OSError),
             socket.create_connection((host.strip("[]"), int(port)), _BROKER_TIMEOUT_S),
         ):
             return
     raise ConnectError(
-        f"no broker can be reached at {kafka}; start a cluster with 'ottla up', or say where one "
-        "serves Kafka's protocol: --kafka HOST:PORT"
+        f"no broker can be reached at {kafka}; start a cluster with 'ottla up', or specify a "
+        "broker's Kafka address with --kafka HOST:PORT"
     )
 
 
@@ -234,4 +237,4 @@ def _check_port(host: str, port: int) -> None:
 def _ending(status: int) -> str:
     if status < 0:
         return f"was killed by {signal.Signals(-status).name}"
-    return f"ended by itself with status {status}"
+    return f"exited with status {status}"

@@ -1,4 +1,4 @@
-"""``ottla group``: what its subcommands take; the work is in :mod:`ottla.cli.group.run`."""
+"""Options and help of ``ottla group``; :mod:`ottla.cli.group.run` implements the commands."""
 
 from __future__ import annotations
 
@@ -14,24 +14,30 @@ _json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.
 
 @click.group
 def group() -> None:
-    """See how far consumer groups are, and set them back or forward."""
+    """Show consumer groups and their lag, and reset their offsets."""
 
 
 @group.command(name="list")
-@click.option("--state", "states", multiple=True, metavar="STATE", help="Only these, e.g. Stable.")
+@click.option(
+    "--state",
+    "states",
+    multiple=True,
+    metavar="STATE",
+    help="List only groups in this state, e.g. Stable.",
+)
 @click.option(
     "--type",
     "types",
     multiple=True,
     type=click.Choice(("classic", "consumer")),
-    help="Only groups of this protocol.",
+    help="List only groups that use this protocol.",
 )
 @_json_option
 @connection_options
 def list_(
     *, states: Sequence[str], types: Sequence[str], as_json: bool, connection: Connection
 ) -> None:
-    """List groups: name, protocol, state."""
+    """List groups with their protocol and state."""
     from ottla.cli.group import run as group_work  # noqa: PLC0415 -- brings gRPC along
 
     group_work.list_(connection, states=states, types=types, as_json=as_json)
@@ -42,7 +48,7 @@ def list_(
 @_json_option
 @connection_options
 def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> None:
-    """Show who is in groups, and who reads what."""
+    """Show the members of groups and their assigned partitions."""
     from ottla.cli.group import run as group_work  # noqa: PLC0415 -- brings gRPC along
 
     group_work.describe(connection, names, as_json=as_json)
@@ -53,10 +59,10 @@ def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> 
 @_json_option
 @connection_options
 def lag(names: Sequence[str], *, as_json: bool, connection: Connection) -> None:
-    """Show how far groups are behind.
+    """Show the lag of groups.
 
-    Committed offset, end, and the records that are there and not committed, by partition. Without a
-    NAME, one line for each group.
+    With NAMEs, show each partition's committed offset, end offset and lag. Without, show one line
+    per group.
     """
     from ottla.cli.group import lag as group_lag  # noqa: PLC0415 -- brings gRPC along
 
@@ -73,22 +79,24 @@ def lag(names: Sequence[str], *, as_json: bool, connection: Connection) -> None:
     "topics",
     multiple=True,
     metavar="TOPIC[:P,P-P]",
-    help="Only this topic, or some of its partitions; may be repeated.  [default: every partition "
-    "that the group has committed]",
+    help="Reset only this topic, or these partitions of it; can be repeated.  [default: every "
+    "partition with a committed offset]",
 )
-@click.option("--to-earliest", is_flag=True, help="To the first record.")
-@click.option("--to-latest", is_flag=True, help="Behind the last record.")
-@click.option("--to-offset", type=click.IntRange(min=0), metavar="N", help="To this offset.")
+@click.option("--to-earliest", is_flag=True, help="Reset to the earliest record.")
+@click.option("--to-latest", is_flag=True, help="Reset to the end of the log.")
+@click.option("--to-offset", type=click.IntRange(min=0), metavar="N", help="Reset to this offset.")
 @click.option(
     "--to-timestamp",
     metavar="TIME",
     callback=time_option,
-    help="To the first record of this time or later: 1h30m (so long ago), 2026-01-31T12:00:00Z, or "
-    "milliseconds since 1970.",
+    help="Reset to the first record at or after this time: 1h30m (that long ago), "
+    "2026-01-31T12:00:00Z, or milliseconds since 1970.",
 )
-@click.option("--shift-by", type=int, metavar="N", help="So many offsets forward; -N goes N back.")
-@click.option("--dry-run", is_flag=True, help="Show what would change, and change nothing.")
-@click.option("--yes", is_flag=True, help="Do not ask.")
+@click.option(
+    "--shift-by", type=int, metavar="N", help="Move forward by N offsets, or back if N is negative."
+)
+@click.option("--dry-run", is_flag=True, help="Show the new offsets without committing them.")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 @_json_option
 @connection_options
 def reset_offsets(
@@ -105,10 +113,10 @@ def reset_offsets(
     as_json: bool,
     connection: Connection,
 ) -> None:
-    """Move the committed offsets of a group, after asking.
+    """Reset the committed offsets of a group, after confirmation.
 
-    Shows what changes, asks, and commits. The group must have no members. Offsets outside of what a
-    partition has become its first or its end.
+    The group must have no active members. An offset outside a partition's range becomes its
+    earliest or latest offset.
     """
     from ottla.cli.group.reset_offsets import Shift, ToOffset, reset  # noqa: PLC0415 -- brings gRPC along
 
@@ -125,7 +133,7 @@ def reset_offsets(
     ]
     if len(goals) != 1:
         raise click.UsageError(
-            "say where to, once: --to-earliest, --to-latest, --to-offset, --to-timestamp or "
+            "specify exactly one of --to-earliest, --to-latest, --to-offset, --to-timestamp or "
             "--shift-by"
         )
     reset(connection, name, topics=topics, goal=goals[0], dry_run=dry_run, yes=yes, as_json=as_json)
@@ -133,10 +141,10 @@ def reset_offsets(
 
 @group.command
 @click.argument("names", metavar="NAME...", nargs=-1, required=True)
-@click.option("--if-exists", is_flag=True, help="It is no error if a group is not there.")
+@click.option("--if-exists", is_flag=True, help="Do not fail if a group does not exist.")
 @connection_options
 def delete(names: Sequence[str], *, if_exists: bool, connection: Connection) -> None:
-    """Forget groups and what they have committed. They must have no members."""
+    """Delete empty groups and their committed offsets."""
     from ottla.cli.group import run as group_work  # noqa: PLC0415 -- brings gRPC along
 
     group_work.delete(connection, names, if_exists=if_exists)

@@ -1,4 +1,4 @@
-"""The work of ``ottla group list``, ``describe`` and ``delete``."""
+"""Implements the ``ottla group`` commands other than ``lag`` and ``reset-offsets``."""
 
 from __future__ import annotations
 

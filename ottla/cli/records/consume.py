@@ -1,10 +1,8 @@
-"""``ottla consume``: what it takes; the work is in :mod:`ottla.cli.records.consume_run`.
+"""Options of ``ottla consume``; :mod:`ottla.cli.records.consume_run` reads the records.
 
-Where reading begins and ends follows from what a person asks for:
-
-* With a place to begin (``--from-beginning``, ``--offset``, ``--from-timestamp``) there is
-  something to read, so reading ends where the topic ended when it started; ``--follow`` goes on.
-* Without one there is nothing yet: the command waits for new records, as with ``--follow``.
+With a starting point (``--from-beginning``, ``--offset``, ``--from-timestamp``), reading stops at
+the end that the topic had when the command started, unless ``--follow`` is given. Without one there
+is nothing to read yet, so the command waits for new records.
 """
 
 from __future__ import annotations
@@ -29,62 +27,75 @@ def _parse_format(
 
 @click.command
 @click.argument("topic")
-@click.option("--from-beginning", is_flag=True, help="Begin at the first record.")
+@click.option("--from-beginning", is_flag=True, help="Start at the earliest record.")
 @click.option(
     "--offset",
     type=int,
     metavar="N",
-    help="Begin at this offset of --partition; -N begins N records before the end, of every "
-    "partition read.",
+    help="Start at this offset of --partition. A negative N reads the last N records of each "
+    "partition.",
 )
 @click.option(
     "--from-timestamp",
     metavar="TIME",
     callback=time_option,
-    help="Begin at the first record of this time or later: 1h30m (so long ago), "
+    help="Start at the first record at or after this time: 1h30m (that long ago), "
     "2026-01-31T12:00:00Z, or milliseconds since 1970.",
 )
 @click.option(
     "--partition",
     type=click.IntRange(min=0),
     metavar="N",
-    help="Only this one.  [default: all]",
+    help="Read only this partition.  [default: all]",
 )
 @click.option(
-    "--max", "records_max", type=click.IntRange(min=1), help="End after N records.", metavar="N"
+    "--max",
+    "records_max",
+    type=click.IntRange(min=1),
+    help="Exit after printing N records.",
+    metavar="N",
 )
-@click.option("--follow", is_flag=True, help="Wait for more at the end.")
+@click.option(
+    "--follow", is_flag=True, help="Keep waiting for new records at the end of the topic."
+)
 @click.option(
     "--format",
     "template",
     metavar="TEXT",
     callback=_parse_format,
-    help="What to write for each record: %v value, %k key, %o offset, %p partition, %t topic, "
-    r"%T timestamp, %h headers, %% percent; \n, \t.  [default: '%v']",
+    help=r"Output format for each record: %v value, %k key, %o offset, %p partition, %t topic, %T "
+    r"timestamp, %h headers, %% percent; \n, \t.  [default: '%v']",
 )
 @click.option(
-    "--json", "as_json", is_flag=True, help="Write each record as JSON; `produce --json` reads it."
+    "--json",
+    "as_json",
+    is_flag=True,
+    help="Print each record as JSON, in the format that 'produce --json' reads.",
 )
 @click.option(
     "--committed",
     is_flag=True,
-    help="Leave out records of transactions that are open or were aborted.",
+    help="Skip records of open and aborted transactions (read_committed).",
 )
-@click.option("--key", metavar="TEXT", default="", help="Only records with this key.")
+@click.option("--key", metavar="TEXT", default="", help="Print only records with this key.")
 @click.option(
     "--containing",
     metavar="TEXT",
     default="",
-    help="Only records with this text in key, value or a header.",
+    help="Print only records with this text in the key, the value or a header (case-sensitive).",
 )
 @click.option(
-    "--header", metavar="NAME=VALUE", default="", help="Only records with this header, or NAME."
+    "--header",
+    metavar="NAME=VALUE",
+    default="",
+    help="Print only records with this header; NAME alone matches any value.",
 )
 @click.option(
     "--field",
     metavar="PATH=VALUE",
     default="",
-    help="Only records whose JSON value has this field, such as customer.id=17, or PATH.",
+    help="Print only records whose JSON value has this field, e.g. customer.id=17; PATH alone "
+    "matches any value.",
 )
 @click.option("--ignore-case", is_flag=True, help="Match --containing in any letter case.")
 @click.option(
@@ -96,14 +107,13 @@ def _parse_format(
 @click.option(
     "--rack",
     metavar="NAME",
-    help="Where this command runs, as in the brokers' broker.rack: it reads from replicas there, "
-    "if there are any in sync.",
+    help="Read from in-sync replicas whose broker.rack is NAME, if there are any.",
 )
 @click.option(
     "--group",
     metavar="NAME",
-    help="Read as a member of this consumer group: share the partitions with other members, go on "
-    "where the group has committed, and commit.",
+    help="Join this consumer group: share partitions with its members, resume at its committed "
+    "offsets, and commit.",
 )
 @connection_options
 def consume(
@@ -128,15 +138,16 @@ def consume(
     group: str | None,
     connection: Connection,
 ) -> int:
-    """Write the records of TOPIC to standard output, as they are, each followed by a newline.
+    """Print the records of TOPIC, by default one value per line.
 
-    With --from-beginning, --offset or --from-timestamp: from there to the end as it is now, or on
-    and on with --follow. Without any of them: whatever comes from now on, until Ctrl-C.
+    With --from-beginning, --offset or --from-timestamp, the command stops at the current end of the
+    topic, unless you add --follow. Without them, it prints new records until Ctrl-C. Records are in
+    order within a partition, but not across partitions.
 
-    Records of one partition come in order; partitions come as they come.
-
-    With --group: from where the group has committed, on and on; --from-beginning counts where it
-    has not committed anything.
+    With --group, it resumes at the committed offsets and runs until Ctrl-C or --max;
+    --from-beginning applies to partitions without a commit. It commits each partition up to the
+    last printed record, which includes earlier records that a filter skipped. It cannot tell how
+    much the reader of a pipe has processed, so use --max instead of 'head'.
     """
     starts = [
         start
@@ -148,18 +159,20 @@ def consume(
         if start is not None
     ]
     if len(starts) > 1:
-        raise click.UsageError("--from-beginning, --offset and --from-timestamp exclude each other")
+        raise click.UsageError("--from-beginning, --offset and --from-timestamp cannot be combined")
     if offset is not None and offset >= 0 and partition is None:
-        raise click.UsageError("--offset needs --partition, because each partition has its own")
+        raise click.UsageError(
+            "--offset needs --partition, because each partition has its own offsets"
+        )
     if group is not None and (
         partition is not None or any(start != Beginning() for start in starts)
     ):
         raise click.UsageError(
-            "--group excludes --partition, --offset and --from-timestamp; 'ottla group "
-            "reset-offsets' moves a group"
+            "--group cannot be combined with --partition, --offset or --from-timestamp; to move "
+            "a group, use 'ottla group reset-offsets'"
         )
     if as_json and template is not None:
-        raise click.UsageError("--json and --format exclude each other")
+        raise click.UsageError("--json and --format cannot be combined")
     start: StartingPoint = starts[0] if starts else End()
     from ottla.cli.records.consume_run import Reading, run_reading  # noqa: PLC0415 -- brings gRPC along
 

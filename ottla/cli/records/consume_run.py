@@ -1,4 +1,4 @@
-"""The work of ``ottla consume``: from a starting point to the end, to standard output.
+"""Runs ``ottla consume``: copies records from a starting point to standard output.
 
 The end is each partition's high watermark when the command started, so that it ends even if
 producers write faster than it reads. Partitions that have reached it are paused.
@@ -28,6 +28,7 @@ from ottla.client.consumer.consumer import Consumer
 from ottla.client.consumer.rebalance_listener import RebalanceListener
 from ottla.client.consumer.record import ConsumerRecord
 from ottla.model.ids import TopicPartition
+from ottla.model.wording import counted
 from ottla.record.filters import RecordFilter
 
 RECORDS_AT_ONCE: Final = 10_000
@@ -55,11 +56,11 @@ class Reading:
     committed: bool = False
     """Leave out transactions that are not committed."""
     rack: str | None = None
-    """Where we are."""
+    """The rack of this client."""
     group: str | None = None
     """Read as a member of it, from where it has committed on; ``start`` counts where it has not."""
     wanted: RecordFilter = field(default_factory=RecordFilter)
-    """Write these alone."""
+    """Only matching records are printed."""
 
 
 def run_reading(reading: Reading, connection: Connection) -> int:
@@ -104,7 +105,10 @@ class _Reader:
                 consumer.assign([TopicPartition(reading.topic, reading.partition)])
             await self._go_to_start(consumer, connection)
             if isinstance(reading.start, End) and sys.stderr.isatty():
-                say("Waiting for new records; Ctrl-C ends. (--from-beginning reads what is there.)")
+                say(
+                    "Waiting for new records; press Ctrl-C to exit. (--from-beginning prints "
+                    "existing records.)"
+                )
             with nullcontext() if sys.stdout.isatty() else self._progress:
                 await self._copy(consumer)
         return 0
@@ -132,7 +136,7 @@ class _Reader:
     async def _starts(
         self, consumer: Consumer, ends: Mapping[TopicPartition, int], connection: Connection
     ) -> dict[TopicPartition, int]:
-        """Say where to seek to; nowhere if the consumer begins there anyway."""
+        """Return the offsets to seek to; none if the consumer starts there anyway."""
         start = self._reading.start
         match start:
             case Beginning() | End():
@@ -205,12 +209,12 @@ class _Reader:
 
 
 class _Membership(RebalanceListener):
-    """Shows which partitions the group gives us; until records come, nothing else does."""
+    """Reports the assigned partitions, which the user cannot see until records arrive."""
 
     def __init__(self, group: str) -> None:
         self._group = group
         self._partitions: set[TopicPartition] = set()
-        self._tell("joining, which may take some seconds; Ctrl-C leaves")
+        self._tell("joining, which can take a few seconds; press Ctrl-C to leave")
 
     async def on_partitions_assigned(self, partitions: Sequence[TopicPartition]) -> None:
         """See :class:`RebalanceListener`."""
@@ -239,7 +243,8 @@ async def _check_partition(consumer: Consumer, topic: str, partition: int) -> No
     present = await consumer.partitions_for_topic(topic)
     if partition not in present:
         raise CommandError(
-            f"topic {topic!r} has no partition {partition}: it has {len(present)}, from 0 on"
+            f"topic {topic!r} has no partition {partition}: it has "
+            f"{counted(len(present), 'partition')}, numbered from 0"
         )
 
 
@@ -257,7 +262,7 @@ def _is_reader_gone() -> bool:
 def _offset(start: AtOffset, partition: TopicPartition, begin: int, end: int) -> int:
     if not begin <= start.offset <= end:
         raise CommandError(
-            f"{partition} has the offsets {begin} to {end}, and {start.offset} is outside; choose "
-            "one of these, or --from-beginning"
+            f"offset {start.offset} is out of range for {partition}; specify an offset from "
+            f"{begin} to {end}, or --from-beginning"
         )
     return start.offset

@@ -1,4 +1,4 @@
-r"""``consume --format``: what is written for each record.
+r"""The output format of ``consume --format``.
 
 ====  ==========================  ====  =========================================
 %v    value                       %t    topic
@@ -85,7 +85,8 @@ def format_writer(template: str) -> Writer:
             pieces.append(part)
         else:
             raise ValueError(
-                f"{match[0].decode(errors='replace').strip()!r} names no field; there is {FIELDS}"
+                f"{match[0].decode(errors='replace').strip()!r} is not a field; the fields are "
+                f"{FIELDS}"
             )
     pieces.append(content[position:])
 

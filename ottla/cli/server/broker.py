@@ -1,7 +1,7 @@
 """``ottla broker``: one broker in this process, configured by settings.
 
-For servers and containers, where something else starts, watches and stops processes; on one
-machine ``ottla up`` does that. The work is in :mod:`ottla.cli.server.run_broker`.
+For servers and containers, where a service manager supervises the process. On a single machine,
+``ottla up`` does that. :mod:`ottla.cli.server.run_broker` implements the command.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from ottla.config.sources import Found
 
 
 @click.command
-@data_option("Keep data in DIR/broker-<node.id>.")
+@data_option("Store data in DIR/broker-<node.id>.")
 @source_options
 @click.option("--supervised", is_flag=True, hidden=True)
 def broker(
@@ -28,10 +28,10 @@ def broker(
     as_json: bool,
     supervised: bool,
 ) -> int:
-    """Run one broker until stopped with SIGTERM or Ctrl-C.
+    """Run one broker until SIGTERM or Ctrl-C.
 
-    Settings come from a file, from the environment (OTTLA_NODE_ID=1) and from --set, the later
-    outranking the earlier; 'ottla settings' lists them. A broker of several needs at least
+    Settings come from a file, from the environment (OTTLA_NODE_ID=1) and from --set; later sources
+    override earlier ones. 'ottla settings' lists all settings. A broker in a cluster needs at least
     node.id and controller.quorum.voters.
     """
     config = load(Sources(config_file, settings, data))

@@ -1,4 +1,4 @@
-"""How many brokers ``ottla up`` starts on a machine: the event loop of one uses one core."""
+"""The number of brokers that ``ottla up`` starts: each broker's event loop uses one core."""
 
 from __future__ import annotations
 

@@ -1,9 +1,9 @@
-"""The output of children on one stream, each line with its child's name.
+"""Merges the output of child processes into one stream, labelling each line.
 
-Text gets the name in front, ``broker-1 | ...``. A line that is a JSON object stays one, for the
-programs that read it, and gets the name as its first field.
+A text line is prefixed with the name: ``broker-1 | ...``. A JSON line stays valid JSON, and gets
+the name as its first field.
 
-It need not be read: the stream's other end may go away while the children go on.
+Write errors are ignored, so the children keep running if the stream's reader exits.
 """
 
 from __future__ import annotations

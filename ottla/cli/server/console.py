@@ -1,4 +1,4 @@
-"""Puts the console on a broker's HTTP port, where that opens nothing that is closed otherwise."""
+"""Serves the console on a broker's HTTP port, unless that would bypass access restrictions."""
 
 from __future__ import annotations
 
@@ -64,6 +64,14 @@ def _console_of(config: BrokerConfig, broker: Broker) -> Application:
     )
 
 
+def console_line(config: BrokerConfig, listen: Address) -> str:
+    """Return the line of the start-up summary with the console's address; empty if disabled."""
+    if not config.listeners.console_enabled:
+        return ""
+    address = Address("127.0.0.1", listen.port) if listen.is_wildcard else listen
+    return f"Open  {config.listeners.http_scheme}://{address}  (console)\n"
+
+
 def _tls_options(config: BrokerConfig) -> ConnectionOptions:
     from ottla.console.clients import CannotConnectError  # noqa: PLC0415
     from ottla.security.certificate_checks import why_untrusted  # noqa: PLC0415
@@ -78,9 +86,9 @@ def _tls_options(config: BrokerConfig) -> ConnectionOptions:
     # may do what the broker may.
     if reason := why_untrusted(tls, as_client=True):
         raise CannotConnectError(
-            f"the console connects with the broker's certificate, which {tls.ca} does not admit as "
-            f"a client's: {reason}; use one that it admits, or logins (authorizer.enable with "
-            "ssl.client.auth=unless-login)"
+            f"the console connects with the broker's certificate, which {tls.ca} does not accept "
+            f"as a client certificate: {reason}; use one that it accepts, or enable logins "
+            "(authorizer.enable with ssl.client.auth=unless-login)"
         )
     return {
         "ssl_ca_location": trusted,
@@ -102,7 +110,7 @@ def why_closed(
     """Return why the console rejects a connection: it must not bypass the other ports' checks."""
     listeners = config.listeners
     if not listeners.console_enabled:
-        return "The console is off (http.console.enable)."
+        return "The console is disabled (http.console.enable)."
     if listeners.http.is_loopback:
         return None
     instead = "Or set http.listen to 127.0.0.1, and open the console there or through SSH."
@@ -112,7 +120,7 @@ def why_closed(
     if _needs_certificate(config) and not has_certificate:
         return (
             "The broker's other ports need a client certificate, and so does the console. Use "
-            f"https with a certificate of ssl.ca.location. {instead}"
+            f"https with a certificate signed by ssl.ca.location. {instead}"
         )
     is_local = all(one.listen.is_loopback for one in listeners.grpc_listeners)
     if is_local and not (config.access.is_enforced or has_certificate):

@@ -1,19 +1,18 @@
-"""A process that has everything imported that a broker needs, and forks brokers.
+"""A process that imports a broker's modules once, and forks brokers on request.
 
-Most of the time that a broker needs to start goes into imports. Here that is done once; a broker is
-then a fork of this process that goes on as the command ``ottla`` with the arguments it is given.
-Nothing is opened, and no thread is started, before the fork.
+Imports dominate a broker's start-up time. Each broker is a fork of this process that continues as
+the ``ottla`` command with the requested arguments. No file is opened and no thread is started
+before the fork.
 
-Requests come through standard input, a socket on which each message is one byte with the
-descriptors of a file with the command, of the broker's output and errors, and of its *line*:
-a socket that reports its process id, and its exit status when it has ended. A broker that ended is
-waited for only when the other end of its line is closed, so that no signal is sent to a process
-that has got its number since.
+Requests arrive on standard input, a socket. Each is one byte with four descriptors: a file with the
+command, the broker's standard output and error, and its *line*, a socket that reports the process
+id and later the exit status. A broker is reaped only after the client has closed its line, so the
+client cannot signal a process that has reused the id.
 
-When standard input ends, the process that wanted the brokers is gone, and all are killed. If this
-process is killed, the kernel kills them.
+When standard input closes, the client has exited, and all brokers are killed. If this process is
+killed, the kernel kills them.
 
-Linux only: macOS does not promise that a process with its frameworks in it can be forked.
+Linux only: macOS does not support forking a process that has loaded its frameworks.
 """
 
 from __future__ import annotations

@@ -1,10 +1,9 @@
-"""A child of ``ottla up`` that is a fork of it, with a broker's modules imported already.
+"""A broker process forked from ``ottla up``, with its modules already imported.
 
-Imports are most of a broker's start and of its idle memory. Forks have them at once, and share
-them. Only the first brokers are forked, before there is an event loop; one that is started again is
-a new program.
+Imports account for most of a broker's start-up time and idle memory, and forks share them. Brokers
+are forked only at the start, before an event loop exists; a restarted broker is a new program.
 
-Linux only: macOS does not promise that a process with its frameworks in it can be forked.
+Linux only: macOS does not support forking a process that has loaded its frameworks.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""``ottla health``: whether the broker on this machine is ready, as an exit status.
+"""``ottla health``: reports the readiness of the local broker as an exit status.
 
-For health checks of containers and services. It takes the broker's configuration, so that it knows
-the port: by the same environment, file and flags, or by the command line of the broker's process,
-which has the settings of a container that its environment lacks.
+For health checks of containers and services. It finds the port in the broker's configuration: the
+same environment, file and flags, or the command line of the broker's process, which has the
+container settings that the environment lacks.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ REASON_BYTES_MAX: Final = 1_000
     "process",
     type=click.IntRange(min=1),
     metavar="PID",
-    help="Take what is set on the command line of this 'ottla broker', too.",
+    help="Also read the settings on the command line of this 'ottla broker' process.",
 )
 def health(
     *,
@@ -42,9 +42,10 @@ def health(
     as_json: bool,
     process: int | None,
 ) -> None:
-    """Ask /readyz of the broker here; exit 1, with the reason, if it is not ready.
+    """Check whether the local broker is ready.
 
-    Takes the settings that the broker takes, to know where it listens.
+    Requests /readyz, and exits with status 1 and the reason if the broker is not ready. Pass the
+    same settings as to the broker, so that the command finds its HTTP port.
     """
     del as_json
     started = Sources(None, (), None) if process is None else _sources_of(process)
@@ -53,7 +54,9 @@ def health(
     )
     http_address = load(sources).listeners.http
     if not http_address.port:
-        raise CommandError("http.listen takes any free port, which only the broker knows; set one")
+        raise CommandError(
+            "http.listen has port 0, so the broker's port is unknown; set a fixed port"
+        )
     status, reason = _read_health(_reached(http_address))
     if status != http.client.OK:
         raise CommandError(reason)
@@ -65,7 +68,9 @@ def _sources_of(process: int) -> Sources:
     try:
         arguments = Path(f"/proc/{process}/cmdline").read_bytes().decode().split("\0")[:-1]
     except OSError as error:
-        raise CommandError(f"there is no process {process} to see: {error.strerror}") from error
+        raise CommandError(
+            f"cannot read the command line of process {process}: {error.strerror}"
+        ) from error
     if broker.name not in arguments:
         return Sources(None, (), None)
     given = arguments[arguments.index(broker.name) + 1 :]
@@ -80,7 +85,7 @@ def _read_health(address: Address) -> tuple[int, str]:
         answer = connection.getresponse()
         return answer.status, answer.read(REASON_BYTES_MAX).decode(errors="replace").strip()
     except (OSError, http.client.HTTPException) as error:
-        raise CommandError(f"no broker answers at http://{address}/readyz: {error}") from error
+        raise CommandError(f"no broker responds at http://{address}/readyz: {error}") from error
     finally:
         connection.close()
 

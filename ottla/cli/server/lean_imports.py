@@ -1,4 +1,4 @@
-"""Makes the imports of a broker cost less memory and less time."""
+"""Reduces the time and memory that importing a broker takes."""
 
 from __future__ import annotations
 

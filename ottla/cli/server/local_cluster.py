@@ -1,4 +1,4 @@
-"""``ottla up`` with several brokers: start them, print their addresses, watch them, stop them.
+"""``ottla up`` with several brokers: starts, supervises and stops their processes.
 
 The brokers are ``ottla broker`` processes under a :class:`~ottla.cli.server.supervisor.Supervisor`.
 On Linux they begin as forks of this process (:mod:`ottla.cli.server.forked_child`).
@@ -21,6 +21,7 @@ from ottla.cli.main import run as run_command
 from ottla.cli.output import print_json, say
 from ottla.cli.server.broker_count import BROKERS_DEFAULT, brokers_for, usable_cores
 from ottla.cli.server.child_output import ChildOutput
+from ottla.cli.server.console import console_line
 from ottla.cli.server.forked_child import ForkedChild, fork
 from ottla.cli.server.lean_imports import lean_imports
 from ottla.cli.server.local_cluster_plan import ClusterPlan, PlannedBroker
@@ -93,8 +94,8 @@ def _fork(name: str, earlier: Sequence[Child]) -> ForkedChild | None:
         for sibling in siblings:
             sibling.discard()
         raise CommandError(
-            f"{name} did not start: {error.strerror}; raise the limits that 'ulimit -a' shows, or "
-            "ask for fewer --brokers"
+            f"{name} did not start: {error.strerror}; raise the limits that 'ulimit -a' shows, "
+            "or start fewer --brokers"
         ) from error
     if forked is None:
         setproctitle(f"ottla {name}")
@@ -134,7 +135,7 @@ class _Cluster:
         self._supervisor.stop()
         if not self._as_json:
             with contextlib.suppress(OSError):  # the terminal may be gone
-                say("Stopping; Ctrl-C again does not wait.")
+                say("Stopping; press Ctrl-C again to force it.")
 
     def _announce(self, ready: Mapping[str, Document]) -> None:
         profile = None
@@ -170,7 +171,7 @@ def summary(
 ) -> str:
     """Say where everything is, and what to do next."""
     tls = ", TLS" if plan.common.tls.enabled else ""
-    kept = ", gone when they stop" if plan.common.storage.ephemeral else ""
+    kept = ", deleted on exit" if plan.common.storage.ephemeral else ""
     rows = [
         (
             f"gRPC  {broker.grpc}{tls}",
@@ -188,10 +189,15 @@ def summary(
         for broker, row in zip(plan.brokers, rows, strict=True)
     )
     reached = [str(broker.reached) for broker in plan.brokers]
-    state = "are ready" if is_ready else "serve, but some log a defective certificate"
+    state = (
+        "are ready"
+        if is_ready
+        else "are running, but some have a defective certificate (see the log)"
+    )
     options = options_to_reach(reached, plan.common.tls, profile)
     return (
         f"Ottla {__version__}: {len(plan.brokers)} brokers {state}.\n\n{listing}\n\n"
+        f"{console_line(plan.common, plan.brokers[0].http)}"
         f"Try   ottla topic create web{options}\n"
         f"{_unused_cores(plan, cores)}"
         "Stop  Ctrl-C"

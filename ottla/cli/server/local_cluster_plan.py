@@ -1,12 +1,12 @@
-"""The configuration of each broker of ``ottla up``, worked out before any of them starts.
+"""Computes the configuration of each broker of ``ottla up`` before any of them starts.
 
-Broker *i* gets the *i*-th port in a row, or a port of its own if any will do, and a directory of
-its own. All get the same list of voters: the first three brokers, of five and more the first
-five, and of two the first one alone, because two that vote survive no more losses than one. Once a
-cluster has voters it keeps them, whatever the number of brokers is later.
+Broker *i* gets the *i*-th of consecutive ports (or any free port for port 0) and its own directory.
+All get the same voters: the first three brokers, or the first five of five or more. Of two brokers
+only the first votes, because two voters tolerate no more failures than one. An existing cluster
+keeps its voters when the number of brokers changes.
 
-Copies are made as three brokers allow: ``default.replication.factor`` 3 and
-``min.insync.replicas`` 2, unless the user set them.
+Unless the user sets them, ``default.replication.factor`` is 3 and ``min.insync.replicas`` is 2, if
+there are enough brokers.
 """
 
 from __future__ import annotations
@@ -48,11 +48,11 @@ UP_DEFAULTS: Final[tuple[Found, ...]] = (
 """Of one broker and of several: who tries something out should not wait for other members."""
 
 _OF_ONE_BROKER: Final[Mapping[str, str]] = {
-    "node.id": "the brokers are numbered from 0 on",
-    "log.dir": "each broker needs a directory of its own, below that of --data",
-    "grpc.advertised": "each broker is found where it listens",
-    "advertised.listeners": "each broker is found where it listens",
-    "controller.quorum.voters": "the first brokers vote",
+    "node.id": "the brokers are numbered from 0",
+    "log.dir": "each broker has its own directory under --data",
+    "grpc.advertised": "each broker advertises its listen address",
+    "advertised.listeners": "each broker advertises its listen address",
+    "controller.quorum.voters": "the first brokers are the voters",
 }
 """Settings that several brokers cannot share, and what they have instead."""
 
@@ -185,9 +185,9 @@ def chosen_grpc(below: Sequence[GrpcListener], *, host: str | None, port: int | 
     """
     if len(below) > 1:
         raise CommandError(
-            f"grpc.listen has the listeners {', '.join(listener.name for listener in below)}, and "
-            "here each broker gets one, by --host and --grpc-port; leave out the others, or start "
-            "each broker with 'ottla broker'"
+            f"grpc.listen has the listeners {', '.join(listener.name for listener in below)}, "
+            "but this command gives each broker only one, set by --host and --grpc-port; remove "
+            "the others, or start each broker with 'ottla broker'"
         )
     return chosen_address(below[0].listen, host=host, port=port)
 
@@ -202,8 +202,8 @@ def chosen_listeners(
     if port is not None and len(below) > 1:
         names = ", ".join(listener.name for listener in below)
         raise CommandError(
-            f"--kafka-port is one port, and there are the listeners {names}; say the ports of all "
-            "of them in the setting listeners"
+            f"--kafka-port sets one port, but there are several listeners ({names}); specify "
+            "their ports in the setting listeners"
         )
     return {
         listener.name: chosen_address(listener.listen, host=host, port=port) for listener in below
@@ -245,8 +245,8 @@ def _refuse_settings_of_one(wanted: Wanted, common: BrokerConfig) -> None:
     for key, instead in _OF_ONE_BROKER.items():
         if key in common.values:
             raise CommandError(
-                f"{key} is set, and {wanted.count} brokers cannot share it: {instead}; leave it "
-                "out, say --brokers 1, or start each broker with 'ottla broker'"
+                f"{key} is set, but {wanted.count} brokers cannot share it: {instead}; remove "
+                "it, specify --brokers 1, or start each broker with 'ottla broker'"
             )
 
 
@@ -277,9 +277,9 @@ class _Rows:
             if address.port in self._taken:
                 other = self._taken[address.port]
                 raise CommandError(
-                    f"port {address.port} would be for {other} and for {what}: {self._count} "
-                    "brokers take as many ports in a row for each; choose "
-                    f"--{other.lower()}-port and --{what.lower()}-port further apart"
+                    f"port {address.port} would be used for both {other} and {what}, because "
+                    f"each needs {self._count} consecutive ports; choose --{other.lower()}-port "
+                    f"and --{what.lower()}-port further apart"
                 )
         return row
 
@@ -298,10 +298,10 @@ def _voters(directories: Sequence[Path]) -> frozenset[BrokerId]:
             return known
         before = max(known) + 1
         raise CommandError(
-            f"the metadata of the cluster in {directory} is kept by {as_text(known)}; with "
-            f"{count} brokers it would be {as_text(wanted)}, who could agree without what is known "
-            f"there; go on with it: --brokers {before}, or begin a new cluster in another "
-            "directory: --data DIR"
+            f"the voters of the cluster in {directory} are {as_text(known)}, but with --brokers "
+            f"{count} they would be {as_text(wanted)}, and the new voters could form a majority "
+            f"without the existing metadata; keep the cluster with --brokers {before}, or start "
+            "a new one with --data DIR"
         )
     return wanted
 

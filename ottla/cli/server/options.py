@@ -1,7 +1,6 @@
-"""What every command that starts brokers takes: where settings come from.
+"""The options that select the sources of a broker's settings.
 
-``ottla broker`` and ``ottla up`` share these options and what becomes of them, so that a broker
-gets the same configuration by either.
+``ottla broker`` and ``ottla up`` share these options, so both configure a broker in the same way.
 """
 
 from __future__ import annotations
@@ -48,7 +47,7 @@ _CONFIG = click.option(
     "config_file",
     type=click.Path(dir_okay=False, path_type=Path),
     metavar="FILE",
-    help="TOML file with settings; the environment and flags outrank it.",
+    help="TOML file with settings; the environment and flags override it.",
 )
 _SET = click.option(
     "--set",
@@ -56,7 +55,7 @@ _SET = click.option(
     metavar="KEY=VALUE",
     multiple=True,
     callback=_parse_settings,
-    help="A setting of 'ottla settings --brokers'; may be repeated.",
+    help="Broker setting, as listed by 'ottla settings --brokers'; can be repeated.",
 )
 _JSON = click.option(
     "--json", "as_json", is_flag=True, help="When ready, print one line of JSON instead of text."

@@ -1,9 +1,9 @@
-"""Whether ports can be had, and which ones could be had instead.
+"""Checks that ports are available, and suggests free ones.
 
-gRPC reports only that it could not bind, after the fact. So a port is tried before anything
-starts. Another program may take it in between; then gRPC's own words have to do.
+gRPC only reports that binding failed, without the reason, so each port is tested before anything
+starts. If another program takes it in between, the user gets gRPC's message.
 
-Several brokers of one machine take ports in a row, the first one's and those after it.
+Several brokers on one machine use consecutive ports.
 """
 
 from __future__ import annotations
@@ -97,20 +97,19 @@ def _advice(endpoint: Endpoint, address: Address, error: OSError) -> str:
         case errno.EADDRINUSE:
             free = endpoint.choice(endpoint.address._replace(port=_free_port(endpoint)))
             if endpoint.brokers > 1:
-                free += f" has {endpoint.brokers} in a row that are free"
+                free += f" starts {endpoint.brokers} free ports"
             else:
                 free += " is free"
             return (
-                f"port {address.port}, for {endpoint.what}, is taken by another program, perhaps "
-                "by an Ottla that runs already; use that, stop it, or choose another port: "
-                f"{free}, "
-                f"{endpoint.choice(address._replace(port=0))} takes any"
+                f"{endpoint.what} port {address.port} is already in use, perhaps by a running "
+                f"Ottla; use that one, stop it, or choose another port: {free}, "
+                f"{endpoint.choice(address._replace(port=0))} picks any free port"
             )
         case errno.EACCES:
             free_address = endpoint.address._replace(port=_free_port(endpoint, above=1023))
             return (
-                f"port {address.port}, for {endpoint.what}, is reserved for the administrator; "
-                f"choose one from 1024 up, e.g. {endpoint.choice(free_address)}"
+                f"{endpoint.what} port {address.port} requires root privileges; choose one from "
+                f"1024 up, e.g. {endpoint.choice(free_address)}"
             )
         case errno.EADDRNOTAVAIL:
             return (

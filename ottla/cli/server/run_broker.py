@@ -1,13 +1,11 @@
-"""One broker's process: start, print its addresses, wait, stop.
+"""Runs one broker's process: starts it, prints its addresses, waits and stops it.
 
-Nothing is printed before everything listens. The first SIGINT or SIGTERM stops the broker in good
-order, in the middle of its start as well; the second does not wait any longer. Being stopped is how
-a broker ends, so that is status 0; a broker that ends by itself, or cannot close its logs
-because its disk is stalled, is status 1.
+Nothing is printed until every listener is open. The first SIGINT or SIGTERM stops the broker
+gracefully, even while it starts; the second exits at once. A requested stop has exit status 0. A
+broker that fails, or cannot close its logs because its disk is stalled, has status 1.
 
-A broker that ``ottla up`` supervises also stops when its standard input ends, which is what the
-supervisor holds: then all brokers of the cluster stop together, or their supervisor has died and no
-process is left to stop them.
+A broker under ``ottla up`` also stops when the supervisor closes its standard input. That means
+either that the whole cluster is stopping, or that the supervisor has died.
 """
 
 from __future__ import annotations
@@ -27,7 +25,7 @@ from ottla.broker.lifecycle import Broker, BrokerAddresses
 from ottla.cli.connection import options_to_reach
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, say
-from ottla.cli.server.console import console_of
+from ottla.cli.server.console import console_line, console_of
 from ottla.cli.server.ports import Endpoint, check_port
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig, TlsConfig
@@ -86,8 +84,8 @@ def serve(
         raise CommandError(f"{error}{_as_whom(error.__cause__)}") from error
     except BlockingIOError as error:
         raise CommandError(
-            f"data directory {config.storage.log_dir} is held by another process; stop that, or "
-            "choose another directory with --data"
+            f"data directory {config.storage.log_dir} is locked by another process; stop that "
+            "process, or choose another directory with --data"
         ) from error
     except OSError as error:
         raise CommandError(_reason(config, error)) from error
@@ -108,13 +106,13 @@ async def _exit_if_stalled(serving: _Serving) -> None:
 def _reason(config: BrokerConfig, error: OSError) -> str:
     if error.errno == errno.EADDRINUSE:
         return (
-            f"cannot listen on {error.filename or 'a port'}: it was taken at this moment; try "
-            "again, or choose other ports"
+            f"cannot listen on {error.filename or 'a port'}: another program has just taken it; "
+            "retry, or choose other ports"
         )
     where = error.filename or config.storage.log_dir
     return (
-        f"cannot use {where}: {error.strerror}; make it usable, or choose another with --data"
-        f"{_as_whom(error)}"
+        f"cannot use {where}: {error.strerror}; fix that, or choose another directory with "
+        f"--data{_as_whom(error)}"
     )
 
 
@@ -136,23 +134,24 @@ def _warn_if_open(config: BrokerConfig) -> None:
 def _advice_on_open(tls: TlsConfig, *, is_encrypted: bool) -> str:
     if not is_encrypted and tls.enabled:
         return (
-            "any client that reaches this address can read, write and delete, and see what others "
-            "send; make it an SSL listener, or have it listen on 127.0.0.1"
+            "any client that reaches this address can read, write and delete, and traffic is not "
+            "encrypted; make it an SSL listener, or bind it to 127.0.0.1"
         )
     if not is_encrypted:
         return (
-            "any client that reaches this address can read, write and delete, and see what others "
-            "send; set ssl.certificate.location, ssl.key.location and ssl.ca.location, for which "
-            "'ottla certs create' makes files, or listen on 127.0.0.1"
+            "any client that reaches this address can read, write and delete, and traffic is not "
+            "encrypted; set ssl.certificate.location, ssl.key.location and ssl.ca.location "
+            "('ottla certs create' creates the files), or listen on 127.0.0.1"
         )
     if tls.ca is not None:
         return (
             "any client that reaches this address can read, write and delete, because "
-            "ssl.client.auth is none; leave it out to admit certificates of ssl.ca.location only"
+            "ssl.client.auth is none; remove that setting to require a certificate signed by "
+            "ssl.ca.location"
         )
     return (
         "any client that reaches this address can read, write and delete; set ssl.ca.location to "
-        "admit certificates of that authority only"
+        "require a certificate signed by that authority"
     )
 
 
@@ -222,7 +221,7 @@ class _Serving:
         await asyncio.wait((failing, stopping), return_when=asyncio.FIRST_COMPLETED)
         stopping.cancel()
         if failing.done():
-            raise CommandError(f"the broker failed and stops: {failing.result()}")
+            raise CommandError(f"the broker failed and is stopping: {failing.result()}")
         failing.cancel()
 
     def _on_signal(self) -> None:
@@ -230,7 +229,7 @@ class _Serving:
             os._exit(FORCED)
         self._stop.set()
         if not self._as_json:
-            say("Stopping; Ctrl-C again does not wait.")
+            say("Stopping; press Ctrl-C again to force it.")
 
     def _on_supervisor(self) -> None:
         if not os.read(sys.stdin.fileno(), _SUPERVISOR_BYTES):
@@ -257,15 +256,16 @@ class _Serving:
             )
             return
         to_reach = options_to_reach([str(_reached(grpc))], self._config.tls, self._profile())
-        state = "is ready." if defect is None else f"serves, but is not ready. {defect}"
+        state = "is ready." if defect is None else f"is running, but is not ready. {defect}"
         scheme = self._config.listeners.http_scheme
-        kept = ", gone when it stops" if self._config.storage.ephemeral else ""
+        kept = ", deleted on exit" if self._config.storage.ephemeral else ""
         print(
             f"Ottla {__version__}: broker {self._config.node.node_id} {state}\n\n"
             f"  gRPC  {grpc}{', TLS' if self._config.tls.enabled else ''}\n"
             f"{self._kafka(addresses)}"
-            f"  HTTP  {scheme}://{http}  (console, /metrics, /healthz, /readyz)\n"
+            f"  HTTP  {scheme}://{http}  (/metrics, /healthz, /readyz)\n"
             f"  data  {directory}{kept}\n\n"
+            f"{console_line(self._config, http)}"
             f"Try   ottla topic create web{to_reach}\n"
             "Stop  Ctrl-C",
             flush=True,

@@ -1,4 +1,4 @@
-"""``ottla up --secure``: what a cluster needs so that only known clients do anything."""
+"""``ottla up --secure``: sets up certificates, access control and an administrator."""
 
 from __future__ import annotations
 
@@ -112,7 +112,7 @@ class Administrator:
             timeout=LOGIN_TIME_MAX_S,
         )
         if done.returncode != 0:
-            raise CommandError(f"cannot give the administrator a password: {done.stderr.strip()}")
+            raise CommandError(f"cannot set the administrator's password: {done.stderr.strip()}")
 
     def _password(self) -> str:
         """Return the password of an earlier start, so that copies of the profile stay good."""

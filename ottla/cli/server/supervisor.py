@@ -1,17 +1,16 @@
-"""Several processes that start and stop together, as one command.
+"""Supervises several processes that start and stop together.
 
-Each child is a program that prints one line of JSON to its standard output when it is ready, logs
-everything else to standard error, and stops in good order when its standard input ends. The
-supervisor holds the other end of that input: whatever ends the supervisor, even ``kill -9``, the
-children stop.
+Each child prints one line of JSON to standard output when it is ready, logs to standard error, and
+stops gracefully when its standard input closes. The supervisor holds the other end of that input,
+so the children stop even if it is killed with ``kill -9``.
 
-* **Start.** All at once. The cluster is ready when every child is; a child that ends before that
-  ends the whole, with its last error.
+* **Start.** All at once. The cluster is ready when every child is; if a child exits before that,
+  the command fails with its last error.
 * **A child dies.** The supervisor reports it and starts the child again: at once the first time,
   later after a pause that doubles up to :data:`PAUSE_MAX_S`. One that ran for :data:`STEADY_S`
-  starts from nothing again.
+  is restarted at once again.
 * **Stop.** All inputs are closed at once: no child transfers leadership to one that stops as well,
-  or waits for a majority that is not there any more. A child that has not stopped in
+  or waits for a majority that no longer exists. A child that has not stopped in
   :data:`STOP_GRACE_S` is killed.
 * **Stop now.** All are killed, and recover when they are started again.
 
@@ -44,7 +43,7 @@ LINE_BYTES_MAX: Final = 64 << 10
 """A longer line is shown in pieces."""
 
 _COMPLAINT: Final = b"ottla: "
-_WORDS: Final[Mapping[bool, str]] = {True: "it will be started again", False: "it stays down"}
+_WORDS: Final[Mapping[bool, str]] = {True: "restarting it", False: "it stays down"}
 
 Document = Mapping[str, object]
 Show = Callable[[str, bytes], None]
@@ -252,7 +251,9 @@ class Supervisor:
         _, late = await asyncio.wait(endings, timeout=self._stop_grace_s)
         if late:
             for name, run in self._runs.items():
-                self._say(f"{name} did not stop within {self._stop_grace_s:g} s and is killed")
+                self._say(
+                    f"{name} did not stop within {self._stop_grace_s:g} s and is being killed"
+                )
                 _kill(run.process)
             await asyncio.wait(late)
 
@@ -290,4 +291,4 @@ def _kill(process: Process | ForkedChild) -> None:
 def _ending(status: int) -> str:
     if status < 0:
         return f"was killed by {signal.Signals(-status).name}"
-    return f"ended by itself with status {status}"
+    return f"exited with status {status}"

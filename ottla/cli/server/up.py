@@ -1,7 +1,7 @@
-"""``ottla up``: a cluster on this machine, or one broker, until it is stopped.
+"""``ottla up``: runs a cluster or a single broker on this machine.
 
-Only what the command takes and how that becomes settings. Several brokers are processes of their
-own (:mod:`ottla.cli.server.local_cluster`); one broker runs in this process
+This module turns the options into settings. Several brokers run as separate processes
+(:mod:`ottla.cli.server.local_cluster`); one broker runs in this process
 (:mod:`ottla.cli.server.run_broker`).
 """
 
@@ -49,7 +49,7 @@ def _as_count(context: click.Context, parameter: click.Parameter, value: str) ->
     with suppress(ValueError):
         if 1 <= int(value) <= BROKERS_MAX:
             return int(value)
-    problem = f"{value} is not in the range from 1 to {BROKERS_MAX}, and not 'auto'"
+    problem = f"{value} is neither a number from 1 to {BROKERS_MAX} nor 'auto'"
     raise click.BadParameter(problem, context, parameter)
 
 
@@ -60,29 +60,34 @@ def _as_count(context: click.Context, parameter: click.Parameter, value: str) ->
     default=str(BROKERS_DEFAULT),
     show_default=True,
     metavar="N",
-    help="How many. Three keep three copies of everything; one serves in this process; "
-    "'auto' starts one for every two cores, at least three.",
+    help="Number of brokers. With three, partitions have three replicas; a single broker runs in "
+    "this process; 'auto' starts one per two cores, at least three.",
 )
-@data_option("Keep data in DIR/broker-0, DIR/broker-1 and so on.")
+@data_option("Store data in DIR/broker-0, DIR/broker-1 and so on.")
 @click.option(
-    "--ephemeral", is_flag=True, help="Keep nothing: data goes when the brokers do, or before."
+    "--ephemeral",
+    is_flag=True,
+    help="Use temporary storage: data is deleted on exit, and a crash can lose it earlier.",
 )
-@click.option("--host", metavar="ADDRESS", help="Where to listen.  [default: 127.0.0.1]")
+@click.option("--host", metavar="ADDRESS", help="Address to listen on.  [default: 127.0.0.1]")
 @click.option(
     "--grpc-port",
     type=_PORT,
-    help="Of the first broker, the others take the ports after it; 0 takes any free ones.  "
+    metavar="PORT",
+    help="gRPC port of the first broker; the others use the next ports. 0 picks free ports.  "
     f"[default: {GRPC_PORT_DEFAULT}]",
 )
 @click.option(
     "--kafka-port",
     type=_PORT,
-    help=f"For clients of Kafka; as with --grpc-port.  [default: {KAFKA_PORT_DEFAULT}]",
+    metavar="PORT",
+    help=f"First port for Kafka clients, like --grpc-port.  [default: {KAFKA_PORT_DEFAULT}]",
 )
 @click.option(
     "--http-port",
     type=_PORT,
-    help="For /metrics, /healthz and /readyz; as with --grpc-port.  "
+    metavar="PORT",
+    help="First port for the console, /metrics, /healthz and /readyz, like --grpc-port.  "
     f"[default: {HTTP_PORT_DEFAULT}]",
 )
 @click.option(
@@ -90,15 +95,15 @@ def _as_count(context: click.Context, parameter: click.Parameter, value: str) ->
     "certificates",
     type=click.Path(exists=True, file_okay=False, path_type=Path),
     metavar="DIR",
-    help="Mutual TLS, with the files that 'ottla certs create' made.",
+    help="Require mutual TLS, with the files from 'ottla certs create'.",
 )
 @click.option(
     "--secure",
     is_flag=True,
-    help="Let in only who is known: certificates are made where there are none, rules are "
-    "enforced, and clients log in with a password.",
+    help="Require authentication: create missing certificates, enforce ACLs, and have clients "
+    "log in with a password.",
 )
-@click.option("--no-restart", is_flag=True, help="Leave a broker that dies as it is.")
+@click.option("--no-restart", is_flag=True, help="Do not restart a broker that crashes.")
 @source_options
 def up(
     *,
@@ -116,13 +121,13 @@ def up(
     settings: Sequence[Found],
     as_json: bool,
 ) -> int:
-    """Start a cluster on this machine and serve until stopped with Ctrl-C or SIGTERM.
+    """Run a cluster on this machine until Ctrl-C or SIGTERM.
 
-    Says where the brokers listen once all are ready. Data is kept from one start to the next. A
-    broker that dies is started again. Settings hold for all brokers.
+    Prints the addresses of the brokers and the console once all are ready. Data is kept between
+    runs, and a broker that crashes is restarted. Settings apply to all brokers.
     """
     if ephemeral and data is not None:
-        raise click.UsageError("--ephemeral and --data exclude each other")
+        raise click.UsageError("--ephemeral and --data cannot be combined")
     with _data_directory(data, ephemeral=ephemeral) as directory:
         sources = Sources(config_file, settings, directory)
         brokers = brokers or _by_cores(sources)

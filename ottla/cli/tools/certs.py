@@ -1,4 +1,4 @@
-"""``ottla certs``: arguments; the work is in :mod:`ottla.cli.tools.certs_create`."""
+"""Options and help of ``ottla certs``; :mod:`ottla.cli.tools.certs_create` implements it."""
 
 from __future__ import annotations
 
@@ -19,13 +19,14 @@ _DAYS: Final = click.option(
     default=DAYS_DEFAULT,
     show_default=True,
     metavar="N",
-    help="How long they are good for. The authority is good for ten years, or longer.",
+    help="Validity of the certificates in days. The certificate authority is valid for at least "
+    "ten years.",
 )
 
 
 @click.group
 def certs() -> None:
-    """Make certificates for mutual TLS."""
+    """Create and renew certificates for mutual TLS."""
 
 
 @certs.command
@@ -34,7 +35,8 @@ def certs() -> None:
     type=click.Path(file_okay=False, path_type=Path),
     required=True,
     metavar="DIR",
-    help="Where the files go. An authority that is there already signs the new ones.",
+    help="Directory for the files. If it has a certificate authority, that signs the new "
+    "certificates.",
 )
 @click.option(
     "--brokers",
@@ -42,30 +44,30 @@ def certs() -> None:
     default=3,
     show_default=True,
     metavar="N",
-    help="Certificates for broker-0 and so on.",
+    help="Number of broker certificates: broker-0, broker-1 and so on.",
 )
 @click.option(
     "--host",
     "hosts",
     multiple=True,
     metavar="NAME",
-    help="Name or address that brokers are found at, besides localhost and this machine's name; "
-    "may be repeated.",
+    help="Host name or IP address at which clients reach the brokers, besides localhost and this "
+    "machine's name; can be repeated.",
 )
 @click.option(
     "--client",
     "clients",
     multiple=True,
     metavar="NAME",
-    help="A certificate for a client of that name; may be repeated.  [default: client]",
+    help="Create a client certificate with this name; can be repeated.  [default: client]",
 )
 @click.option(
     "--replace",
     "replaced",
     multiple=True,
     metavar="NAME",
-    help="Issue the certificate of this broker, such as broker-3, again with the hosts given now; "
-    "its key stays. May be repeated.",
+    help="Reissue this broker's certificate, e.g. broker-3, for the hosts specified now, keeping "
+    "its key; can be repeated.",
 )
 @_DAYS
 def create(
@@ -77,9 +79,9 @@ def create(
     replaced: Sequence[str],
     days: int,
 ) -> None:
-    """Create an authority, and certificates for brokers and clients.
+    """Create a CA, and certificates for brokers and clients.
 
-    Good for a test or a small cluster. Missing files are added; existing ones are kept, except
+    Suitable for a test or a small cluster. Missing files are added; existing ones are kept, except
     with --replace. Prints the hosts in each broker's certificate.
     """
     from ottla.cli.tools.certs_create import create_certificates  # noqa: PLC0415 -- brings OpenSSL along
@@ -100,14 +102,14 @@ def create(
     type=click.Path(exists=True, file_okay=False, path_type=Path),
     required=True,
     metavar="DIR",
-    help="What 'ottla certs create' made, with the authority's key.",
+    help="Directory from 'ottla certs create', including the CA's key.",
 )
 @_DAYS
 def renew(*, out: Path, days: int) -> None:
-    """Give all certificates in a directory a later end.
+    """Extend the validity of all certificates in a directory.
 
-    The keys stay, and so do names and hosts. A running broker takes its new file within seconds;
-    clients read theirs when they start. The authority is renewed too if it would expire earlier.
+    Keys, names and hosts do not change. A running broker reloads its certificate within seconds;
+    clients read theirs when they start. The CA is renewed too if it would expire earlier.
     """
     from ottla.cli.tools.certs_create import renew_certificates  # noqa: PLC0415 -- brings OpenSSL along
 

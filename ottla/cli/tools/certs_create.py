@@ -1,4 +1,4 @@
-"""The work of ``ottla certs``: files that are not there yet, keys for their owner's eyes only."""
+"""Implements ``ottla certs``: creates missing files, with keys that only their owner can read."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import contextlib
 import ipaddress
 import os
 import re
+import shlex
 import socket
 import time
 from collections.abc import Sequence
@@ -56,8 +57,8 @@ def create_certificates(
     for name in replaced:
         if name not in _brokers_in(out):
             raise CommandError(
-                f"--replace {name}: {out} has no certificate of such a broker; it has those of "
-                f"{', '.join(_brokers_in(out)) or 'none'}"
+                f"--replace {name}: {out} has no certificate for that broker; it has "
+                f"certificates for {', '.join(_brokers_in(out)) or 'none'}"
             )
     make_certificates(
         out, brokers=brokers, hosts=hosts, clients=clients, days=days, replaced=replaced
@@ -106,8 +107,8 @@ def make_certificates(
             _add(out, name, authority, hosts=(), days=days)
     except OSError as error:
         raise CommandError(
-            f"cannot use {error.filename or out}: {error.strerror}; choose another directory with "
-            "--out"
+            f"cannot write to {error.filename or out}: {error.strerror}; choose another "
+            "directory with --out"
         ) from error
 
 
@@ -119,8 +120,8 @@ def renew_certificates(out: Path, *, days: int) -> None:
     certificate, key = _files(out, AUTHORITY)
     if not (certificate.exists() and key.exists()):
         raise CommandError(
-            f"{certificate} and {key} are needed to renew what they signed; bring them back, or "
-            "make new certificates with 'ottla certs create'"
+            f"{certificate} and {key} are needed to renew the certificates; restore them, or "
+            "create new certificates with 'ottla certs create'"
         )
     others = sorted(
         file.stem
@@ -144,14 +145,15 @@ def renew_certificates(out: Path, *, days: int) -> None:
         raise CommandError(f"cannot renew {error.filename or out}: {error.strerror}") from error
     ends = min(authority.ends, datetime.now(UTC) + timedelta(days=days))
     print(
-        f"Good until {ends:%Y-%m-%d}: {', '.join(others) or 'nothing'}.\n\n"
-        "Give each broker and client its new file; the keys are the old ones. Brokers take theirs "
-        "while they run."
+        f"Valid until {ends:%Y-%m-%d}: {', '.join(others) or 'nothing'}.\n\n"
+        "Copy the new certificates to the brokers and clients; the keys are unchanged. Running "
+        "brokers reload theirs automatically."
     )
     if is_new:
         print(
-            f"\nThe authority was renewed too, until {authority.ends:%Y-%m-%d}: all clients and "
-            f"brokers need the new {certificate.name}, but the old one is good until it ends."
+            "\n"
+            f"The authority was renewed too, until {authority.ends:%Y-%m-%d}: all clients and "
+            f"brokers need the new {certificate.name}, but the old one works until it expires."
         )
 
 
@@ -160,8 +162,8 @@ def _renewed(file: Path, authority: Authority, days: int, *, hosts: Sequence[str
         return authority.renew(file.read_bytes(), days=days, hosts=hosts)
     except InvalidConfigError as error:
         raise CommandError(
-            f"cannot renew {file}: {error}; take it out of the directory, or renew it where it was "
-            "made"
+            f"cannot renew {file}: {error}; remove it from the directory, or renew it with the "
+            "authority that issued it"
         ) from error
 
 
@@ -175,16 +177,16 @@ def _check_names(hosts: Sequence[str], clients: Sequence[str]) -> None:
         is_taken = client == AUTHORITY or client.startswith(BROKER_NAME_PREFIX)
         if is_taken or not _CLIENT_NAME.match(client):
             raise CommandError(
-                f"{client!r} cannot be a client's name: it takes up to 64 letters, digits, '.', '_'"
-                f" and '-', and neither '{AUTHORITY}' nor a name that begins with "
-                f"'{BROKER_NAME_PREFIX}', which are the authority's and the brokers'"
+                f"{client!r} is not a valid client name; use up to 64 letters, digits, '.', '_' "
+                f"and '-'. '{AUTHORITY}' and names that start with '{BROKER_NAME_PREFIX}' are "
+                "reserved"
             )
     for host in hosts:
         with contextlib.suppress(ValueError):
             ipaddress.ip_address(host)
             continue
         if not _HOST_NAME.match(host):
-            raise CommandError(f"{host!r} is neither a host name nor an address; give no port")
+            raise CommandError(f"{host!r} is neither a host name nor an IP address; omit the port")
 
 
 def _own_names() -> list[str]:
@@ -213,31 +215,34 @@ def _authority(out: Path, days: int) -> Authority:
         case has_certificate, _:
             there, missing = (certificate, key) if has_certificate else (key, certificate)
             raise CommandError(
-                f"{there} is there and {missing} is not; bring that back to add certificates of "
+                f"{there} exists, but {missing} is missing; restore it to add certificates from "
                 "the same authority, or choose an empty directory with --out"
             )
 
 
 def _check_lasts(certificate: Path, authority: Authority, days: int) -> None:
     """Refuse an authority that has ended; say if what it signs ends sooner than was asked for."""
-    now, renew = datetime.now(UTC), f"ottla certs renew --out {certificate.parent}"
+    now, renew = (
+        datetime.now(UTC),
+        f"ottla certs renew --out {shlex.quote(str(certificate.parent))}",
+    )
     if authority.ends <= now:
         raise CommandError(
-            f"{certificate} ended on {authority.ends:%Y-%m-%d}, and nothing that it signs is good "
-            f"any more; renew it first, with all that it has signed: {renew}"
+            f"{certificate} expired on {authority.ends:%Y-%m-%d}, so it cannot sign valid "
+            f"certificates; renew it and its certificates first: {renew}"
         )
-    say(f"{certificate} is there already and signs what is added")
+    say(f"{certificate} already exists and signs the new certificates")
     if authority.ends < now + timedelta(days=days):
         say(
-            f"{certificate} ends on {authority.ends:%Y-%m-%d}, and so does what it signs; it gets "
-            f"more time with: {renew}"
+            f"{certificate} expires on {authority.ends:%Y-%m-%d}, and so do the certificates "
+            f"that it signs; extend it with: {renew}"
         )
 
 
 def _add(out: Path, name: str, authority: Authority, *, hosts: Sequence[str], days: int) -> None:
     present = [file for file in _files(out, name) if file.exists()]
     if present:
-        say(f"{present[0]} is there already and is kept")
+        say(f"{present[0]} already exists and is kept")
         _say_if_ending(present[0])
         return
     _write(out, name, authority.issue(name, hosts=hosts, days=days))
@@ -277,10 +282,11 @@ def _replace(file: Path, content: bytes) -> None:
 
 
 def _advice(out: Path, brokers: int, client: str) -> str:
-    known = f"--certs {out}"
+    directory = shlex.quote(str(out))
+    known = f"--certs {directory}"
     if client != CLIENT_DEFAULT:
         files = (("ca", "ca"), ("certificate", client), ("key", f"{client}-key"))
-        known = " ".join(f"--ssl-{what}-location {out}/{name}.pem" for what, name in files)
+        known = " ".join(f"--ssl-{what}-location {directory}/{name}.pem" for what, name in files)
     variables = "\n".join(
         f"  {environment_variable(key)}={file}"
         for key, file in (
@@ -290,10 +296,11 @@ def _advice(out: Path, brokers: int, client: str) -> str:
         )
     )
     return (
-        f"Certificates of {counted(brokers, 'broker')} and of {client} are in {out}.\n\n"
-        f"On this machine     ottla up --brokers {brokers} --certs {out}\n"
+        f"Certificates for {counted(brokers, 'broker')} and for {client} are in {out}.\n\n"
+        f"On this machine     ottla up --brokers {brokers} --certs {directory}\n"
         f"As a client         ottla {known} topic list\n\n"
         "On several machines give each broker ca.pem and its own two files, and set, e.g. for "
-        f"broker 0:\n{variables}\n\n"
-        "Keep ca-key.pem away from the brokers: with it, anyone can make certificates."
+        "broker 0:\n"
+        f"{variables}\n\n"
+        "Keep ca-key.pem away from the brokers: with it, anyone can issue certificates."
     )

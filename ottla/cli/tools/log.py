@@ -1,4 +1,4 @@
-"""``ottla log``: arguments of its subcommands, which ``log_dump`` and ``log_verify`` implement."""
+"""Options and help of ``ottla log``; ``log_dump`` and ``log_verify`` implement it."""
 
 from __future__ import annotations
 
@@ -9,19 +9,19 @@ import click
 
 @click.group
 def log() -> None:
-    """Look into the files of a log."""
+    """Dump and verify log files."""
 
 
 @log.command
 @click.argument("path", type=click.Path(path_type=Path), metavar="DIR-or-FILE")
 @click.option("--records", is_flag=True, help="Show and check every record, not only batches.")
-@click.option("--json", "as_json", is_flag=True, help="Print a JSON object a line.")
+@click.option("--json", "as_json", is_flag=True, help="Print one JSON object per line.")
 def dump(path: Path, *, records: bool, as_json: bool) -> int:
-    """Show what is in the files of a log, and whether they are sound.
+    """Print the contents of log files, and check them for corruption.
 
-    Takes a segment, an index, a checkpoint, the directory of a partition, or a whole data
-    directory. Changes nothing, and may be used while a broker runs. Exit status 1 if something is
-    not sound.
+    The path can be a segment, an index, a checkpoint, a partition directory or a whole data
+    directory. The command only reads, so it is safe while the broker runs. The exit status is 1 if
+    it finds corruption, which it marks NOT SOUND.
     """
     from ottla.cli.tools.log_dump import dump_log  # noqa: PLC0415 -- brings the storage code along
 
@@ -30,13 +30,13 @@ def dump(path: Path, *, records: bool, as_json: bool) -> int:
 
 @log.command
 @click.argument("path", type=click.Path(path_type=Path), metavar="DIR")
-@click.option("--json", "as_json", is_flag=True, help="Print a JSON object a line.")
+@click.option("--json", "as_json", is_flag=True, help="Print one JSON object per line.")
 def verify(path: Path, *, as_json: bool) -> int:
-    """Check every batch, index, checkpoint and the metadata in a directory.
+    """Check batches, indexes, checkpoints and metadata for corruption.
 
-    Takes a data directory, or that of one partition. Prints what is wrong, and a line with the
-    figures. Changes nothing, and may be used while a broker runs. Exit status 0 if all is sound, 1
-    if something is not, 2 if it could not be looked at.
+    DIR is a data directory or a partition directory. The command prints each problem and a summary.
+    It only reads, so it is safe while the broker runs. The exit status is 0 if everything is
+    intact, 1 for corruption, and 2 if DIR could not be read.
     """
     from ottla.cli.tools.log_verify import verify_logs  # noqa: PLC0415 -- brings the storage code along
 

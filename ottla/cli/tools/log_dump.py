@@ -1,7 +1,6 @@
-"""The work of ``ottla log dump``: items of :mod:`ottla.storage.dump.contents` as text or JSON.
+"""Implements ``ottla log dump``: prints :mod:`ottla.storage.dump.contents` as text or JSON.
 
-Findings stand where they were made, so that a reader sees what surrounds them, and are counted in
-the last line.
+Each problem is printed in place, next to the entries around it, and is counted in the last line.
 """
 
 from __future__ import annotations
@@ -52,7 +51,7 @@ def dump_log(path: Path, *, records: bool, as_json: bool) -> int:
             _write(texts)
             texts.clear()
     if not counts:
-        raise CommandError(f"{path} is empty; name a file or a directory of a log")
+        raise CommandError(f"{path} is empty; specify a log file or directory")
     summary = {
         "sound": counts[Finding] == 0,
         "findings": counts[Finding],
@@ -91,17 +90,17 @@ def _verdict(summary: Mapping[str, int]) -> str:
 def _items(path: Path, *, records: bool) -> Iterator[Item]:
     try:
         if path.exists() and not path.is_file() and not path.is_dir():
-            raise CommandError(f"{path} is a device or a pipe; name a file or a directory of a log")
+            raise CommandError(f"{path} is a device or a pipe; specify a log file or directory")
         if path.is_file() and not is_dumpable(path.name):
             raise CommandError(
-                f"{path} is no file of a log: its name is neither that of a segment or an index "
-                "nor that of a checkpoint; name one of those, or a directory of a log"
+                f"{path} is not a log file, judging by its name; specify a segment, an index, a "
+                "checkpoint or a log directory"
             )
         yield from dump(path, file_system=ReadOnlyFileSystem(), records=records)
     except OSError as error:
         raise CommandError(
-            f"cannot read {error.filename or path}: {error.strerror}; name a file or a directory "
-            "of a log"
+            f"cannot read {error.filename or path}: {error.strerror}; specify a log file or "
+            "directory"
         ) from error
 
 

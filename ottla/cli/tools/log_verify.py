@@ -1,4 +1,4 @@
-"""The work of ``ottla log verify``: findings as they come, and the figures at the end."""
+"""Implements ``ottla log verify``: prints each problem as it is found, then a summary."""
 
 from __future__ import annotations
 
@@ -36,8 +36,8 @@ def verify_logs(path: Path, *, as_json: bool) -> int:
     try:
         if not is_data_directory(path, file_system=file_system):
             raise NotVerifiedError(
-                f"{path} has neither partitions nor a meta.properties; name the data directory of "
-                "a broker, or the directory of one partition"
+                f"{path} has neither partitions nor a meta.properties; specify a broker's data "
+                "directory or a partition directory"
             )
         with Progress("verified") as progress:
             for verified in _verify_all(path, file_system):
@@ -47,8 +47,8 @@ def verify_logs(path: Path, *, as_json: bool) -> int:
                 progress.advance(verified.records, verified.size_bytes)
     except OSError as error:
         raise NotVerifiedError(
-            f"cannot read {error.filename or path}: {error.strerror}; name the data directory of a "
-            "broker, or the directory of one partition"
+            f"cannot read {error.filename or path}: {error.strerror}; specify a broker's data "
+            "directory or a partition directory"
         ) from error
     write_output(_summary(sums, as_json=as_json).encode())
     note_journal(path)

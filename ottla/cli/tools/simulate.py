@@ -1,4 +1,4 @@
-"""``ottla simulate``: what it takes; the work is in :mod:`ottla.cli.tools.simulate_run`."""
+"""Options of ``ottla simulate``; :mod:`ottla.cli.tools.simulate_run` runs the seeds."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _SEEDS = re.compile(r"(\d+)(?:-(\d+))?\Z")
 def _as_seeds(context: click.Context, parameter: click.Parameter, value: str) -> range:
     match = _SEEDS.match(value)
     if match is None or int(match[1]) > int(match[2] or match[1]):
-        raise click.BadParameter("give a seed, or a range as 1-200", context, parameter)
+        raise click.BadParameter("specify a seed, or a range such as 1-200", context, parameter)
     return range(int(match[1]), int(match[2] or match[1]) + 1)
 
 
@@ -24,7 +24,7 @@ def _as_seeds(context: click.Context, parameter: click.Parameter, value: str) ->
     show_default=True,
     callback=_as_seeds,
     metavar="A-B",
-    help="Which histories to play; each number gives the same one again.",
+    help="Seeds to run. A seed always produces the same run.",
 )
 @click.option(
     "--profile",
@@ -32,11 +32,12 @@ def _as_seeds(context: click.Context, parameter: click.Parameter, value: str) ->
     help="The mix of clients and faults: usual (the default), transactions, compaction or "
     "wrong-files.",
 )
-@click.option("--verbose", is_flag=True, help="Show what happened in every history.")
+@click.option("--verbose", is_flag=True, help="Print the events of every run.")
 @click.option(
     "--fault",
     metavar="NAME",
-    help="Plant a known fault in the brokers, to see that it is found; 'list' names them.",
+    help="Inject a known bug into the brokers, to check that the simulation detects it; 'list' "
+    "shows the choices.",
 )
 @click.option(
     "--jobs",
@@ -44,15 +45,16 @@ def _as_seeds(context: click.Context, parameter: click.Parameter, value: str) ->
     default=lambda: os.cpu_count() or 1,
     show_default="processors",
     metavar="N",
-    help="How many histories to play at the same time.",
+    help="Number of seeds to run in parallel.",
 )
 def simulate(
     seeds: range, *, profile: str | None, verbose: bool, fault: str | None, jobs: int
 ) -> int:
-    """Play whole clusters through crashes, partitions and full disks, in virtual time.
+    """Test simulated clusters under crashes, network partitions and full disks.
 
-    Every broker runs its real state machines on a simulated disk, network and clock. Exit status 1
-    if any history broke a promise; the last events and the command that plays it again are shown.
+    Every broker runs its real state machines on a simulated disk, network and clock. The exit
+    status is 1 if a run violates a guarantee; the command then prints the last events and how to
+    repeat the run.
     """
     if profile is not None and fault is not None:
         raise click.UsageError("a planted fault has its own profile; specify --fault or --profile")

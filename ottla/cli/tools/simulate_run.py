@@ -1,4 +1,4 @@
-"""Plays seeds, some at the same time, and prints their outcomes in order."""
+"""Runs seeds in parallel, and prints their outcomes in order."""
 
 from __future__ import annotations
 
@@ -119,11 +119,13 @@ def _profile(choice: _Choice) -> Profile:
     name, fault = choice
     if fault is None:
         if name is not None and name not in PROFILES:
-            raise CommandError(f"there is no profile {name!r}; use one of {', '.join(PROFILES)}")
+            raise CommandError(f"unknown profile {name!r}; use one of {', '.join(PROFILES)}")
         return PROFILES[name or "usual"]
     planted = PLANTED_FAULTS.get(fault)
     if planted is None:
-        raise CommandError(f"there is no fault {fault!r} to plant; 'list' shows those there are")
+        raise CommandError(
+            f"unknown fault {fault!r}; 'ottla simulate --fault list' shows the choices"
+        )
     return planted.profile
 
 
@@ -132,7 +134,7 @@ def _print_failure(outcome: Outcome, choice: _Choice) -> None:
     options = "".join(f" --{option} {name}" for option, name in choice._asdict().items() if name)
     print(f"seed {outcome.seed} failed after {outcome.virtual_ms / 1000:.3f} virtual seconds:")
     print(f"  {outcome.violation}")
-    print(f"play it again: ottla simulate --seeds {outcome.seed}-{outcome.seed}{options}")
+    print(f"repeat it with: ottla simulate --seeds {outcome.seed}-{outcome.seed}{options}")
     sys.stdout.flush()
 
 

@@ -1,4 +1,4 @@
-"""``ottla topic``: what its subcommands take; the work is in :mod:`ottla.cli.topic.run`."""
+"""Options and help of ``ottla topic``; :mod:`ottla.cli.topic.run` implements the commands."""
 
 from __future__ import annotations
 
@@ -30,14 +30,14 @@ _config_option = click.option(
     metavar="KEY=VALUE",
     multiple=True,
     callback=_parse_configs,
-    help="Setting of the topic, e.g. retention.ms=604800000; may be repeated.",
+    help="Topic setting, e.g. retention.ms=604800000; can be repeated.",
 )
 _json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 
 
 @click.group
 def topic() -> None:
-    """Create, list, describe, alter, move, empty and delete topics."""
+    """Create, list, describe, alter, reassign, empty and delete topics."""
 
 
 @topic.command
@@ -46,16 +46,16 @@ def topic() -> None:
     "--partitions",
     type=click.IntRange(min=1),
     metavar="N",
-    help="How many.  [default: the broker's num.partitions]",
+    help="Number of partitions.  [default: the broker's num.partitions]",
 )
 @click.option(
     "--replication-factor",
     type=click.IntRange(min=1),
     metavar="N",
-    help="Replicas of each partition.  [default: the broker's default.replication.factor]",
+    help="Number of replicas per partition.  [default: the broker's default.replication.factor]",
 )
 @_config_option
-@click.option("--if-not-exists", is_flag=True, help="It is no error if a topic is there already.")
+@click.option("--if-not-exists", is_flag=True, help="Do not fail if a topic already exists.")
 @_json_option
 @connection_options
 def create(
@@ -70,7 +70,7 @@ def create(
 ) -> None:
     """Create topics.
 
-    'ottla settings --topics' lists what --config takes.
+    'ottla settings --topics' lists the settings for --config.
     """
     from ottla.cli.topic import run as topic_work  # noqa: PLC0415 -- brings gRPC along
 
@@ -86,13 +86,13 @@ def create(
 
 
 @topic.command(name="list")
-@click.option("--internal", is_flag=True, help="Also those that brokers keep for themselves.")
+@click.option("--internal", is_flag=True, help="Include internal topics.")
 @_json_option
 @connection_options
 def list_(*, internal: bool, as_json: bool, connection: Connection) -> None:
-    """List topics: name, partitions, replicas, records, bytes.
+    """List topics with their partitions, replicas, records and size.
 
-    Where standard output is no terminal, columns are separated by tabs, without a heading.
+    If standard output is not a terminal, columns are separated by tabs and have no header.
     """
     from ottla.cli.topic import run as topic_work  # noqa: PLC0415 -- brings gRPC along
 
@@ -104,10 +104,11 @@ def list_(*, internal: bool, as_json: bool, connection: Connection) -> None:
 @_json_option
 @connection_options
 def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> None:
-    """Describe topics: settings that differ from the defaults, and every partition.
+    """Show the partitions and non-default settings of topics.
 
-    Without a NAME, all topics. Replicas are brokers, the preferred leader first; +4 is on its way
-    to be one, -1 on its way out.
+    Without a NAME, describe all topics. Replicas are listed by broker id, the preferred leader
+    first. During a reassignment, +4 means that broker 4 is being added, and -1 that broker 1 is
+    being removed.
     """
     from ottla.cli.topic import run as topic_work  # noqa: PLC0415 -- brings gRPC along
 
@@ -120,7 +121,8 @@ def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> 
     "--partitions",
     type=click.IntRange(min=1),
     metavar="N",
-    help="New total. Records stay where they are, so keys may map to other partitions.",
+    help="New total number of partitions. Existing records do not move, so a key may map to "
+    "another partition from now on.",
 )
 @_config_option
 @click.option(
@@ -128,7 +130,7 @@ def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> 
     "deleted_configs",
     metavar="KEY",
     multiple=True,
-    help="Set back to the default; may be repeated.",
+    help="Reset this setting to its default; can be repeated.",
 )
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 @connection_options
@@ -148,10 +150,12 @@ def alter(
     command prints a warning and, at a terminal, asks first.
     """
     if not (partitions or configs or deleted_configs):
-        raise click.UsageError("nothing to alter; give --partitions, --config or --delete-config")
+        raise click.UsageError(
+            "nothing to alter; specify --partitions, --config or --delete-config"
+        )
     both = sorted(set(configs) & set(deleted_configs))
     if both:
-        raise click.UsageError(f"{both[0]} is both set and deleted; leave one out")
+        raise click.UsageError(f"{both[0]} is both set and deleted; omit one of them")
     from ottla.cli.topic import run as topic_work  # noqa: PLC0415 -- brings gRPC along
 
     topic_work.alter(
@@ -172,16 +176,22 @@ def alter(
     type=click.IntRange(min=0),
     metavar="N",
     multiple=True,
-    help="Which one; may be repeated.",
+    help="Partition to reassign; can be repeated.",
 )
 @click.option(
     "--replicas",
     metavar="ID,...",
     callback=_broker_ids,
-    help="The brokers that are to have it, the preferred leader first.",
+    help="Broker ids of the new replicas, the preferred leader first.",
 )
-@click.option("--cancel", is_flag=True, help="Take back what is under way; of all partitions.")
-@click.option("--no-wait", is_flag=True, help="Do not wait until it has moved.")
+@click.option(
+    "--cancel",
+    is_flag=True,
+    help="Cancel reassignments in progress: of --partition, or of the whole topic.",
+)
+@click.option(
+    "--no-wait", is_flag=True, help="Exit without waiting for the reassignment to finish."
+)
 @_json_option
 @connection_options
 def reassign(
@@ -194,14 +204,14 @@ def reassign(
     as_json: bool,
     connection: Connection,
 ) -> None:
-    """Move partitions of a topic to the brokers given.
+    """Move partitions of a topic to specific brokers.
 
-    'ottla cluster rebalance' finds better places by itself.
+    'ottla cluster rebalance' chooses the brokers automatically.
     """
     if cancel and replicas:
-        raise click.UsageError("--cancel takes no --replicas")
+        raise click.UsageError("--cancel and --replicas cannot be combined")
     if not cancel and not (partitions and replicas):
-        raise click.UsageError("give --partition and --replicas, or --cancel")
+        raise click.UsageError("specify --partition and --replicas, or --cancel")
     from ottla.cli.topic import reassign as topic_moving  # noqa: PLC0415 -- brings gRPC along
 
     if cancel:
@@ -218,16 +228,18 @@ def reassign(
     "--before",
     metavar="TIME",
     callback=time_option,
-    help="Only what is older: 7d (so long ago), 2026-01-31T12:00:00Z, or milliseconds since 1970.",
+    help="Delete only records older than this: 7d (that long ago), 2026-01-31T12:00:00Z, or "
+    "milliseconds since 1970.",
 )
-@click.option("--yes", is_flag=True, help="Do not ask.")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 @connection_options
 def empty(
     names: Sequence[str], *, before: AtTime | None, yes: bool, connection: Connection
 ) -> None:
-    """Delete the records of topics, after asking; topics and settings stay.
+    """Delete the records of topics, after confirmation.
 
-    Offsets go on where they were, and so do producers and groups.
+    The topics and their settings remain. Offsets continue from where they were, and producers and
+    consumer groups keep running.
     """
     from ottla.cli.topic.emptying import empty_topics  # noqa: PLC0415 -- brings gRPC along
 
@@ -236,10 +248,10 @@ def empty(
 
 @topic.command
 @click.argument("names", metavar="NAME...", nargs=-1, required=True)
-@click.option("--if-exists", is_flag=True, help="It is no error if a topic is not there.")
+@click.option("--if-exists", is_flag=True, help="Do not fail if a topic does not exist.")
 @connection_options
 def delete(names: Sequence[str], *, if_exists: bool, connection: Connection) -> None:
-    """Delete topics with all their records, without asking."""
+    """Delete topics and their records, without confirmation."""
     from ottla.cli.topic import run as topic_work  # noqa: PLC0415 -- brings gRPC along
 
     topic_work.delete(connection, names, if_exists=if_exists)

@@ -1,4 +1,4 @@
-"""The work of ``ottla topic empty``: how many records there are, a question, and they are gone."""
+"""Implements ``ottla topic empty``: counts the records, asks, and deletes them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The work of ``ottla topic reassign``."""
+"""Implements ``ottla topic reassign``."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def reassign(
     elif as_json:
         print_json({"begun": [str(move.topic_partition) for move in begun]})
     else:
-        print(f"begun; 'ottla topic describe {topic}' shows how far it is")
+        print(f"reassignment started; 'ottla topic describe {topic}' shows its progress")
     if errors:
         raise CommandError("\n".join(f"{name}: {error}" for name, error in errors.items()))
 
@@ -68,7 +68,7 @@ def reassign(
 def cancel(
     connection: Connection, topic: str, partitions: Collection[int], *, as_json: bool
 ) -> None:
-    """Take back the moves of a topic that are under way."""
+    """Cancel a topic's reassignments."""
 
     async def call(admin: Admin) -> tuple[list[PlannedMove], dict[str, str]]:
         moves = [

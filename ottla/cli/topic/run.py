@@ -1,4 +1,4 @@
-"""The work of ``ottla topic``: one function a subcommand, asking a broker and printing."""
+"""Implements ``ottla topic``, with one function per subcommand."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ Progress: TypeAlias = Mapping[TopicPartition, CompactionProgress]
 
 PARTITION_COLUMNS: Final = ("partition", "leader", "replicas", "in sync", "start", "end", "size")
 COMPACTION_COLUMNS: Final = ("dirty", "cleanable", "compacted")
-"""What is new, by ratio and size, and when the last compaction ended."""
+"""The uncompacted part as a ratio and a size, and when the last compaction finished."""
 
 
 def create(
@@ -56,7 +56,7 @@ def create(
             except TopicAlreadyExistsError:
                 if not if_not_exists:
                     raise
-                say(f"topic {name} is there already")
+                say(f"topic {name} already exists")
 
     try:
         with_admin(connection, call)
@@ -95,7 +95,10 @@ def list_(connection: Connection, *, internal: bool, as_json: bool) -> None:
 
     topics, counts = with_admin(connection, call)
     if bounded := [name for name, count in counts.items() if count and not count.is_exact]:
-        say(f"the records of {named(bounded)} are upper bounds: part of them is counted in offsets")
+        say(
+            f"the record counts of {named(bounded)} are upper bounds, because they partly count "
+            "offsets"
+        )
     records = {name: count.records for name, count in counts.items() if count is not None}
     rows = [
         (t.name, len(t.partitions), _replicas(t), records.get(t.name), _size_bytes(t))
@@ -182,7 +185,7 @@ def delete(connection: Connection, names: Sequence[str], *, if_exists: bool) -> 
             except UnknownTopicOrPartitionError:
                 if not if_exists:
                     raise
-                say(f"there is no topic {name}")
+                say(f"topic {name} does not exist")
             else:
                 print(f"deleted topic {name}")
 

@@ -1,4 +1,4 @@
-"""``ottla transaction``: what its subcommands take; ``ottla.cli.transaction.run`` does the work."""
+"""Options and help of ``ottla transaction``; :mod:`ottla.cli.transaction.run` implements it."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.
 
 @click.group
 def transaction() -> None:
-    """List open transactions, and abort those that hang."""
+    """List, describe and abort transactions."""
 
 
 @transaction.command(name="list")
@@ -28,16 +28,18 @@ def transaction() -> None:
     multiple=True,
     type=click.Choice(_STATES, case_sensitive=False),
     metavar="STATE",
-    help=f"Only ids in this state: {', '.join(_STATES)}. May be repeated.",
+    help=f"List only ids in this state: {', '.join(_STATES)}. Can be repeated.",
 )
-@click.option("--hanging", is_flag=True, help="Only those that should have ended long ago.")
+@click.option(
+    "--hanging", is_flag=True, help="List only transactions that are open beyond their timeout."
+)
 @_json_option
 @connection_options
 def list_(*, states: Sequence[str], hanging: bool, as_json: bool, connection: Connection) -> None:
-    """List transactional ids: state, and for how long a transaction has been open.
+    """List transactional ids with their state and open time.
 
-    A transaction is HANGING if it is open although its time-out is over. Readers of committed
-    transactions wait for it.
+    A transaction is HANGING if it is still open after its timeout. It blocks read_committed
+    consumers.
     """
     from ottla.cli.transaction import run as work  # noqa: PLC0415 -- brings gRPC along
 
@@ -49,7 +51,7 @@ def list_(*, states: Sequence[str], hanging: bool, as_json: bool, connection: Co
 @_json_option
 @connection_options
 def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> None:
-    """Show the producer of transactional ids, and what takes part in their transactions."""
+    """Show the producer and the partitions of transactions."""
     from ottla.cli.transaction import run as work  # noqa: PLC0415 -- brings gRPC along
 
     work.describe(connection, names, as_json=as_json)
@@ -60,7 +62,7 @@ def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> 
 @_json_option
 @connection_options
 def abort(names: Sequence[str], *, as_json: bool, connection: Connection) -> None:
-    """Abort the transactions that these ids have open. Their producers are fenced."""
+    """Abort open transactions and fence their producers."""
     from ottla.cli.transaction import run as work  # noqa: PLC0415 -- brings gRPC along
 
     work.abort(connection, names, as_json=as_json)

@@ -1,4 +1,4 @@
-"""The work of ``ottla transaction``."""
+"""Implements ``ottla transaction``."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ def abort(connection: Connection, names: Sequence[str], *, as_json: bool) -> Non
         for name in names:
             await admin.abort_transaction(name)
             if not as_json:
-                print(f"aborted what {name} had open")
+                print(f"aborted the open transaction of {name}, if it had one")
 
     with_admin(connection, call)
     if as_json:
