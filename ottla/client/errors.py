@@ -50,13 +50,13 @@ class ClientClosedError(OttlaError):
 
 
 class BufferFullError(OttlaError):
-    """``buffer_memory`` is used up: records come in faster than brokers acknowledge them."""
+    """``buffer_memory`` is full: records are produced faster than brokers acknowledge them."""
 
     name = "BUFFER_FULL"
 
 
 class TopicNotLoadedError(OttlaError):
-    """``send_nowait`` met a topic whose partitions are not known yet."""
+    """``send_nowait`` was called for a topic whose metadata is not loaded yet."""
 
     name = "TOPIC_NOT_LOADED"
 
@@ -64,7 +64,7 @@ class TopicNotLoadedError(OttlaError):
 class DeliveryTimeoutError(OttlaError):
     """A batch was not acknowledged within ``delivery_timeout_ms``.
 
-    If it had been sent, its records may be in the log, or still get there.
+    If it had been sent, its records may be in the log, or may still be appended.
     """
 
     name = "DELIVERY_TIMEOUT"
@@ -72,17 +72,17 @@ class DeliveryTimeoutError(OttlaError):
 
 
 class TransactionAbortedError(OttlaError):
-    """The record was not acknowledged when its transaction was aborted, and will never count."""
+    """The record's transaction was aborted before the record was acknowledged."""
 
     name = "TRANSACTION_ABORTED"
     status = "ABORTED"
 
 
 class DeserializationError(OttlaError):
-    """The application's deserializer failed on a record; its own exception is the cause.
+    """The application's deserializer failed on a record; its exception is the ``__cause__``.
 
-    The consumer stays at the record; ``consumer.seek(error.topic_partition, error.offset + 1)``
-    leaves it out.
+    The consumer stays at that record. ``consumer.seek(error.topic_partition, error.offset + 1)``
+    skips it.
     """
 
     name = "DESERIALIZATION_FAILED"
@@ -94,16 +94,16 @@ class DeserializationError(OttlaError):
 
 
 class NoOffsetError(OttlaError):
-    """A partition has no position to read from, and the policy is to choose none."""
+    """A partition has no position to read from, and ``auto_offset_reset`` is ``"none"``."""
 
     name = "NO_OFFSET"
 
 
 class LogTruncatedError(OffsetOutOfRangeError):
-    """Records that were read are not in the log any more (KIP-320).
+    """Records that the consumer has read were truncated from the log (KIP-320).
 
-    A leader was elected that did not have them: an unclean election, or a disk that lied. From
-    ``offset`` back to an unknown place, other records have taken their offsets, or will.
+    The new leader did not have them, after an unclean election or because a disk lost synced data.
+    An unknown number of offsets before ``offset`` belong to other records now, or will.
     """
 
     def __init__(self, message: str, *, topic_partition: TopicPartition, offset: int) -> None:
@@ -113,38 +113,38 @@ class LogTruncatedError(OffsetOutOfRangeError):
 
 
 class RebalanceListenerError(OttlaError):
-    """The application's rebalance listener failed; its own exception is the cause.
+    """The application's rebalance listener failed; its exception is the ``__cause__``.
 
-    The consumer ends: what the listener was to do for the partitions is not done.
+    The consumer stops, because the listener's work for the partitions was not done.
     """
 
     name = "REBALANCE_LISTENER_FAILED"
 
 
 class AccessDeniedError(RefusedError):
-    """The broker wants other credentials than this client showed."""
+    """The broker does not accept this client's credentials."""
 
     name = "ACCESS_DENIED"
     status = "PERMISSION_DENIED"
 
 
 class BrokerUnavailableError(MetadataError):
-    """One broker could not be reached, or went away in the middle of a call."""
+    """A broker was unreachable, or disconnected during a call."""
 
     name = "BROKER_UNAVAILABLE"
 
 
 class NoBrokersAvailableError(RetriableError):
-    """No broker could be reached in the time given."""
+    """No broker could be reached within the timeout."""
 
     name = "NO_BROKERS_AVAILABLE"
 
 
 class PartialFailureError(OttlaError, Generic[Result]):
-    """A request named several things, and not all of them succeeded.
+    """Some items of a request failed.
 
-    ``errors`` has the failures by name, ``results`` what the others returned. What succeeded
-    stays done.
+    ``errors`` has the failures by name, and ``results`` the other items' results. Successful items
+    are not rolled back.
     """
 
     name = "PARTIAL_FAILURE"
@@ -163,11 +163,11 @@ ACCESS_REFUSALS: Final = (
     GroupAuthorizationError,
     TopicAuthorizationError,
 )
-"""Final for one request, but not for a running client: credentials and rules change."""
+"""Errors that end a request but not a running client, because credentials and ACLs can change."""
 
 
 def error_of_task(task: asyncio.Task[Any], client: str) -> OttlaError | None:
-    """Return what ended a task of a client; ``None``: nothing went wrong."""
+    """Return the error that ended a client's task, or ``None`` if it ended normally."""
     crash = None if task.cancelled() else task.exception()
     if crash is None or isinstance(crash, OttlaError):
         return crash

@@ -19,7 +19,7 @@ from ottla.v1 import groups_pb2
 Item = TypeVar("Item")
 
 UNSTABLE_BACKOFF_MS: Final = 100
-"""Before an offset is asked for again that a transaction is about to change: most end soon."""
+"""The delay before refetching an offset that an open transaction is changing; most end soon."""
 
 
 _NO_OFFSETS: Final = (
@@ -29,16 +29,16 @@ _NO_OFFSETS: Final = (
 
 
 class OffsetAndMetadata(NamedTuple):
-    """How far a group has come in one partition."""
+    """A group's committed position in one partition."""
 
     offset: int
-    """Of the next record to read."""
+    """The offset of the next record to read."""
 
     leader_epoch: int | None = None
-    """Of the last record read, if it is known."""
+    """The leader epoch of the last record read, if known."""
 
     metadata: str = ""
-    """Whatever the application wants to keep with it."""
+    """Any text that the application stores with the offset."""
 
 
 class Committer(NamedTuple):

@@ -39,13 +39,14 @@ from ottla.model.limits import (
 from ottla.record.compression import Codec
 
 Serializer = Callable[[Any], bytes | None]
-"""Turns what the application has into bytes. ``None`` is not passed to it: null stays null."""
+"""Converts an application's value to bytes. It is not called for ``None``, which is sent as null.
+"""
 
 Deserializer = Callable[[bytes], Any]
-"""The reverse. Not called for null."""
+"""Converts bytes to an application's value. It is not called for null."""
 
 REQUEST_RECORDS_BYTES_MAX: Final = BATCH_BYTES_MAX
-"""Records in one produce request: what is left of a gRPC message for names and lengths."""
+"""Bytes of records in one produce request: a gRPC message, less space for names and lengths."""
 
 COMPRESSION_CODECS: Final = {None: Codec.NONE} | {codec.name.lower(): codec for codec in Codec}
 
@@ -140,57 +141,61 @@ class ConnectionSettings:
     """How to reach brokers."""
 
     bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT
-    """``host:port`` of one broker or several, by their gRPC ports. One that answers is enough:
-    it names the others."""
+    """``host:port`` of the gRPC port of one or more brokers. One reachable broker is enough; the
+    client discovers the others.
+    """
 
     client_id: str = "ottla-python"
-    """The name by which [quotas](operations.md#quotas) and groups know this client."""
+    """The name that identifies this client in [quotas](operations.md#quotas) and groups."""
 
     request_timeout_ms: int = 30_000
-    """How long one request may take before it counts as lost and is tried again."""
+    """How long to wait for a response before the request is considered lost and retried."""
 
     connect_timeout_ms: int = 10_000
-    """How long ``start`` keeps trying to reach a first broker. Long enough for one that is just
-    starting, short enough to notice a wrong address."""
+    """How long ``start`` tries to reach a first broker. Long enough for one that is still starting,
+    and short enough to reveal a wrong address.
+    """
 
     retry_backoff_ms: int = 100
-    """Before the first retry; doubles from one to the next, with a jitter of a fifth."""
+    """The delay before the first retry. It doubles with each retry, with 20 % jitter."""
 
     retry_backoff_max_ms: int = 1_000
-    """Between two retries, at most."""
+    """The maximum delay between two retries."""
 
     metadata_max_age_ms: int = 300_000
-    """After so long, look for new partitions and moved leaders even if nothing went wrong."""
+    """How often metadata is refreshed to find new partitions and leaders, even without errors."""
 
     security_protocol: Literal["PLAINTEXT", "SSL"] | None = None
-    """``SSL`` for TLS. ``None``: TLS if any file below is named, else plain text."""
+    """``SSL`` for TLS. ``None``: TLS if any ``ssl_*`` file is set, otherwise plaintext."""
 
     ssl_ca_location: str | Path | None = None
-    """PEM file of the authorities to trust; ``None`` with TLS: the ones gRPC brings along."""
+    """PEM file with the trusted CA certificates. ``None`` with TLS: gRPC's built-in CAs."""
 
     ssl_certificate_location: str | Path | None = None
-    """PEM file of this client's certificate chain, where brokers ask for one (mutual TLS)."""
+    """PEM file with this client's certificate chain, for brokers that require mutual TLS."""
 
     ssl_key_location: str | Path | None = None
-    """PEM file of the certificate's private key, not encrypted."""
+    """PEM file with the certificate's unencrypted private key."""
 
     username: str | None = None
-    """Who this client is, where brokers ask for a user and its password."""
+    """The user name, for brokers that require a user and password."""
 
     password: str | None = field(default=None, repr=False)
-    """That user's password. It travels with every call: use TLS."""
+    """The user's password. It is sent with every call, so use TLS."""
 
     token: str | Callable[[], str] | None = field(default=None, repr=False)
-    """A token of an OpenID Connect provider, instead of a user and its password; or a function that
-    returns one. It is called in a thread of its own, again when a fifth of the token's time is
-    left."""
+    """A token from an OpenID Connect provider, instead of a user and password; or a function that
+    returns one. The function is called in its own thread, and again when a fifth of the token's
+    lifetime is left.
+    """
 
     token_location: str | Path | None = None
-    """File with such a token. It is read again when a fifth of the token's time is left."""
+    """A file with a token. It is read again when a fifth of the token's lifetime is left."""
 
     profile: str | None = None
-    """Name or file of a [profile](access-control.md#profiles) that has what is not given here.
-    ``None``: that of ``$OTTLA_PROFILE``, if it is set."""
+    """Name or file of a [profile](access-control.md#profiles) that supplies the settings not given
+    here. ``None``: ``$OTTLA_PROFILE``, if it is set.
+    """
 
     @property
     def uses_tls(self) -> bool:
@@ -229,62 +234,73 @@ class ProducerSettings(ConnectionSettings):
     """How records are collected and sent."""
 
     acks: int | str = "all"
-    """``"all"`` (or -1): acknowledged when committed, i.e. on every in-sync replica and synced
-    to disk there. 1: when the leader has appended. 0: as soon as possible, without promise."""
+    """When a record is acknowledged. ``"all"`` (or -1): when it is committed, that is, synced to
+    disk on every in-sync replica. 1: when the leader has appended it. 0: as soon as possible,
+    without any guarantee.
+    """
 
     compression_type: str | None = None
-    """``gzip``, ``snappy``, ``lz4`` or ``zstd``; ``None`` or ``none``: as they are."""
+    """``gzip``, ``snappy``, ``lz4`` or ``zstd``. ``None`` or ``none``: no compression."""
 
     linger_ms: float = 5
-    """How long a batch that is not full waits for more records; newer batches are sent with it.
-    Kafka's default since 4.0; ``send_and_wait`` does not wait for it."""
+    """How long a batch that is not full waits for more records; newer batches are sent with it. The
+    default is Kafka's since 4.0. ``send_and_wait`` does not linger.
+    """
 
     batch_size: int = 64 * KIB
-    """A batch is sent once it holds about so many bytes before compression; a larger record
-    makes a batch of its own. What one message costs is spread over 600 records of 100 bytes."""
+    """A batch is sent once it holds about this many bytes before compression; a larger record gets
+    its own batch. The default spreads the cost of a request over 600 records of 100 bytes.
+    """
 
     buffer_memory: int = 32 * MIB
-    """For records that are not acknowledged yet. A batch counts with ``batch_size`` or, if that
-    is more, with its one record. When it is used up, ``send`` waits."""
+    """Memory for unacknowledged records. Each batch takes ``batch_size``, or the size of its single
+    record if that is larger. When the buffer is full, ``send`` waits.
+    """
 
     max_block_ms: int = 60_000
-    """How long ``send`` waits for memory, or for the partitions of a topic, before it raises."""
+    """How long ``send`` waits for buffer space or for a topic's metadata before it raises."""
 
     max_request_size: int | None = None
-    """Records in one request, hence in one batch and in one record. If it is not set, requests are
-    filled to 1 MiB, a larger record is sent alone, and only the topic's ``max.message.bytes`` and
-    ``buffer_memory`` limit it. A batch that a topic rejects for its size is sent in halves."""
+    """Maximum bytes of records in one request, and so in one batch or record. If it is not set,
+    requests are filled to 1 MiB, and a larger record is sent alone, limited only by the topic's
+    ``max.message.bytes`` and by ``buffer_memory``. A batch that a topic rejects as too large is
+    split in half and resent.
+    """
 
     delivery_timeout_ms: int = 120_000
-    """From ``send`` to the acknowledgement, retries included; after that the record failed with
-    :exc:`~ottla.client.errors.DeliveryTimeoutError`."""
+    """The time from ``send`` to the acknowledgement, including retries. After that, the record
+    fails with :exc:`~ottla.client.errors.DeliveryTimeoutError`.
+    """
 
     enable_idempotence: bool | None = None
-    """Number the batches, so that a retried one is recognised and not appended again. ``None``:
-    on with ``acks="all"``, off otherwise. Off, a retry may repeat records; their order is kept
-    all the same, by sending one batch at a time to a partition."""
+    """Gives batches sequence numbers, so that a retry is not appended twice. ``None``: on with
+    ``acks="all"``, otherwise off. When it is off, a retry may duplicate records; their order is
+    still kept, by sending one batch per partition at a time.
+    """
 
     transactional_id: str | None = None
-    """Send in transactions, under this name. Each producer that runs at the same time needs one of
-    its own, and the same again when it restarts: the producer that had it before is fenced, and its
-    open transaction aborted."""
+    """Enables transactions under this id. Each concurrent producer needs its own id, and the same
+    one after a restart: the previous producer with the id is then fenced, and its open transaction
+    aborted.
+    """
 
     transaction_timeout_ms: int = 60_000
-    """A transaction that is open for longer is aborted; the producer can begin another. At most
-    the brokers' ``transaction.max.timeout.ms``."""
+    """A transaction that is open for longer is aborted; the producer can begin another. It cannot
+    exceed the brokers' ``transaction.max.timeout.ms``.
+    """
 
     partitioner: Partitioner | None = None
     """A function that chooses each record's partition. By default keys are hashed with murmur2, as
     in the Java client; ``ottla.client.crc32_partitioner`` matches librdkafka's default."""
 
     key_serializer: Serializer | None = None
-    """Turns keys into bytes; ``None``: keys are bytes already."""
+    """Converts keys to bytes. ``None``: keys must be bytes."""
 
     value_serializer: Serializer | None = None
-    """Turns values into bytes; ``None``: values are bytes already."""
+    """Converts values to bytes. ``None``: values must be bytes."""
 
     allow_auto_create_topics: bool = True
-    """Ask for a topic that does not exist to be created, where brokers allow that."""
+    """Whether a missing topic is created automatically, if the brokers allow that."""
 
     @property
     def required_acks(self) -> int:
@@ -303,12 +319,12 @@ class ProducerSettings(ConnectionSettings):
 
     @property
     def codec(self) -> Codec:
-        """``compression_type`` as batches name it."""
+        """``compression_type`` as the codec of a batch."""
         return COMPRESSION_CODECS[self.compression_type]
 
     @property
     def is_idempotent(self) -> bool:
-        """Whether batches are numbered."""
+        """Whether batches have sequence numbers."""
         if self.enable_idempotence is None:
             return self.required_acks == -1
         return self.enable_idempotence
@@ -362,81 +378,96 @@ class ConsumerSettings(ConnectionSettings):
     """How records are fetched."""
 
     group_id: str | None = None
-    """Share the work with all consumers of this name: each partition is read by one of them, and
-    goes on where the group has committed. ``None``: read everything, commit nothing."""
+    """The consumer group to join. Each partition is read by one member, starting at the group's
+    committed offset. ``None``: read all partitions and commit nothing.
+    """
 
     group_instance_id: str | None = None
-    """Makes the consumer a static member: if it comes back under this name within the session, it
-    reads what it read before, and no other member was disturbed. Each consumer needs a name of its
-    own; ``start`` waits up to two minutes for another one that has it."""
+    """Makes the consumer a static member: if it restarts with this id within the session timeout,
+    it keeps its partitions without a rebalance. Each consumer needs its own id; ``start`` waits up
+    to two minutes for another consumer to release it.
+    """
 
     group_assignor: Literal["uniform", "range"] | None = None
-    """How the coordinator shares partitions out; ``None``: as it sees fit, which is ``uniform``."""
+    """The assignor that the coordinator uses to distribute partitions. ``None``: its default,
+    ``uniform``.
+    """
 
     enable_auto_commit: bool = True
-    """Commit by itself what the application is done with: it is done with a record when it comes
-    back for the next. ``False``: only :meth:`~ottla.client.Consumer.commit` commits."""
+    """Automatically commits processed records. A record counts as processed when the application
+    asks for the next one. ``False``: only :meth:`~ottla.client.Consumer.commit` commits.
+    """
 
     auto_commit_interval_ms: int = 5_000
-    """Between two such commits. Partitions that are given up are committed in any case."""
+    """The interval between automatic commits. Partitions are also committed when they are revoked.
+    """
 
     max_poll_interval_ms: int = 300_000
-    """An application that has records and does not come back for so long is taken for dead, and
-    others read its partitions, until it comes back; also how long it, and its rebalance listener,
-    may take to give partitions up. Raise it if a batch may take longer to process."""
+    """If the application has received records and does not ask for more within this time, it is
+    considered dead, and other members read its partitions until it does. It is also the time that
+    the application and its rebalance listener have to give up partitions. Raise it if processing a
+    batch may take longer.
+    """
 
     auto_offset_reset: Literal["latest", "earliest", "none"] = "latest"
-    """Where to begin without a position, and where to go on when the position no longer exists:
-    behind the last record, at the first, or nowhere (``none``: raise). What is still there is not
-    skipped: where records were deleted before they were read, ``latest`` goes on at the first that
-    is left, and partitions that are made while a topic is read are read from their beginning."""
+    """Where to start without a position, or when the position no longer exists: at the end of the
+    log (``latest``), at its start (``earliest``), or nowhere (``none`` raises an error). Existing
+    records are not skipped: if unread records were deleted, ``latest`` continues at the first
+    remaining one, and partitions that are added while a topic is consumed are read from their
+    start.
+    """
 
     isolation_level: Literal["read_uncommitted", "read_committed"] = "read_uncommitted"
-    """``read_committed``: records of a transaction come once it is committed, and never if it is
-    aborted. A partition is then read up to where its oldest open transaction begins."""
+    """``read_committed``: a transaction's records are returned once it is committed, and never if
+    it is aborted. A partition is then read only up to its oldest open transaction.
+    """
 
     fetch_min_bytes: int = 1
-    """A broker collects this much before it answers, ..."""
+    """A broker collects this many bytes before it responds, for at most ``fetch_max_wait_ms``."""
 
     fetch_max_wait_ms: int = 500
-    """... but for no longer than this."""
+    """The longest time that a broker waits to collect ``fetch_min_bytes``."""
 
     fetch_max_bytes: int = FETCH_RESPONSE_BYTES_DEFAULT
-    """Records in one message from a broker, at most (one batch may exceed it)."""
+    """Maximum bytes of records in one response from a broker; a single batch may exceed it."""
 
     max_partition_fetch_bytes: int = FETCH_PARTITION_BYTES_DEFAULT
-    """Records of one partition in one message, at most (one batch may exceed it)."""
+    """Maximum bytes of one partition's records in one response; a single batch may exceed it."""
 
     max_poll_records: int = 500
-    """Records that ``getmany`` returns at once by default, and the most that ``batches`` yields
-    in one piece."""
+    """The default maximum number of records that ``getmany`` returns, and the maximum in each list
+    that ``batches`` yields.
+    """
 
     prefetch_bytes: int = 32 * MIB
-    """Fetched ahead and held in memory, as it came over the wire, over all partitions. Each broker
-    has an even share of it, and sends no more until records are taken (but always one batch,
-    however large). Paused partitions may hold half as much again."""
+    """Bytes fetched ahead and held in memory, as received, across all partitions. Each broker gets
+    an equal share and sends no more until records are consumed, but always one batch of any size.
+    Paused partitions may hold another 50 %.
+    """
 
     check_crcs: bool = True
-    """Verify the checksum of every batch. It costs little: gigabytes a second."""
+    """Whether to verify the checksum of every batch. It is cheap: gigabytes per second."""
 
     client_rack: str | None = None
-    """Where this consumer is, in the words of the brokers' ``broker.rack``. Partitions are then
-    read from an in-sync follower in the same rack, if there is one, instead of a leader elsewhere;
-    what is committed is seen there a little later."""
+    """This consumer's rack, as in the brokers' ``broker.rack``. Partitions are then read from an
+    in-sync follower in the same rack, if there is one, instead of from a leader elsewhere.
+    Followers see commits slightly later.
+    """
 
     key_deserializer: Deserializer | None = None
-    """Turns the bytes of keys into what the application wants; ``None``: leave them."""
+    """Converts the bytes of keys to application values. ``None``: keys stay bytes."""
 
     value_deserializer: Deserializer | None = None
-    """Turns the bytes of values into what the application wants; ``None``: leave them."""
+    """Converts the bytes of values to application values. ``None``: values stay bytes."""
 
     allow_auto_create_topics: bool = True
-    """Ask brokers to create a topic that the application names and that does not exist. A topic
-    that is deleted while the consumer reads it is not created again."""
+    """Whether a missing topic that the application names is created automatically. A topic that is
+    deleted while the consumer reads it is not recreated.
+    """
 
     @property
     def reads_committed(self) -> bool:
-        """Whether transactions count as a whole, or not at all."""
+        """Whether ``isolation_level`` is ``read_committed``."""
         return self.isolation_level == "read_committed"
 
     def validate(self) -> None:
@@ -481,9 +512,9 @@ def read_settings(
     bootstrap_servers: str | Iterable[str],
     options: Mapping[str, object],
 ) -> Settings:
-    """Make validated settings from keyword arguments, and from a profile where one is chosen.
+    """Build validated settings from keyword arguments and from the selected profile, if any.
 
-    Raises :exc:`TypeError` for a name that is no setting, with the nearest one that is, and
+    Raises :exc:`TypeError` for an unknown setting, suggesting the closest one, and
     :exc:`InvalidConfigError` for an invalid value.
     """
     known = [field.name for field in fields(kind)]

@@ -7,8 +7,8 @@ from ottla.v1 import access_pb2 as ottla_dot_v1_dot_access__pb2
 
 
 class AccessControlStub:
-    """Any broker answers. Calls that change something return once the broker asked knows of it; the others
-    follow within moments. Changes need `alter` on the cluster, the rest `describe`.
+    """Any broker accepts these calls. A change returns once that broker has applied it; the others
+    follow within moments. Changes need `alter` on the cluster, and other calls `describe`.
     """
 
     def __init__(self, channel):
@@ -60,19 +60,19 @@ class AccessControlStub:
 
 
 class AccessControlServicer:
-    """Any broker answers. Calls that change something return once the broker asked knows of it; the others
-    follow within moments. Changes need `alter` on the cluster, the rest `describe`.
+    """Any broker accepts these calls. A change returns once that broker has applied it; the others
+    follow within moments. Changes need `alter` on the cluster, and other calls `describe`.
     """
 
     def CreateAcls(self, request, context):
-        """Rules that are there already are left as they are.
+        """Rules that already exist are left unchanged.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def DeleteAcls(self, request, context):
-        """Delete what any of the filters selects.
+        """Delete the rules that match any of the filters.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -85,7 +85,8 @@ class AccessControlServicer:
         raise NotImplementedError('Method not implemented!')
 
     def TestAccess(self, request, context):
-        """Whether somebody may do something, and which rule decides. Does it not.
+        """Whether a principal may perform an operation, and which rule decides. The operation is not
+        performed.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -104,8 +105,8 @@ class AccessControlServicer:
         raise NotImplementedError('Method not implemented!')
 
     def ListQuotas(self, request, context):
-        """What clients, addresses and prefixes of topics may ask of each broker. Needs `describe-configs` on the
-        cluster, a change `alter-configs`.
+        """The per-broker quotas of clients, addresses and topic prefixes. Listing needs
+        `describe-configs` on the cluster, and changing needs `alter-configs`.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -169,8 +170,8 @@ def add_AccessControlServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class AccessControl:
-    """Any broker answers. Calls that change something return once the broker asked knows of it; the others
-    follow within moments. Changes need `alter` on the cluster, the rest `describe`.
+    """Any broker accepts these calls. A change returns once that broker has applied it; the others
+    follow within moments. Changes need `alter` on the cluster, and other calls `describe`.
     """
 
     @staticmethod

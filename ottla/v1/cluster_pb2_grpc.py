@@ -105,29 +105,29 @@ class ClusterServicer:
         raise NotImplementedError('Method not implemented!')
 
     def DescribeBroker(self, request, context):
-        """The broker that answers: version, start, disk, partitions it hosts.
+        """The responding broker: its version, start time, disk and partitions.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def WatchMetadata(self, request, context):
-        """GetMetadata now and again whenever its answer changes, until the client ends the call. The first
-        answer is whole; a later one has all brokers and only the topics that changed.
+        """Streams the result of GetMetadata now and after every change, until the client ends the call.
+        The first response is complete; later ones have all brokers but only the changed topics.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def ListRecentChanges(self, request, context):
-        """What changed lately, as the broker that answers saw it since it started, the newest first.
+        """Recent changes, as the responding broker has seen them since it started, newest first.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def DescribeQuorum(self, request, context):
-        """The metadata quorum: who votes, who leads, how far each is.
+        """The metadata quorum: its voters, its leader, and each node's position.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -141,8 +141,8 @@ class ClusterServicer:
         raise NotImplementedError('Method not implemented!')
 
     def PlanRebalancing(self, request, context):
-        """Which replicas to move so that every broker has its share. Nothing moves: what is wanted of it is to
-        be passed to Reassign.
+        """The replica moves that would balance the brokers. Nothing is moved: pass the moves that you
+        want to Reassign.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -156,21 +156,21 @@ class ClusterServicer:
         raise NotImplementedError('Method not implemented!')
 
     def ListReportedLogs(self, request, context):
-        """What the replicas of partitions without a leader have: what an unclean election would keep.
+        """The log state of the replicas of leaderless partitions: what an unclean election would keep.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def SetDraining(self, request, context):
-        """Give a broker no new replicas, or let it have some again.
+        """Set whether a broker is draining, which means that it gets no new replicas.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def UnregisterBroker(self, request, context):
-        """Forget a broker that is gone for good. It must be fenced and have no replicas.
+        """Unregister a broker that is permanently gone. It must be fenced and have no replicas.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -184,8 +184,8 @@ class ClusterServicer:
         raise NotImplementedError('Method not implemented!')
 
     def RaiseMetadataLevel(self, request, context):
-        """Finish an upgrade: let the cluster use what its brokers' version brought. No older broker can come
-        back afterwards. INVALID_REQUEST while a registered broker is older.
+        """Finish an upgrade: enable the features of the brokers' version. Afterwards no older broker can
+        rejoin. Fails with INVALID_REQUEST while a registered broker is older.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

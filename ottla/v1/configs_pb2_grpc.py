@@ -7,7 +7,7 @@ from ottla.v1 import configs_pb2 as ottla_dot_v1_dot_configs__pb2
 
 
 class ConfigsStub:
-    """At most 1,000 resources a request (INVALID_ARGUMENT).
+    """A request has at most 1,000 resources (INVALID_ARGUMENT).
     """
 
     def __init__(self, channel):
@@ -29,21 +29,20 @@ class ConfigsStub:
 
 
 class ConfigsServicer:
-    """At most 1,000 resources a request (INVALID_ARGUMENT).
+    """A request has at most 1,000 resources (INVALID_ARGUMENT).
     """
 
     def DescribeConfigs(self, request, context):
-        """Every setting of each resource with its value, its default and where the value comes from. A
-        broker describes itself; of the default of all brokers, every one describes what is set.
+        """Every setting of each resource, with its value, its default and its source. A broker describes
+        only itself. Any broker describes the cluster-wide defaults that are set.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def AlterConfigs(self, request, context):
-        """Change some settings and leave the others. All changes of one resource are made, or none.
-        Of a broker, those settings can be changed that are not read only; the others are in its file,
-        environment and flags.
+        """Change the given settings and keep the others, atomically for each resource. Read-only broker
+        settings can be changed only in the broker's file, environment or flags.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -71,7 +70,7 @@ def add_ConfigsServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class Configs:
-    """At most 1,000 resources a request (INVALID_ARGUMENT).
+    """A request has at most 1,000 resources (INVALID_ARGUMENT).
     """
 
     @staticmethod

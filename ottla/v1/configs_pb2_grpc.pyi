@@ -27,39 +27,37 @@ GRPC_GENERATED_VERSION: str
 GRPC_VERSION: str
 
 class ConfigsStub:
-    """At most 1,000 resources a request (INVALID_ARGUMENT)."""
+    """A request has at most 1,000 resources (INVALID_ARGUMENT)."""
 
     @_typing.overload
     def __new__(cls, channel: _grpc.Channel) -> _Self: ...
     @_typing.overload
     def __new__(cls, channel: _aio.Channel) -> ConfigsAsyncStub: ...
     DescribeConfigs: _grpc.UnaryUnaryMultiCallable[_configs_pb2.DescribeConfigsRequest, _configs_pb2.DescribeConfigsResponse]
-    """Every setting of each resource with its value, its default and where the value comes from. A
-    broker describes itself; of the default of all brokers, every one describes what is set.
+    """Every setting of each resource, with its value, its default and its source. A broker describes
+    only itself. Any broker describes the cluster-wide defaults that are set.
     """
     AlterConfigs: _grpc.UnaryUnaryMultiCallable[_configs_pb2.AlterConfigsRequest, _configs_pb2.AlterConfigsResponse]
-    """Change some settings and leave the others. All changes of one resource are made, or none.
-    Of a broker, those settings can be changed that are not read only; the others are in its file,
-    environment and flags.
+    """Change the given settings and keep the others, atomically for each resource. Read-only broker
+    settings can be changed only in the broker's file, environment or flags.
     """
 
 @_typing.type_check_only
 class ConfigsAsyncStub(ConfigsStub):
-    """At most 1,000 resources a request (INVALID_ARGUMENT)."""
+    """A request has at most 1,000 resources (INVALID_ARGUMENT)."""
 
     def __init__(self, channel: _aio.Channel) -> None: ...
     DescribeConfigs: _aio.UnaryUnaryMultiCallable[_configs_pb2.DescribeConfigsRequest, _configs_pb2.DescribeConfigsResponse]  # type: ignore[assignment]
-    """Every setting of each resource with its value, its default and where the value comes from. A
-    broker describes itself; of the default of all brokers, every one describes what is set.
+    """Every setting of each resource, with its value, its default and its source. A broker describes
+    only itself. Any broker describes the cluster-wide defaults that are set.
     """
     AlterConfigs: _aio.UnaryUnaryMultiCallable[_configs_pb2.AlterConfigsRequest, _configs_pb2.AlterConfigsResponse]  # type: ignore[assignment]
-    """Change some settings and leave the others. All changes of one resource are made, or none.
-    Of a broker, those settings can be changed that are not read only; the others are in its file,
-    environment and flags.
+    """Change the given settings and keep the others, atomically for each resource. Read-only broker
+    settings can be changed only in the broker's file, environment or flags.
     """
 
 class ConfigsServicer(metaclass=_abc_1.ABCMeta):
-    """At most 1,000 resources a request (INVALID_ARGUMENT)."""
+    """A request has at most 1,000 resources (INVALID_ARGUMENT)."""
 
     @_abc_1.abstractmethod
     def DescribeConfigs(
@@ -67,8 +65,8 @@ class ConfigsServicer(metaclass=_abc_1.ABCMeta):
         request: _configs_pb2.DescribeConfigsRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_configs_pb2.DescribeConfigsResponse, _abc.Awaitable[_configs_pb2.DescribeConfigsResponse]]:
-        """Every setting of each resource with its value, its default and where the value comes from. A
-        broker describes itself; of the default of all brokers, every one describes what is set.
+        """Every setting of each resource, with its value, its default and its source. A broker describes
+        only itself. Any broker describes the cluster-wide defaults that are set.
         """
 
     @_abc_1.abstractmethod
@@ -77,9 +75,8 @@ class ConfigsServicer(metaclass=_abc_1.ABCMeta):
         request: _configs_pb2.AlterConfigsRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_configs_pb2.AlterConfigsResponse, _abc.Awaitable[_configs_pb2.AlterConfigsResponse]]:
-        """Change some settings and leave the others. All changes of one resource are made, or none.
-        Of a broker, those settings can be changed that are not read only; the others are in its file,
-        environment and flags.
+        """Change the given settings and keep the others, atomically for each resource. Read-only broker
+        settings can be changed only in the broker's file, environment or flags.
         """
 
 def add_ConfigsServicer_to_server(servicer: ConfigsServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

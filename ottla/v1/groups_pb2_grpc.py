@@ -7,12 +7,13 @@ from ottla.v1 import groups_pb2 as ottla_dot_v1_dot_groups__pb2
 
 
 class GroupsStub:
-    """The same groups that Kafka's clients see on the other port, in the form of KIP-848: the coordinator
-    assigns partitions, members learn what is theirs from the answers to their heartbeats.
+    """These are the same groups that Kafka clients use, with the protocol of KIP-848: the coordinator
+    assigns partitions, and members receive their assignments in heartbeat responses.
 
-    Each group has one broker as its coordinator. FindCoordinator, which any broker answers, names it; the
-    other calls go there, and fail with NOT_COORDINATOR elsewhere: ask again then. While a coordinator is
-    starting: COORDINATOR_LOAD_IN_PROGRESS or COORDINATOR_NOT_AVAILABLE, to be tried again.
+    Each group has one broker as its coordinator. Any broker serves FindCoordinator. Send the other
+    calls to the coordinator; elsewhere they fail with NOT_COORDINATOR, and the client must find it
+    again. While a coordinator starts, calls fail with COORDINATOR_LOAD_IN_PROGRESS or
+    COORDINATOR_NOT_AVAILABLE; retry them.
     """
 
     def __init__(self, channel):
@@ -69,12 +70,13 @@ class GroupsStub:
 
 
 class GroupsServicer:
-    """The same groups that Kafka's clients see on the other port, in the form of KIP-848: the coordinator
-    assigns partitions, members learn what is theirs from the answers to their heartbeats.
+    """These are the same groups that Kafka clients use, with the protocol of KIP-848: the coordinator
+    assigns partitions, and members receive their assignments in heartbeat responses.
 
-    Each group has one broker as its coordinator. FindCoordinator, which any broker answers, names it; the
-    other calls go there, and fail with NOT_COORDINATOR elsewhere: ask again then. While a coordinator is
-    starting: COORDINATOR_LOAD_IN_PROGRESS or COORDINATOR_NOT_AVAILABLE, to be tried again.
+    Each group has one broker as its coordinator. Any broker serves FindCoordinator. Send the other
+    calls to the coordinator; elsewhere they fail with NOT_COORDINATOR, and the client must find it
+    again. While a coordinator starts, calls fail with COORDINATOR_LOAD_IN_PROGRESS or
+    COORDINATOR_NOT_AVAILABLE; retry them.
     """
 
     def FindCoordinator(self, request, context):
@@ -84,14 +86,14 @@ class GroupsServicer:
         raise NotImplementedError('Method not implemented!')
 
     def Heartbeat(self, request, context):
-        """Join, say what is owned, show that a member is alive, leave.
+        """Join the group, report owned partitions, keep the session alive, or leave.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def CommitOffsets(self, request, context):
-        """What is committed is replicated when this returns.
+        """The offsets are replicated when this returns.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -104,14 +106,14 @@ class GroupsServicer:
         raise NotImplementedError('Method not implemented!')
 
     def DeleteOffsets(self, request, context):
-        """Forget offsets of topics that no member subscribes to (else GROUP_SUBSCRIBED_TO_TOPIC).
+        """Delete offsets of topics that no member subscribes to (otherwise GROUP_SUBSCRIBED_TO_TOPIC).
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def ListGroups(self, request, context):
-        """The groups that the broker asked coordinates; ask every broker for all of them.
+        """The groups that this broker coordinates. Call every broker to list all groups.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -124,7 +126,7 @@ class GroupsServicer:
         raise NotImplementedError('Method not implemented!')
 
     def DeleteGroup(self, request, context):
-        """Forget a group without members (else NON_EMPTY_GROUP), with its offsets.
+        """Delete an empty group (otherwise NON_EMPTY_GROUP) and its offsets.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -195,12 +197,13 @@ def add_GroupsServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class Groups:
-    """The same groups that Kafka's clients see on the other port, in the form of KIP-848: the coordinator
-    assigns partitions, members learn what is theirs from the answers to their heartbeats.
+    """These are the same groups that Kafka clients use, with the protocol of KIP-848: the coordinator
+    assigns partitions, and members receive their assignments in heartbeat responses.
 
-    Each group has one broker as its coordinator. FindCoordinator, which any broker answers, names it; the
-    other calls go there, and fail with NOT_COORDINATOR elsewhere: ask again then. While a coordinator is
-    starting: COORDINATOR_LOAD_IN_PROGRESS or COORDINATOR_NOT_AVAILABLE, to be tried again.
+    Each group has one broker as its coordinator. Any broker serves FindCoordinator. Send the other
+    calls to the coordinator; elsewhere they fail with NOT_COORDINATOR, and the client must find it
+    again. While a coordinator starts, calls fail with COORDINATOR_LOAD_IN_PROGRESS or
+    COORDINATOR_NOT_AVAILABLE; retry them.
     """
 
     @staticmethod

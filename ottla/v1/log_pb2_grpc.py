@@ -7,19 +7,21 @@ from ottla.v1 import log_pb2 as ottla_dot_v1_dot_log__pb2
 
 
 class LogStub:
-    """Records travel as ready-made record batches: Kafka's record batch version 2, byte for byte
-    (docs/log-format.md). The broker checks the header and the checksum and appends the bytes as they
-    came. Languages that cannot build batches send and receive `Record` messages instead, which costs
-    the broker work for every record.
+    """Records are sent as ready-made batches in Kafka's record batch format version 2
+    (docs/log-format.md). The broker checks the header and the checksum, and appends the bytes
+    unchanged. Clients that cannot build batches send and receive `Record` messages instead, which
+    costs the broker work for every record.
 
-    Every request goes to the broker that leads the partitions it names (Cluster.GetMetadata).
+    Send each request to the broker that leads its partitions (Cluster.GetMetadata).
 
-    Limits, the same for every method: a message is at most 104 MiB, which is room for the largest batch
-    ("max.message.bytes"); above it the call ends with RESOURCE_EXHAUSTED. Answers are so large only if
-    one batch or record is; gRPC libraries take 4 MiB by default. A request names at most 10,000 partitions, each once;
-    otherwise it ends with INVALID_ARGUMENT (INVALID_REQUEST). Also for every method: UNAVAILABLE
-    (BROKER_NOT_AVAILABLE) while the broker starts, stops or serves too many calls, and RESOURCE_EXHAUSTED
-    (THROTTLING_QUOTA_EXCEEDED) if too many requests are waiting in it already; nothing was done then.
+    Limits of every method: a message has at most 104 MiB, enough for the largest batch
+    ("max.message.bytes"); a larger one ends the call with RESOURCE_EXHAUSTED. A response is that
+    large only if a single batch or record is; gRPC libraries accept 4 MiB by default. A request has
+    at most 10,000 partitions, each once; otherwise it ends with INVALID_ARGUMENT (INVALID_REQUEST).
+
+    Errors of every method: UNAVAILABLE (BROKER_NOT_AVAILABLE) while the broker starts, stops or
+    serves too many calls, and RESOURCE_EXHAUSTED (THROTTLING_QUOTA_EXCEEDED) if too many requests
+    are already waiting. In both cases nothing was done.
     """
 
     def __init__(self, channel):
@@ -66,38 +68,40 @@ class LogStub:
 
 
 class LogServicer:
-    """Records travel as ready-made record batches: Kafka's record batch version 2, byte for byte
-    (docs/log-format.md). The broker checks the header and the checksum and appends the bytes as they
-    came. Languages that cannot build batches send and receive `Record` messages instead, which costs
-    the broker work for every record.
+    """Records are sent as ready-made batches in Kafka's record batch format version 2
+    (docs/log-format.md). The broker checks the header and the checksum, and appends the bytes
+    unchanged. Clients that cannot build batches send and receive `Record` messages instead, which
+    costs the broker work for every record.
 
-    Every request goes to the broker that leads the partitions it names (Cluster.GetMetadata).
+    Send each request to the broker that leads its partitions (Cluster.GetMetadata).
 
-    Limits, the same for every method: a message is at most 104 MiB, which is room for the largest batch
-    ("max.message.bytes"); above it the call ends with RESOURCE_EXHAUSTED. Answers are so large only if
-    one batch or record is; gRPC libraries take 4 MiB by default. A request names at most 10,000 partitions, each once;
-    otherwise it ends with INVALID_ARGUMENT (INVALID_REQUEST). Also for every method: UNAVAILABLE
-    (BROKER_NOT_AVAILABLE) while the broker starts, stops or serves too many calls, and RESOURCE_EXHAUSTED
-    (THROTTLING_QUOTA_EXCEEDED) if too many requests are waiting in it already; nothing was done then.
+    Limits of every method: a message has at most 104 MiB, enough for the largest batch
+    ("max.message.bytes"); a larger one ends the call with RESOURCE_EXHAUSTED. A response is that
+    large only if a single batch or record is; gRPC libraries accept 4 MiB by default. A request has
+    at most 10,000 partitions, each once; otherwise it ends with INVALID_ARGUMENT (INVALID_REQUEST).
+
+    Errors of every method: UNAVAILABLE (BROKER_NOT_AVAILABLE) while the broker starts, stops or
+    serves too many calls, and RESOURCE_EXHAUSTED (THROTTLING_QUOTA_EXCEEDED) if too many requests
+    are already waiting. In both cases nothing was done.
     """
 
     def Produce(self, request, context):
-        """Append batches and wait for the acknowledgement that `acks` asks for.
+        """Append batches and wait for the acknowledgement that `acks` specifies.
 
-        Partitions succeed or fail one by one: look at every result. Request errors: INVALID_ARGUMENT
-        (INVALID_REQUIRED_ACKS, INVALID_REQUEST).
+        Each partition succeeds or fails on its own, so check every result. Errors of the whole
+        request: INVALID_ARGUMENT (INVALID_REQUIRED_ACKS, INVALID_REQUEST).
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def ProduceStream(self, request_iterator, context):
-        """The same for many requests on one stream, without waiting between them. Requests are appended
-        in the order sent; responses come back in that order. At most 64 MiB may be unanswered: past
-        that the broker stops reading until acknowledgements catch up. With acks = 0 there is still a
-        response, sent as soon as the batch was appended, so that the stream can be accounted for.
-        An error of one request as a whole ends the stream, after the responses to those before it. A
-        broker that stops answers what it has appended and ends the stream with UNAVAILABLE.
+        """Like Produce, but pipelines many requests on one stream. Requests are appended and responses
+        returned in the order sent. At most 64 MiB may be unacknowledged; beyond that, the broker stops
+        reading until acknowledgements catch up. With acks = 0 there is still a response, sent as soon
+        as the batch is appended, so that the client can track the stream. An error of a whole request
+        ends the stream after the responses to earlier requests. A stopping broker responds to what it
+        has appended, and ends the stream with UNAVAILABLE.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -106,23 +110,23 @@ class LogServicer:
     def Fetch(self, request, context):
         """Read batches from an offset, waiting up to `max_wait_ms` for `min_bytes` to arrive.
 
-        Whole batches only: the first may begin below the offset asked for, and readers skip what they
-        did not ask for. At least one batch is returned even if it is larger than every limit. The wait
-        also ends when a partition fails, and when the broker stops.
+        Only whole batches are returned: the first may begin before the requested offset, and the
+        client skips those records. At least one batch is returned even if it exceeds every limit. The
+        wait also ends when a partition fails or the broker stops.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def FetchStream(self, request_iterator, context):
-        """Read continuously. The first message opens the stream with partitions and credit; batches then
-        flow as soon as they are readable, as long as credit is left; each later message adds credit,
-        adds partitions or moves them (by naming them again with another offset), or removes them.
-        A partition that fails is reported once and dropped from the stream; the stream goes on. A
-        client that closes its side keeps receiving until the credit is used up; then the call ends.
-        The broker counts the bytes of `records` (or of the batches behind structured records) against
-        the credit; a batch larger than the credit left is sent once credit is positive, and the debt
-        is carried.
+        """Read continuously. The first message opens the stream with partitions and credit. Batches are
+        then sent as soon as they are readable, while credit is left. Each later message adds credit,
+        adds partitions, seeks in them (by listing them again with another offset), or removes them. A
+        partition that fails is reported once and dropped; the stream continues. A client that closes
+        its side keeps receiving until the credit is used up; then the call ends. The broker charges
+        the bytes of `records` (or of the batches behind structured records) to the credit. A batch
+        larger than the remaining credit is sent if the credit is positive, which makes the credit
+        negative.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -137,15 +141,16 @@ class LogServicer:
         raise NotImplementedError('Method not implemented!')
 
     def DeleteRecords(self, request, context):
-        """Delete every record below an offset. Whole segments are freed on disk, the rest is hidden.
+        """Delete all records before an offset. Whole segments are removed from disk; the rest is hidden.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def InitProducerId(self, request, context):
-        """Get an id under which retried batches are recognised: each record is appended once, in order
-        (Kafka's idempotent producer, KIP-98). Batches carry (producer id, epoch, base sequence).
+        """Get a producer id, with which the broker detects retried batches, so that each record is
+        appended once and in order (Kafka's idempotent producer, KIP-98). Batches carry the producer
+        id, epoch and base sequence.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -198,19 +203,21 @@ def add_LogServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class Log:
-    """Records travel as ready-made record batches: Kafka's record batch version 2, byte for byte
-    (docs/log-format.md). The broker checks the header and the checksum and appends the bytes as they
-    came. Languages that cannot build batches send and receive `Record` messages instead, which costs
-    the broker work for every record.
+    """Records are sent as ready-made batches in Kafka's record batch format version 2
+    (docs/log-format.md). The broker checks the header and the checksum, and appends the bytes
+    unchanged. Clients that cannot build batches send and receive `Record` messages instead, which
+    costs the broker work for every record.
 
-    Every request goes to the broker that leads the partitions it names (Cluster.GetMetadata).
+    Send each request to the broker that leads its partitions (Cluster.GetMetadata).
 
-    Limits, the same for every method: a message is at most 104 MiB, which is room for the largest batch
-    ("max.message.bytes"); above it the call ends with RESOURCE_EXHAUSTED. Answers are so large only if
-    one batch or record is; gRPC libraries take 4 MiB by default. A request names at most 10,000 partitions, each once;
-    otherwise it ends with INVALID_ARGUMENT (INVALID_REQUEST). Also for every method: UNAVAILABLE
-    (BROKER_NOT_AVAILABLE) while the broker starts, stops or serves too many calls, and RESOURCE_EXHAUSTED
-    (THROTTLING_QUOTA_EXCEEDED) if too many requests are waiting in it already; nothing was done then.
+    Limits of every method: a message has at most 104 MiB, enough for the largest batch
+    ("max.message.bytes"); a larger one ends the call with RESOURCE_EXHAUSTED. A response is that
+    large only if a single batch or record is; gRPC libraries accept 4 MiB by default. A request has
+    at most 10,000 partitions, each once; otherwise it ends with INVALID_ARGUMENT (INVALID_REQUEST).
+
+    Errors of every method: UNAVAILABLE (BROKER_NOT_AVAILABLE) while the broker starts, stops or
+    serves too many calls, and RESOURCE_EXHAUSTED (THROTTLING_QUOTA_EXCEEDED) if too many requests
+    are already waiting. In both cases nothing was done.
     """
 
     @staticmethod

@@ -7,9 +7,9 @@ from ottla.v1 import topics_pb2 as ottla_dot_v1_dot_topics__pb2
 
 
 class TopicsStub:
-    """Changes are made by the controller and are durable when the call returns. Any broker may be
-    asked. Requests with several topics answer for each on its own, in the same order; at most 1,000
-    topics and 10,000 partitions a request (INVALID_ARGUMENT).
+    """The controller makes the changes, which are durable when the call returns. Any broker accepts
+    these calls. A request with several topics has one result per topic, in the same order. A request
+    has at most 1,000 topics and 10,000 partitions (INVALID_ARGUMENT).
     """
 
     def __init__(self, channel):
@@ -41,9 +41,9 @@ class TopicsStub:
 
 
 class TopicsServicer:
-    """Changes are made by the controller and are durable when the call returns. Any broker may be
-    asked. Requests with several topics answer for each on its own, in the same order; at most 1,000
-    topics and 10,000 partitions a request (INVALID_ARGUMENT).
+    """The controller makes the changes, which are durable when the call returns. Any broker accepts
+    these calls. A request with several topics has one result per topic, in the same order. A request
+    has at most 1,000 topics and 10,000 partitions (INVALID_ARGUMENT).
     """
 
     def CreateTopics(self, request, context):
@@ -103,9 +103,9 @@ def add_TopicsServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class Topics:
-    """Changes are made by the controller and are durable when the call returns. Any broker may be
-    asked. Requests with several topics answer for each on its own, in the same order; at most 1,000
-    topics and 10,000 partitions a request (INVALID_ARGUMENT).
+    """The controller makes the changes, which are durable when the call returns. Any broker accepts
+    these calls. A request with several topics has one result per topic, in the same order. A request
+    has at most 1,000 topics and 10,000 partitions (INVALID_ARGUMENT).
     """
 
     @staticmethod

@@ -8,16 +8,17 @@ from ottla.v1 import transactions_pb2 as ottla_dot_v1_dot_transactions__pb2
 
 
 class TransactionsStub:
-    """A producer with a transactional id first calls InitProducer, which fences every earlier producer with
-    that id and ends what it left open. A transaction begins with the first request that names it
-    (Log.Produce and Log.ProduceStream with `transactional_id`, Groups.CommitOffsets with `transaction`),
-    and ends with End, or after its timeout. Each transaction has an epoch of its own: End returns the next.
+    """A producer with a transactional id first calls InitProducer, which fences all earlier producers
+    with that id and ends any transaction that they left open. A transaction begins with the first
+    request that names it (Log.Produce or Log.ProduceStream with `transactional_id`,
+    Groups.CommitOffsets with `transaction`), and ends with End or at its timeout. Each transaction
+    has its own epoch; End returns the next one.
 
-    Each transactional id has one broker as its coordinator. FindCoordinator, which any broker answers,
-    names it; the other calls go there, and fail with NOT_COORDINATOR elsewhere: ask again then. While a
-    coordinator is starting: COORDINATOR_LOAD_IN_PROGRESS or COORDINATOR_NOT_AVAILABLE, to be tried again.
-    CONCURRENT_TRANSACTIONS: the last one is still being ended; try again. PRODUCER_FENCED: another producer
-    has the id by now; stop.
+    Each transactional id has one broker as its coordinator. Any broker serves FindCoordinator. Send
+    the other calls to the coordinator; elsewhere they fail with NOT_COORDINATOR, and the client must
+    find it again. Retry after COORDINATOR_LOAD_IN_PROGRESS or COORDINATOR_NOT_AVAILABLE (the
+    coordinator is starting), and after CONCURRENT_TRANSACTIONS (the previous transaction is still
+    completing). Stop after PRODUCER_FENCED: another producer has the id.
     """
 
     def __init__(self, channel):
@@ -59,16 +60,17 @@ class TransactionsStub:
 
 
 class TransactionsServicer:
-    """A producer with a transactional id first calls InitProducer, which fences every earlier producer with
-    that id and ends what it left open. A transaction begins with the first request that names it
-    (Log.Produce and Log.ProduceStream with `transactional_id`, Groups.CommitOffsets with `transaction`),
-    and ends with End, or after its timeout. Each transaction has an epoch of its own: End returns the next.
+    """A producer with a transactional id first calls InitProducer, which fences all earlier producers
+    with that id and ends any transaction that they left open. A transaction begins with the first
+    request that names it (Log.Produce or Log.ProduceStream with `transactional_id`,
+    Groups.CommitOffsets with `transaction`), and ends with End or at its timeout. Each transaction
+    has its own epoch; End returns the next one.
 
-    Each transactional id has one broker as its coordinator. FindCoordinator, which any broker answers,
-    names it; the other calls go there, and fail with NOT_COORDINATOR elsewhere: ask again then. While a
-    coordinator is starting: COORDINATOR_LOAD_IN_PROGRESS or COORDINATOR_NOT_AVAILABLE, to be tried again.
-    CONCURRENT_TRANSACTIONS: the last one is still being ended; try again. PRODUCER_FENCED: another producer
-    has the id by now; stop.
+    Each transactional id has one broker as its coordinator. Any broker serves FindCoordinator. Send
+    the other calls to the coordinator; elsewhere they fail with NOT_COORDINATOR, and the client must
+    find it again. Retry after COORDINATOR_LOAD_IN_PROGRESS or COORDINATOR_NOT_AVAILABLE (the
+    coordinator is starting), and after CONCURRENT_TRANSACTIONS (the previous transaction is still
+    completing). Stop after PRODUCER_FENCED: another producer has the id.
     """
 
     def FindCoordinator(self, request, context):
@@ -84,14 +86,14 @@ class TransactionsServicer:
         raise NotImplementedError('Method not implemented!')
 
     def End(self, request, context):
-        """The outcome is decided and replicated when this returns. The same request again does no harm.
+        """The outcome is decided and replicated when this returns. Repeating the request is safe.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def List(self, request, context):
-        """Those that the broker asked coordinates; ask every broker for all of them.
+        """The transactional ids that this broker coordinates. Call every broker to list all of them.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -104,7 +106,7 @@ class TransactionsServicer:
         raise NotImplementedError('Method not implemented!')
 
     def Abort(self, request, context):
-        """Abort the transaction that an id has open, for an operator. Its producer is fenced.
+        """For operators: abort the open transaction of an id, and fence its producer.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -152,16 +154,17 @@ def add_TransactionsServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class Transactions:
-    """A producer with a transactional id first calls InitProducer, which fences every earlier producer with
-    that id and ends what it left open. A transaction begins with the first request that names it
-    (Log.Produce and Log.ProduceStream with `transactional_id`, Groups.CommitOffsets with `transaction`),
-    and ends with End, or after its timeout. Each transaction has an epoch of its own: End returns the next.
+    """A producer with a transactional id first calls InitProducer, which fences all earlier producers
+    with that id and ends any transaction that they left open. A transaction begins with the first
+    request that names it (Log.Produce or Log.ProduceStream with `transactional_id`,
+    Groups.CommitOffsets with `transaction`), and ends with End or at its timeout. Each transaction
+    has its own epoch; End returns the next one.
 
-    Each transactional id has one broker as its coordinator. FindCoordinator, which any broker answers,
-    names it; the other calls go there, and fail with NOT_COORDINATOR elsewhere: ask again then. While a
-    coordinator is starting: COORDINATOR_LOAD_IN_PROGRESS or COORDINATOR_NOT_AVAILABLE, to be tried again.
-    CONCURRENT_TRANSACTIONS: the last one is still being ended; try again. PRODUCER_FENCED: another producer
-    has the id by now; stop.
+    Each transactional id has one broker as its coordinator. Any broker serves FindCoordinator. Send
+    the other calls to the coordinator; elsewhere they fail with NOT_COORDINATOR, and the client must
+    find it again. Retry after COORDINATOR_LOAD_IN_PROGRESS or COORDINATOR_NOT_AVAILABLE (the
+    coordinator is starting), and after CONCURRENT_TRANSACTIONS (the previous transaction is still
+    completing). Stop after PRODUCER_FENCED: another producer has the id.
     """
 
     @staticmethod

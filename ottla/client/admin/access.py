@@ -28,16 +28,16 @@ class AccessVerdict:
 
     is_allowed: bool
     reason: str
-    """One sentence."""
+    """The reason, in one sentence."""
     acl: Acl | None
-    """The rule that decides, if one does."""
+    """The deciding ACL rule, if there is one."""
 
 
 class AccessAdmin(SessionOwner):
-    """What :class:`ottla.client.Admin` does with rules and users."""
+    """The methods of :class:`ottla.client.Admin` for ACLs, users and quotas."""
 
     async def create_acls(self, acls: Sequence[Acl]) -> None:
-        """Let rules hold; those that hold already stay. Raises the first error."""
+        """Create ACL rules; existing ones are left unchanged. Raises the first error."""
         answer = await self._usable().call_any(
             lambda connection: connection.access.CreateAcls,
             access_pb2.CreateAclsRequest(acls=[types_pb2.Acl(**acl._asdict()) for acl in acls]),
@@ -45,7 +45,7 @@ class AccessAdmin(SessionOwner):
         _raise_first(answer.results)
 
     async def delete_acls(self, which: AclFilter) -> list[Acl]:
-        """Delete the rules that are selected, and return them."""
+        """Delete the ACL rules that match the filters, and return them."""
         answer = await self._usable().call_any(
             lambda connection: connection.access.DeleteAcls,
             access_pb2.DeleteAclsRequest(filters=[types_pb2.AclFilter(**which._asdict())]),
@@ -53,7 +53,7 @@ class AccessAdmin(SessionOwner):
         return [_acl(acl) for result in answer.results for acl in result.acls]
 
     async def list_acls(self, which: AclFilter | None = None) -> list[Acl]:
-        """Return the rules that are selected, or all, sorted."""
+        """Return the matching ACL rules, by default all, sorted."""
         answer = await self._usable().call_any(
             lambda connection: connection.access.ListAcls,
             access_pb2.ListAclsRequest(
@@ -86,14 +86,14 @@ class AccessAdmin(SessionOwner):
         return AccessVerdict(answer.allowed, answer.reason, acl)
 
     async def list_users(self) -> dict[str, list[str]]:
-        """Return the users that have passwords, each with the mechanisms for it."""
+        """Return the users that have passwords, each with its SCRAM mechanisms."""
         answer = await self._usable().call_any(
             lambda connection: connection.access.ListUsers, access_pb2.ListUsersRequest()
         )
         return {user.name: list(user.mechanisms) for user in answer.users}
 
     async def set_password(self, user: str, password: str) -> None:
-        """Give a user a password, a new one if it has one. The password stays here."""
+        """Set or replace a user's password. The password itself is not sent to the broker."""
         changes = []
         for mechanism in ScramMechanism:
             credential = credential_for(password, mechanism)
@@ -107,9 +107,9 @@ class AccessAdmin(SessionOwner):
         await self._alter_users(changes)
 
     async def delete_user(self, user: str) -> None:
-        """Take a user's password away; raises ResourceNotFoundError if it has none.
+        """Delete a user's password. Raises ResourceNotFoundError if it has none.
 
-        Rules about the user stay.
+        The user's ACL rules are kept.
         """
         titles = (await self.list_users()).get(user)
         kept = [each for each in ScramMechanism if titles is None or each.title in titles]
@@ -118,7 +118,7 @@ class AccessAdmin(SessionOwner):
         )
 
     async def list_quotas(self) -> dict[QuotaEntity, dict[str, float]]:
-        """Return the quotas of all that have some."""
+        """Return all configured quotas."""
         answer = await self._usable().call_any(
             lambda connection: connection.access.ListQuotas, access_pb2.ListQuotasRequest()
         )

@@ -79,17 +79,17 @@ class Admin(ClusterAdmin, GroupAdmin, TransactionAdmin, AccessAdmin):
         super().__init__()
 
     async def start(self) -> None:
-        """Connect; no error if connected already.
+        """Connect. Does nothing if already connected.
 
         Raises:
-            NoBrokersAvailableError: no broker answered within ``connect_timeout_ms``.
-            AccessDeniedError: a broker does not let this client in.
+            NoBrokersAvailableError: no broker responded within ``connect_timeout_ms``.
+            AccessDeniedError: a broker rejected this client's credentials.
         """
         if self._session is None:
             self._session = await AdminSession.start(self._settings)
 
     async def stop(self) -> None:
-        """Disconnect. No error if stopped before."""
+        """Disconnect. Does nothing if already stopped."""
         session, self._session = self._session, None
         if session is not None:
             await session.stop()
@@ -117,7 +117,7 @@ class Admin(ClusterAdmin, GroupAdmin, TransactionAdmin, AccessAdmin):
     ) -> list[CreatedTopic]:
         """Create topics, and wait up to ``timeout_ms`` until every partition has a leader.
 
-        With ``validate_only``, check and answer, but create nothing. Errors of a topic:
+        With ``validate_only``, only validate the request. Errors per topic:
         TopicAlreadyExistsError, InvalidTopicError, InvalidPartitionsError,
         InvalidReplicationFactorError, InvalidConfigError.
         """
@@ -226,10 +226,10 @@ class Admin(ClusterAdmin, GroupAdmin, TransactionAdmin, AccessAdmin):
     async def describe_configs(
         self, resources: Iterable[ConfigResource], *, keys: Iterable[str] = ()
     ) -> dict[ConfigResource, list[ConfigEntry]]:
-        """Return the settings of topics and brokers; only ``keys``, if any are named.
+        """Return the settings of topics and brokers, optionally only ``keys``.
 
-        A broker is asked for its own. Of the defaults of all brokers, only those that are set are
-        returned. Errors: UnknownTopicOrPartitionError, ResourceNotFoundError,
+        Each broker is asked for its own settings. Of the cluster-wide defaults, only those that are
+        set are returned. Errors: UnknownTopicOrPartitionError, ResourceNotFoundError,
         BrokerIdNotRegisteredError, InvalidConfigError.
         """
         wanted_keys = list(keys)
@@ -268,10 +268,11 @@ class Admin(ClusterAdmin, GroupAdmin, TransactionAdmin, AccessAdmin):
         *,
         validate_only: bool = False,
     ) -> None:
-        """Change some settings and leave the others; of one resource all changes, or none.
+        """Change the given settings and keep the others, atomically for each resource.
 
-        Of brokers, those can be changed that are not read only, of one broker or as the default of
-        all. Errors: UnknownTopicOrPartitionError, BrokerIdNotRegisteredError, InvalidConfigError.
+        Broker settings that are not read-only can be changed for one broker or as the cluster-wide
+        default. Errors: UnknownTopicOrPartitionError, BrokerIdNotRegisteredError,
+        InvalidConfigError.
         """
         listed = {resource: list(each) for resource, each in changes.items()}
 
@@ -301,10 +302,10 @@ class Admin(ClusterAdmin, GroupAdmin, TransactionAdmin, AccessAdmin):
     async def list_offsets(
         self, positions: Mapping[TopicPartition, int]
     ) -> dict[TopicPartition, OffsetFound]:
-        """Find offsets: by time in milliseconds since 1970, or EARLIEST, LATEST, MAX_TIMESTAMP.
+        """Find offsets by time, in milliseconds since 1970, or EARLIEST, LATEST or MAX_TIMESTAMP.
 
-        The three are constants of :mod:`ottla.client`. Raises UnknownTopicOrPartitionError, or
-        what kept a leader from answering.
+        These three are constants of :mod:`ottla.client`. Raises UnknownTopicOrPartitionError, or
+        the error of a leader that could not return the offset.
         """
         session = self._usable()
         lookup = OffsetLookup(session.connections, session.metadata, self._settings)
@@ -313,10 +314,10 @@ class Admin(ClusterAdmin, GroupAdmin, TransactionAdmin, AccessAdmin):
     async def times_written(
         self, offsets: Mapping[TopicPartition, int]
     ) -> dict[TopicPartition, int | None]:
-        """Return when the first record at or after each offset was written, exact to a second.
+        """Return the time of the first record at or after each offset, accurate to a second.
 
-        In milliseconds since 1970; None if there is no record. So the time since the record at a
-        group's committed offset says how far the group is behind. Raises as list_offsets.
+        Times are milliseconds since 1970, or None if there is no record. The age of the record at a
+        group's committed offset is the group's lag in time. Raises the same errors as list_offsets.
         """
         session = self._usable()
         lookup = OffsetLookup(session.connections, session.metadata, self._settings)
@@ -326,7 +327,7 @@ class Admin(ClusterAdmin, GroupAdmin, TransactionAdmin, AccessAdmin):
     async def delete_records(
         self, before_offsets: Mapping[TopicPartition, int]
     ) -> dict[TopicPartition, int]:
-        """Delete the records below an offset (-1: all that are committed); return the new starts.
+        """Delete the records before an offset (-1: all committed); return the log start offsets.
 
         Errors: OffsetOutOfRangeError above the high watermark, PolicyViolationError on compacted
         topics, UnknownTopicOrPartitionError.

@@ -30,7 +30,7 @@ class GroupListing:
     """``classic`` or ``consumer``."""
     state: str
     protocol_type: str
-    """``consumer`` for groups that read topics; other systems use groups for their own ends."""
+    """``consumer`` for groups that read topics; other systems use groups for other purposes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +47,7 @@ class GroupMemberDescription:
     pattern: str
     assignment: frozenset[TopicPartition]
     target: frozenset[TopicPartition]
-    """What it is about to have; of classic groups, empty."""
+    """The member's target assignment; empty in classic groups."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,12 +65,12 @@ class GroupDescription:
 
 
 class GroupAdmin(SessionOwner):
-    """What :class:`ottla.client.Admin` does with consumer groups."""
+    """The methods of :class:`ottla.client.Admin` for consumer groups."""
 
     async def list_groups(
         self, *, states: Iterable[str] = (), types: Iterable[str] = ()
     ) -> list[GroupListing]:
-        """Return the groups of the whole cluster, sorted, or those in some states or of some types.
+        """Return the cluster's groups, sorted, and optionally filtered by state and type.
 
         States are Kafka's (``Stable``, ``Empty``...), types are ``classic`` and ``consumer``.
         """
@@ -106,7 +106,7 @@ class GroupAdmin(SessionOwner):
         )
 
     async def delete_group(self, group_id: str) -> None:
-        """Forget a group and its offsets. Errors: GroupIdNotFoundError, NonEmptyGroupError."""
+        """Delete a group and its offsets. Errors: GroupIdNotFoundError, NonEmptyGroupError."""
         await _coordinator(self._usable(), group_id).call(
             lambda connection: connection.groups.DeleteGroup,
             groups_pb2.DeleteGroupRequest(group_id=group_id),
@@ -115,15 +115,15 @@ class GroupAdmin(SessionOwner):
     async def group_offsets(
         self, group_id: str, partitions: Iterable[TopicPartition] | None = None
     ) -> dict[TopicPartition, OffsetAndMetadata | None]:
-        """Return what a group has committed: for all its partitions, or for those named."""
+        """Return a group's committed offsets for the given partitions, by default for all."""
         return await committed_offsets(_coordinator(self._usable(), group_id), partitions)
 
     async def alter_group_offsets(
         self, group_id: str, offsets: Mapping[TopicPartition, int | OffsetAndMetadata]
     ) -> None:
-        """Commit offsets for a group that has no members, so that it goes on there.
+        """Set the committed offsets of an empty group, so that it resumes there.
 
-        Raises UnknownMemberIdError while it has some.
+        Raises UnknownMemberIdError while the group has members.
         """
         await commit_offsets(
             _coordinator(self._usable(), group_id), offsets_to_commit(offsets), Committer()
@@ -132,7 +132,7 @@ class GroupAdmin(SessionOwner):
     async def delete_group_offsets(
         self, group_id: str, partitions: Iterable[TopicPartition]
     ) -> None:
-        """Forget what a group has committed.
+        """Delete committed offsets of a group.
 
         Errors: GroupIdNotFoundError, GroupSubscribedToTopicError.
         """

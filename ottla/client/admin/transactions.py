@@ -12,8 +12,9 @@ from ottla.model.ids import TopicPartition
 from ottla.v1 import transactions_pb2
 
 ABORT_GRACE_MS: Final = 10_000
-"""Beyond its time-out. A coordinator aborts a transaction within moments; one that has just taken
-over gives producers a few seconds to end theirs."""
+"""How long a transaction may outlast its timeout before it counts as hanging. A coordinator aborts
+it within moments; one that has just taken over gives producers a few more seconds.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,13 +40,12 @@ class TransactionDescription:
     started_at_ms: int | None
     """Milliseconds since 1970; ``None``: no transaction is open."""
     partitions: Sequence[TopicPartition]
-    """Those that take part in it."""
+    """The partitions in the open transaction."""
 
     def is_hanging(self, now_ms: int) -> bool:
-        """Whether it should have ended long ago.
+        """Whether the transaction should have ended long ago.
 
-        Readers of committed transactions wait for it. Once all partitions that take part have a
-        leader, it ends.
+        It blocks read_committed consumers, and ends once all its partitions have a leader.
         """
         if self.started_at_ms is None:
             return False
@@ -53,15 +53,15 @@ class TransactionDescription:
 
 
 class TransactionAdmin(SessionOwner):
-    """What :class:`ottla.client.Admin` does with transactions."""
+    """The methods of :class:`ottla.client.Admin` for transactions."""
 
     async def list_transactions(
         self, *, states: Iterable[str] = (), longer_than_ms: int = 0
     ) -> list[TransactionListing]:
-        """Return the transactional ids of the whole cluster, sorted, or some of them.
+        """Return the cluster's transactional ids, sorted.
 
-        Those in some states, which are Kafka's (``Ongoing``, ``Empty``...), or those whose
-        transaction has been open for so long.
+        They can be filtered by Kafka's state names (``Ongoing``, ``Empty``...), and by how long
+        their transaction has been open.
         """
         answers = await self._usable().call_every(
             lambda connection: connection.transactions.List,
@@ -94,7 +94,7 @@ class TransactionAdmin(SessionOwner):
         )
 
     async def abort_transaction(self, transactional_id: str) -> None:
-        """Abort the transaction that an id has open, and fence its producer.
+        """Abort the open transaction of a transactional id, and fence its producer.
 
         Errors: TransactionalIdNotFoundError.
         """

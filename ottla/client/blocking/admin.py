@@ -38,7 +38,7 @@ from ottla.model.image import QuotaEntity
 class Admin(BlockingClient):
     """Administers a cluster.
 
-    Every method does, and raises, what the one of that name in :class:`ottla.client.Admin` does.
+    Each method behaves like the method of the same name in :class:`ottla.client.Admin`.
     """
 
     def __init__(
@@ -95,7 +95,7 @@ class Admin(BlockingClient):
     def describe_configs(
         self, resources: Iterable[ConfigResource], *, keys: Iterable[str] = ()
     ) -> dict[ConfigResource, list[ConfigEntry]]:
-        """Return the settings of topics and brokers; only ``keys``, if any are named."""
+        """Return the settings of topics and brokers, optionally only ``keys``."""
         return self._call(self._admin.describe_configs, resources, keys=keys)
 
     def alter_configs(
@@ -104,7 +104,7 @@ class Admin(BlockingClient):
         *,
         validate_only: bool = False,
     ) -> None:
-        """Change some settings and leave the others; of one resource all changes, or none."""
+        """Change the given settings and keep the others, atomically for each resource."""
         self._call(self._admin.alter_configs, changes, validate_only=validate_only)
 
     def describe_cluster(self) -> ClusterDescription:
@@ -118,7 +118,7 @@ class Admin(BlockingClient):
         with_partitions: bool = True,
         include_fenced: bool = False,
     ) -> BrokerDescription:
-        """Describe a broker, asking it; ``None``: whichever answers first."""
+        """Ask a broker to describe itself; ``None`` means whichever responds first."""
         return self._call(
             self._admin.describe_broker,
             broker_id,
@@ -127,19 +127,19 @@ class Admin(BlockingClient):
         )
 
     def describe_quorum(self, broker_id: int | None = None) -> QuorumDescription:
-        """Describe the metadata quorum as a broker sees it; ``None``: whichever answers first."""
+        """Describe the metadata quorum as one broker sees it; ``None`` means any broker."""
         return self._call(self._admin.describe_quorum, broker_id)
 
     def list_recent_changes(self, broker_id: int | None = None) -> list[RecentChange]:
-        """Return what changed in the cluster lately, the newest first, as a broker saw it."""
+        """Return the cluster's recent changes as one broker saw them, newest first."""
         return self._call(self._admin.list_recent_changes, broker_id)
 
     def set_draining(self, broker_id: int, *, draining: bool) -> None:
-        """Give a broker no new replicas, or let it have some again."""
+        """Set whether a broker is draining, which means that it gets no new replicas."""
         self._call(self._admin.set_draining, broker_id, draining=draining)
 
     def unregister_broker(self, broker_id: int) -> None:
-        """Forget a broker that is gone for good."""
+        """Unregister a broker that is permanently gone."""
         self._call(self._admin.unregister_broker, broker_id)
 
     def readmit_voter(self, broker_id: int, directory_id: bytes) -> None:
@@ -147,11 +147,11 @@ class Admin(BlockingClient):
         self._call(self._admin.readmit_voter, broker_id, directory_id)
 
     def raise_metadata_level(self, level: int | None = None, *, validate_only: bool = False) -> int:
-        """Finish an upgrade: let the cluster use what a new version brought; return the level."""
+        """Finish an upgrade by raising the metadata level, and return the new level."""
         return self._call(self._admin.raise_metadata_level, level, validate_only=validate_only)
 
     def watch_metadata(self, topics: Iterable[str] | None = None) -> Iterator[MetadataChange]:
-        """Yield brokers and topics, then every change, as it happens; waits for the next."""
+        """Yield the brokers and topics, then every change; blocks until the next one."""
         changes = self._call_nowait(self._admin.watch_metadata, topics)
         try:
             while True:
@@ -161,11 +161,11 @@ class Admin(BlockingClient):
                 self._call(changes.aclose)
 
     def reassign(self, replicas: Mapping[TopicPartition, Sequence[int]]) -> None:
-        """Begin to move partitions to other brokers, or (no brokers) cancel that."""
+        """Start moving partitions to other brokers; an empty list cancels the move."""
         self._call(self._admin.reassign, replicas)
 
     def plan_rebalancing(self, *, draining: Iterable[int] = ()) -> list[PlannedMove]:
-        """Return which replicas to move so that every broker has its share; move nothing."""
+        """Return the replica moves that would balance the brokers, without moving anything."""
         return self._call(self._admin.plan_rebalancing, draining=draining)
 
     def elect_leaders(
@@ -175,11 +175,11 @@ class Admin(BlockingClient):
         unclean: bool = False,
         leader: int | None = None,
     ) -> list[TopicPartition]:
-        """Let preferred leaders lead (``unclean``: any); return where they now do."""
+        """Elect preferred leaders (any, with ``unclean``); return the changed partitions."""
         return self._call(self._admin.elect_leaders, partitions, unclean=unclean, leader=leader)
 
     def list_reported_logs(self) -> list[ReportedLog]:
-        """Return what the replicas of partitions without a leader have."""
+        """Return the log state that the replicas of leaderless partitions have reported."""
         return self._call(self._admin.list_reported_logs)
 
     def list_offsets(
@@ -197,13 +197,13 @@ class Admin(BlockingClient):
     def delete_records(
         self, before_offsets: Mapping[TopicPartition, int]
     ) -> dict[TopicPartition, int]:
-        """Delete the records below an offset (-1: all committed ones); return the new starts."""
+        """Delete the records before an offset (-1: all committed); return the log start offsets."""
         return self._call(self._admin.delete_records, before_offsets)
 
     def list_groups(
         self, *, states: Iterable[str] = (), types: Iterable[str] = ()
     ) -> list[GroupListing]:
-        """Return the groups of the whole cluster, or those in some states or of some types."""
+        """Return the cluster's groups, optionally filtered by state and type."""
         return self._call(self._admin.list_groups, states=states, types=types)
 
     def describe_group(self, group_id: str) -> GroupDescription:
@@ -211,25 +211,25 @@ class Admin(BlockingClient):
         return self._call(self._admin.describe_group, group_id)
 
     def delete_group(self, group_id: str) -> None:
-        """Forget a group and its offsets."""
+        """Delete a group and its offsets."""
         self._call(self._admin.delete_group, group_id)
 
     def group_offsets(
         self, group_id: str, partitions: Iterable[TopicPartition] | None = None
     ) -> dict[TopicPartition, OffsetAndMetadata | None]:
-        """Return what a group has committed: for all its partitions, or for those named."""
+        """Return a group's committed offsets for the given partitions, by default for all."""
         return self._call(self._admin.group_offsets, group_id, partitions)
 
     def alter_group_offsets(
         self, group_id: str, offsets: Mapping[TopicPartition, int | OffsetAndMetadata]
     ) -> None:
-        """Commit offsets for a group that has no members, so that it goes on there."""
+        """Set the committed offsets of an empty group, so that it resumes there."""
         self._call(self._admin.alter_group_offsets, group_id, offsets)
 
     def list_transactions(
         self, *, states: Iterable[str] = (), longer_than_ms: int = 0
     ) -> list[TransactionListing]:
-        """Return the transactional ids of the whole cluster, or some of them."""
+        """Return the cluster's transactional ids, optionally filtered by state and age."""
         return self._call(
             self._admin.list_transactions, states=states, longer_than_ms=longer_than_ms
         )
@@ -239,19 +239,19 @@ class Admin(BlockingClient):
         return self._call(self._admin.describe_transaction, transactional_id)
 
     def abort_transaction(self, transactional_id: str) -> None:
-        """Abort the transaction that an id has open, and fence its producer."""
+        """Abort the open transaction of a transactional id, and fence its producer."""
         self._call(self._admin.abort_transaction, transactional_id)
 
     def create_acls(self, acls: Sequence[Acl]) -> None:
-        """Let rules of access control hold."""
+        """Create ACL rules."""
         self._call(self._admin.create_acls, acls)
 
     def delete_acls(self, which: AclFilter) -> list[Acl]:
-        """Delete the rules that are selected, and return them."""
+        """Delete the ACL rules that match the filters, and return them."""
         return self._call(self._admin.delete_acls, which)
 
     def list_acls(self, which: AclFilter | None = None) -> list[Acl]:
-        """Return the rules that are selected, or all."""
+        """Return the matching ACL rules, by default all."""
         return self._call(self._admin.list_acls, which)
 
     def test_access(
@@ -269,7 +269,7 @@ class Admin(BlockingClient):
         )
 
     def list_quotas(self) -> dict[QuotaEntity, dict[str, float]]:
-        """Return the quotas of all that have some."""
+        """Return all configured quotas."""
         return self._call(self._admin.list_quotas)
 
     def alter_quotas(self, entity: QuotaEntity, changes: Mapping[str, float | None]) -> None:
@@ -277,19 +277,19 @@ class Admin(BlockingClient):
         self._call(self._admin.alter_quotas, entity, changes)
 
     def list_users(self) -> dict[str, list[str]]:
-        """Return the users that have passwords, each with the mechanisms for it."""
+        """Return the users that have passwords, each with its SCRAM mechanisms."""
         return self._call(self._admin.list_users)
 
     def set_password(self, user: str, password: str) -> None:
-        """Give a user a password, a new one if it has one."""
+        """Set or replace a user's password."""
         self._call(self._admin.set_password, user, password)
 
     def delete_user(self, user: str) -> None:
-        """Take a user's password away."""
+        """Delete a user's password."""
         self._call(self._admin.delete_user, user)
 
     def delete_group_offsets(self, group_id: str, partitions: Iterable[TopicPartition]) -> None:
-        """Forget what a group has committed."""
+        """Delete committed offsets of a group."""
         self._call(self._admin.delete_group_offsets, group_id, partitions)
 
     def remove_group_members(self, group_id: str, instance_ids: Iterable[str]) -> None:

@@ -15,10 +15,10 @@ Result = TypeVar("Result")
 
 
 class BlockingClient:
-    """The blocking form of a client that is started and stopped on an event loop.
+    """The blocking wrapper of an asyncio client.
 
     Args:
-        start: starts the client behind it.
+        start: starts the wrapped client.
         stop: stops it.
     """
 
@@ -37,12 +37,12 @@ class BlockingClient:
         """Threads that wait for an answer."""
 
     def start(self) -> None:
-        """Connect now, instead of when first used; no error if that was done before.
+        """Connect now instead of at first use. Does nothing if already connected.
 
         Raises:
-            NoBrokersAvailableError: no broker answered within ``connect_timeout_ms``.
-            ClientClosedError: the client was stopped; make a new one.
-            OttlaError: as ``start`` of the asyncio client.
+            NoBrokersAvailableError: no broker responded within ``connect_timeout_ms``.
+            ClientClosedError: the client was stopped; create a new one.
+            OttlaError: as in ``start`` of the asyncio client.
         """
         if self._refusal is not None:
             raise self._refusal.with_traceback(None)
@@ -61,7 +61,7 @@ class BlockingClient:
             raise
 
     def stop(self) -> None:
-        """Finish and disconnect, as ``stop`` of the asyncio client; no error if done before."""
+        """Finish and disconnect, like the asyncio client's ``stop``. Safe to call twice."""
         thread, was_stopped = self._thread, self._is_stopped
         self._is_stopped = True
         forks.started.discard(self)
@@ -74,7 +74,7 @@ class BlockingClient:
                 thread.release()
 
     def close(self) -> None:
-        """Do what :meth:`stop` does, under the name that other Python clients give it."""
+        """Stop the client. This is :meth:`stop` under the name that other Python clients use."""
         self.stop()
 
     def begin_anew(self, refusal: ClientClosedError | None) -> None:

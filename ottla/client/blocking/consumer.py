@@ -26,33 +26,34 @@ _FOR_EVER_MS = 86_400_000
 
 
 class RebalanceListener(Protocol):
-    """Called when partitions come and go; see :class:`ottla.client.RebalanceListener`.
+    """Callbacks for changes of the assignment; see :class:`ottla.client.RebalanceListener`.
 
-    Called in a thread of its own, while the application's waits for records or works on some.
+    They run in their own thread, while the application's thread waits for records or processes
+    them.
     """
 
     def on_partitions_assigned(self, partitions: Sequence[TopicPartition]) -> None:
-        """Reading of these begins."""
+        """Handle newly assigned partitions."""
         del partitions  # a body, so that type checkers let it be left as it is
 
     def on_partitions_revoked(self, partitions: Sequence[TopicPartition]) -> None:
-        """These go to others."""
+        """Handle partitions that move to other members."""
         del partitions  # a body, so that type checkers let it be left as it is
 
     def on_partitions_lost(self, partitions: Sequence[TopicPartition]) -> None:
-        """These are others' already."""
+        """Handle partitions that already belong to other members."""
         del partitions  # a body, so that type checkers let it be left as it is
 
 
 class Consumer(BlockingClient):
-    """Reads records; see :class:`ottla.client.Consumer` for what it promises.
+    """Consumes records; :class:`ottla.client.Consumer` describes the guarantees.
 
     Args:
-        *topics: to read; without any, name partitions with :meth:`assign`.
-        bootstrap_servers: ``host:port`` of one broker or several, by their gRPC ports.
+        *topics: the topics to read. Without topics, select partitions with :meth:`assign`.
+        bootstrap_servers: ``host:port`` of the gRPC port of one or more brokers.
         **options: the settings of :class:`~ottla.client.settings.ConsumerSettings`.
 
-    May be used by one thread at a time. Ctrl-C interrupts any wait; no record is lost by it.
+    Use it from one thread at a time. Ctrl-C interrupts any wait without losing a record.
     """
 
     def __init__(
@@ -93,10 +94,10 @@ class Consumer(BlockingClient):
     def getmany(
         self, *, timeout_ms: float = 0, max_records: int | None = None
     ) -> dict[TopicPartition, list[ConsumerRecord]]:
-        """Return what has been fetched, by partition, in order; never an empty list in it.
+        """Return the fetched records by partition, in order. No list in the result is empty.
 
-        Waits up to ``timeout_ms`` for the first records; then, an empty dictionary. Raises as
-        :meth:`ottla.client.Consumer.getmany`.
+        Waits up to ``timeout_ms`` for the first records, and returns an empty dictionary if there
+        are none. Raises the same errors as :meth:`ottla.client.Consumer.getmany`.
         """
         taken = self._handed.take(max_records)
         if not taken:
@@ -114,7 +115,7 @@ class Consumer(BlockingClient):
         return self.getone()
 
     def batches(self) -> Iterator[list[ConsumerRecord]]:
-        """Iterate over records in pieces: each of one partition, in order, not empty."""
+        """Iterate over non-empty lists of records, each from one partition and in order."""
         while not self._is_stopped:
             # Of one partition at a time: what is not handed out must not count as processed.
             taken = self._handed.take(None, partitions_max=1)
@@ -138,7 +139,7 @@ class Consumer(BlockingClient):
     def subscribe(
         self, *topics: str, pattern: str = "", listener: RebalanceListener | None = None
     ) -> None:
-        """Read these topics and those that match; see :meth:`ottla.client.Consumer.subscribe`."""
+        """Subscribe to topics or a pattern; see :meth:`ottla.client.Consumer.subscribe`."""
         in_thread = None if listener is None else _InThread(listener)
         if self._thread is None and not self._is_stopped:
             self._consumer.subscribe(*topics, pattern=pattern, listener=in_thread)
@@ -150,7 +151,7 @@ class Consumer(BlockingClient):
     def commit(
         self, offsets: Mapping[TopicPartition, int | OffsetAndMetadata] | None = None
     ) -> None:
-        """Commit for the group: by default, that everything handed out so far is processed.
+        """Commit offsets for the group; by default, for all records returned so far.
 
         Raises as :meth:`ottla.client.Consumer.commit`.
         """
@@ -159,45 +160,45 @@ class Consumer(BlockingClient):
     def committed(
         self, partitions: Iterable[TopicPartition] | None = None
     ) -> dict[TopicPartition, OffsetAndMetadata | None]:
-        """Return what the group has committed; of all its partitions if none are named."""
+        """Return the group's committed offsets, by default for all its partitions."""
         return self._call(self._consumer.committed, partitions)
 
     def group_metadata(self) -> ConsumerGroupMetadata:
-        """Return what a producer needs to commit for this member, in a transaction."""
+        """Return the metadata that a producer needs to commit for this member in a transaction."""
         return self._call_nowait(self._consumer.group_metadata)
 
     def lag(self) -> dict[TopicPartition, int]:
-        """Return how many offsets each assigned partition is behind what is committed to it."""
+        """Return how many offsets each assigned partition's position is behind its end."""
         return self._call(self._consumer.lag)
 
     # --- Where to read ------------------------------------------------------------------------
 
     def assign(self, partitions: Iterable[TopicPartition]) -> None:
-        """Read these partitions and no others; raises as :meth:`ottla.client.Consumer.assign`."""
+        """Read exactly these partitions; see :meth:`ottla.client.Consumer.assign`."""
         self._call_nowait(self._consumer.assign, partitions)
 
     def assignment(self) -> set[TopicPartition]:
-        """Return the partitions that are read."""
+        """Return the assigned partitions."""
         return self._call_nowait(self._consumer.assignment)
 
     def seek(self, partition: TopicPartition, offset: int) -> None:
-        """Read on at ``offset``; raises as :meth:`ottla.client.Consumer.seek`."""
+        """Move the position to ``offset``; see :meth:`ottla.client.Consumer.seek`."""
         self._call_nowait(self._consumer.seek, partition, offset)
 
     def seek_to_beginning(self, *partitions: TopicPartition) -> None:
-        """Read on at the first record; of all assigned partitions if none are named."""
+        """Seek to the first record of the given partitions, by default of all assigned ones."""
         self._call(self._consumer.seek_to_beginning, *partitions)
 
     def seek_to_end(self, *partitions: TopicPartition) -> None:
-        """Read on behind the last committed record; of all partitions if none are named."""
+        """Seek to the end of the given partitions, by default of all assigned ones."""
         self._call(self._consumer.seek_to_end, *partitions)
 
     def seek_to_committed(self, *partitions: TopicPartition) -> dict[TopicPartition, int | None]:
-        """Read on where the group has committed; of all assigned partitions if none are named."""
+        """Seek to the group's committed offsets, by default in all assigned partitions."""
         return self._call(self._consumer.seek_to_committed, *partitions)
 
     def position(self, partition: TopicPartition) -> int:
-        """Return the offset of the next record to be handed out, waiting until it is known."""
+        """Return the offset of the next record to be returned, waiting until it is known."""
         return self._call(self._consumer.position, partition)
 
     def positions(self) -> dict[TopicPartition, int]:
@@ -205,11 +206,11 @@ class Consumer(BlockingClient):
         return self._call_nowait(self._consumer.positions)
 
     def pause(self, *partitions: TopicPartition) -> None:
-        """Hand out nothing of these partitions until :meth:`resume`; positions stay."""
+        """Return no records of these partitions until :meth:`resume`; positions are kept."""
         self._call_nowait(self._consumer.pause, *partitions)
 
     def resume(self, *partitions: TopicPartition) -> None:
-        """Go on with partitions that were paused; no error if they were not."""
+        """Resume paused partitions. Partitions that are not paused are ignored."""
         self._call_nowait(self._consumer.resume, *partitions)
 
     def paused(self) -> set[TopicPartition]:
@@ -219,15 +220,15 @@ class Consumer(BlockingClient):
     # --- What is there ------------------------------------------------------------------------
 
     def highwater(self, partition: TopicPartition) -> int | None:
-        """Return the end of what is committed, exclusive, as last received, or ``None``."""
+        """Return the partition's high watermark as last received, or ``None``."""
         return self._call_nowait(self._consumer.highwater, partition)
 
     def beginning_offsets(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
-        """Return the offset of the first record of each partition, or where it will be."""
+        """Return the log start offset of each partition."""
         return self._call(self._consumer.beginning_offsets, partitions)
 
     def end_offsets(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
-        """Return where the next committed record of each partition will be."""
+        """Return each partition's end offset: the offset of its next committed record."""
         return self._call(self._consumer.end_offsets, partitions)
 
     def offsets_for_times(

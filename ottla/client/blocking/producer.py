@@ -34,29 +34,30 @@ from ottla.model.ids import TopicPartition
 from ottla.record.builder import Headers
 
 PAUSE_TIMEOUT_S: Final = 1.0
-"""For what was sent right before the process forks. A cluster that is well needs milliseconds, and
-for one that is not, the caller should not wait."""
+"""How long a fork waits for records that were just sent. A healthy cluster needs milliseconds, and
+the caller should not wait for an unhealthy one.
+"""
 
 
 class DeliveryHandle(RecordHandle):
-    """One record that was sent: ask it for its place in the log."""
+    """A record that was sent. :meth:`result` returns its position in the log."""
 
     __slots__ = ()
 
     def result(self, timeout_s: float | None = None) -> RecordMetadata:
-        """Wait for the record's place in the log, or raise what its delivery failed with.
+        """Wait for the record's position in the log, or raise its delivery error.
 
-        Raises :exc:`TimeoutError` after ``timeout_s``; the record is still on its way then.
+        Raises :exc:`TimeoutError` after ``timeout_s``; the record is then still pending.
         """
         self._wait(timeout_s)
         return super().result()
 
     def get(self, timeout_s: float | None = None) -> RecordMetadata:
-        """Do what :meth:`result` does, under the name that kafka-python gives it."""
+        """Wait for the result. This is :meth:`result` under the name that kafka-python uses."""
         return self.result(timeout_s)
 
     def exception(self, timeout_s: float | None = None) -> OttlaError | None:
-        """Wait until the record is settled; return what its delivery failed with, if it did.
+        """Wait until the record is acknowledged or fails; return the delivery error, if any.
 
         Raises :exc:`TimeoutError` after ``timeout_s``.
         """
@@ -64,9 +65,9 @@ class DeliveryHandle(RecordHandle):
         return super().exception()
 
     def add_done_callback(self, callback: Callable[[Self], object]) -> None:
-        """Have ``callback(handle)`` called on the event loop's thread once the record is settled.
+        """Call ``callback(handle)`` when the record is acknowledged or fails.
 
-        It must not wait for anything, least of all for a blocking client.
+        It runs on the event loop's thread, so it must not block, least of all on a blocking client.
         """
         add = super().add_done_callback
         thread = LoopThread.acquire()
@@ -86,14 +87,14 @@ class DeliveryHandle(RecordHandle):
 
 
 class Producer(BlockingClient):
-    """Sends records; see :class:`ottla.client.Producer` for what it promises.
+    """Produces records; :class:`ottla.client.Producer` describes the guarantees.
 
     Args:
-        bootstrap_servers: ``host:port`` of one broker or several, by their gRPC ports.
+        bootstrap_servers: ``host:port`` of the gRPC port of one or more brokers.
         **options: the settings of :class:`~ottla.client.settings.ProducerSettings`.
 
-    May be used by several threads at the same time. One that is not stopped is stopped when the
-    interpreter exits, so that what was sent is not lost.
+    It is thread-safe. A producer that is still running when the interpreter exits is stopped, so
+    that its buffered records are not lost.
     """
 
     def __init__(
@@ -126,10 +127,10 @@ class Producer(BlockingClient):
         partition: int | None = None,
         timestamp_ms: int | None = None,
     ) -> DeliveryHandle:
-        """Put a record on its way; ask the handle that is returned whether it arrived.
+        """Queue a record for sending. The returned handle reports its acknowledgement.
 
-        Waits only while the buffer is full, or until the partitions of a new topic are known, at
-        most ``max_block_ms``. Arguments and errors are those of :meth:`ottla.client.Producer.send`.
+        Waits only while the buffer is full or a new topic's metadata is loading, for at most
+        ``max_block_ms``. Arguments and errors are those of :meth:`ottla.client.Producer.send`.
         """
         session = self._usable()
         accumulator = session.accumulator
@@ -185,9 +186,9 @@ class Producer(BlockingClient):
         partition: int | None = None,
         timestamp_ms: int | None = None,
     ) -> RecordMetadata:
-        """Send a record, without letting it linger, and wait for its place in the log.
+        """Send a record without lingering, and wait for its position in the log.
 
-        Raises what :meth:`send` raises and what the delivery failed with.
+        Raises the errors of :meth:`send`, and the delivery error.
         """
         handle = self.send(
             topic,
@@ -201,13 +202,12 @@ class Producer(BlockingClient):
         return handle.result()
 
     def flush(self, timeout_s: float | None = None) -> None:
-        """Send what is buffered and wait until all of it is settled.
+        """Send all buffered records now, and wait until each is acknowledged or has failed.
 
-        Raises nothing for records that failed: their handles do, and :meth:`statistics` counts
-        them.
+        Does not raise for failed records: their handles do, and :meth:`statistics` counts them.
 
         Raises:
-            TimeoutError: not all was settled after ``timeout_s``.
+            TimeoutError: records were still pending after ``timeout_s``.
             OttlaError: the producer has failed.
         """
         self._running().call(self._usable().flush(), timeout_s=timeout_s)
@@ -215,10 +215,10 @@ class Producer(BlockingClient):
 
     @contextmanager
     def transaction(self) -> Iterator[None]:
-        """Send in a transaction: it is committed at the end, and aborted on an exception.
+        """Run a ``with`` block in a transaction: commit at the end, abort on an exception.
 
-        Everything belongs to it that any thread sends meanwhile. Raises as
-        :meth:`ottla.client.Producer.transaction`.
+        The transaction includes everything that any thread sends meanwhile. Raises the same errors
+        as :meth:`ottla.client.Producer.transaction`.
         """
         transactions = self._usable().transaction_manager()
         self._call(transactions.begin)
@@ -230,21 +230,21 @@ class Producer(BlockingClient):
             raise
 
     def begin_transaction(self) -> None:
-        """Begin a transaction, to which everything belongs that is sent until it ends.
+        """Begin a transaction, which includes everything that is sent until it ends.
 
         Raises as :meth:`ottla.client.Producer.begin_transaction`.
         """
         self._call(self._usable().transaction_manager().begin)
 
     def commit_transaction(self) -> None:
-        """Wait until everything that was sent is acknowledged, then let it count, all at once.
+        """Wait until all records of the transaction are acknowledged, then commit it atomically.
 
         Raises as :meth:`ottla.client.Producer.commit_transaction`.
         """
         self._call(self._usable().transaction_manager().commit)
 
     def abort_transaction(self) -> None:
-        """Let nothing count that was sent since the transaction began.
+        """Abort the open transaction, so that read_committed consumers never see its records.
 
         Raises as :meth:`ottla.client.Producer.abort_transaction`.
         """
@@ -268,7 +268,7 @@ class Producer(BlockingClient):
         return set(queues.partitions)
 
     def statistics(self) -> ProducerStatistics:
-        """Return what was done so far."""
+        """Return the producer's counters."""
         now, before = self._usable().accumulator.statistics(), self._before_pause
         return now if before is None else now.after(before)
 

@@ -59,12 +59,12 @@ _ENDS_WAIT_MS: Final = 5_000
 
 
 class Consumer:
-    """Reads records; see the module for what it promises.
+    """Consumes records; the module describes its guarantees.
 
     Args:
-        *topics: to read, with all their partitions, including ones that are added later. Without
-            any, name partitions with :meth:`assign`.
-        bootstrap_servers: ``host:port`` of one broker or several, by their gRPC ports.
+        *topics: the topics to read, including partitions that are added later. Without topics,
+            select partitions with :meth:`assign`.
+        bootstrap_servers: ``host:port`` of the gRPC port of one or more brokers.
         **options: the settings of :class:`~ottla.client.settings.ConsumerSettings`.
 
     Raises:
@@ -89,34 +89,33 @@ class Consumer:
         self._pattern = ""
         self._listener: RebalanceListener | None = None
         self.delivered_records = DeliveredRecords()
-        """What the application has. The blocking consumer puts its own here."""
+        """The records that the application has received. The blocking consumer replaces this."""
         self._spans = client_spans(self._settings.client_id, self._settings.group_id)
         self._session: ConsumerSession | None = None
         self._is_stopped = False
 
     async def start(self) -> None:
-        """Connect, and find where to begin to read the topics that were named.
+        """Connect, and find the starting positions in the consumer's topics.
 
-        When this returns, a consumer that begins at the latest record will see whatever is sent
-        from now on. A partition whose leader does not respond within five seconds begins where it
-        ends when a leader does.
+        Once this returns, a consumer that starts at the latest offset sees every record sent from
+        then on. If a partition's leader does not respond within five seconds, that partition starts
+        at its end as of the leader's first response.
 
-        A member of a group has joined it when this returns, and is given partitions a little later;
-        where nothing is committed for one, "latest" is what is there *then*.
+        A group member has joined its group when this returns, and gets its partitions slightly
+        later. For a partition without a committed offset, "latest" is the end at *that* time.
 
         Raises:
-            NoBrokersAvailableError: no broker answered within ``connect_timeout_ms``.
-            UnknownTopicOrPartitionError: there is no such topic.
-            AccessDeniedError: a broker does not let this client in.
-            ClientClosedError: the consumer was stopped; make a new one.
-            GroupIdNotFoundError: the group has members of the classic protocol.
+            NoBrokersAvailableError: no broker responded within ``connect_timeout_ms``.
+            UnknownTopicOrPartitionError: a topic does not exist.
+            AccessDeniedError: a broker rejected this client's credentials.
+            ClientClosedError: the consumer was stopped; create a new one.
+            GroupIdNotFoundError: the group has members that use the classic protocol.
             GroupMaxSizeReachedError: the group is full.
             UnreleasedInstanceIdError: another consumer is active with ``group_instance_id``.
-            InvalidRegularExpressionError: the pattern subscribed to is none.
-            OttlaError: something else that will not pass keeps a topic from being read, or this
-                consumer out of its group.
+            InvalidRegularExpressionError: the subscription pattern is invalid.
+            OttlaError: another permanent error prevents reading a topic or joining the group.
 
-        No error if started before.
+        Does nothing if the consumer is already started.
         """
         if self._session is not None:
             return
@@ -148,12 +147,12 @@ class Consumer:
                             await fetcher.wait_for_updates()
 
     async def stop(self) -> None:
-        """Disconnect, and forget what was fetched ahead. No error if stopped before.
+        """Disconnect, and discard prefetched records. Does nothing if already stopped.
 
-        A member of a group leaves it; with ``enable_auto_commit``, all records that were handed
-        out count as processed, and are committed first. A coordinator that cannot be asked is
-        waited for, for ``request_timeout_ms``, and so is a rebalance listener. Raises
-        :exc:`RebalanceListenerError` if that fails, when all else is done.
+        A group member leaves its group. With ``enable_auto_commit``, all records returned so far
+        count as processed and are committed first. Waits up to ``request_timeout_ms`` for an
+        unreachable coordinator, and likewise for a rebalance listener. If the listener fails,
+        raises :exc:`RebalanceListenerError` after the rest of the shutdown.
         """
         await self._stop(is_settled=True)
 
@@ -202,26 +201,27 @@ class Consumer:
     async def getmany(
         self, *, timeout_ms: float = 0, max_records: int | None = None
     ) -> dict[TopicPartition, list[ConsumerRecord]]:
-        """Return what has been fetched, by partition, in order; never an empty list in it.
+        """Return the fetched records by partition, in order. No list in the result is empty.
 
-        Waits up to ``timeout_ms`` for the first records; then, an empty dictionary. At most
-        ``max_records`` (``None``: ``max_poll_records``) are returned, partitions taking turns.
+        Waits up to ``timeout_ms`` for the first records, and returns an empty dictionary if there
+        are none. Returns at most ``max_records`` (``None``: ``max_poll_records``), taking
+        partitions in turn.
 
-        Raises, after all records that come before:
-            OffsetOutOfRangeError: the position does not exist (any more), and
-                ``auto_offset_reset`` is ``"none"``. Likewise NoOffsetError without a position.
+        Raises, after returning all earlier records:
+            OffsetOutOfRangeError: the position does not exist, and ``auto_offset_reset`` is
+                ``"none"``. Without any position, the error is NoOffsetError.
             CorruptMessageError, InvalidRecordError: a batch is damaged on the broker's disk.
             DeserializationError: ``key_deserializer`` or ``value_deserializer`` failed.
-            UnknownTopicOrPartitionError: the topic is gone.
+            UnknownTopicOrPartitionError: the topic was deleted.
             ClientClosedError: the consumer was not started, or was stopped.
-            OttlaError: the consumer has failed for good.
+            OttlaError: the consumer has failed permanently.
 
-        The partition stays where it is until the application seeks elsewhere, while the others go
-        on; if there are none, every call raises again.
+        The failed partition keeps its position until the application seeks, while other partitions
+        continue. If there are no others, every call raises again.
 
-        A refused login or a missing right (``AuthenticationError``, ``AccessDeniedError``,
-        ``TopicAuthorizationError``, ``GroupAuthorizationError``) is raised once, and every 30 s
-        while it lasts. The consumer retries by itself, and continues where it was.
+        Authentication and authorization errors (``AuthenticationError``, ``AccessDeniedError``,
+        ``TopicAuthorizationError``, ``GroupAuthorizationError``) are raised once, and then every 30
+        s while they last. The consumer retries automatically and resumes at its position.
         """
         fetcher = self._usable()
         records_max = self._settings.max_poll_records if max_records is None else max_records
@@ -272,9 +272,9 @@ class Consumer:
             raise
 
     async def batches(self) -> AsyncIterator[list[ConsumerRecord]]:
-        """Iterate over records in pieces: each of one partition, in order, not empty.
+        """Iterate over non-empty lists of records, each from one partition and in order.
 
-        A piece has at most ``max_poll_records``. Positions are behind what was handed out.
+        A list has at most ``max_poll_records``. The position is after the last yielded record.
         """
         records_max = self._settings.max_poll_records
         while True:
@@ -305,15 +305,15 @@ class Consumer:
         pattern: str = "",
         listener: RebalanceListener | None = None,
     ) -> None:
-        """Read these topics, and those whose whole name matches ``pattern`` (RE2 syntax).
+        """Subscribe to these topics, and to those whose whole name matches ``pattern`` (RE2).
 
-        What was subscribed to before is not any more. May be called before the start, or while the
-        consumer runs; then partitions come and go as the group rebalances.
+        Replaces the previous subscription. It may be called before ``start`` or while the consumer
+        runs; in that case partitions are assigned and revoked as the group rebalances.
 
         Raises:
-            InvalidRequestError: the consumer has no ``group_id``, reads partitions that were
-                assigned to it, or nothing is named.
-            InvalidTopicError: a topic cannot have that name.
+            InvalidRequestError: the consumer has no ``group_id`` or has manually assigned
+                partitions, or neither topics nor a pattern are given.
+            InvalidTopicError: a topic name is invalid.
             ClientClosedError: the consumer was stopped.
         """
         if self._settings.group_id is None:
@@ -335,19 +335,19 @@ class Consumer:
     async def commit(
         self, offsets: Mapping[TopicPartition, int | OffsetAndMetadata] | None = None
     ) -> None:
-        """Commit for the group: by default, that everything handed out so far is processed.
+        """Commit offsets for the group; by default, for all records returned so far.
 
-        An offset that is given is that of the *next* record to read. When this returns, it is
-        replicated. Within a rebalance listener, which knows nothing of what the application has in
-        hand, the default leaves that out.
+        An explicit offset is that of the *next* record to read. The commit is replicated when this
+        returns. Inside a rebalance listener, the default excludes records that the application may
+        still be processing.
 
         Raises:
             InvalidRequestError: the consumer has no ``group_id``, or an offset is negative.
-            UnknownTopicOrPartitionError: there is no such partition; what exists is committed.
-            UnknownMemberIdError, FencedMemberEpochError: the group went on without this member;
-                others read its partitions and will see these records again.
-            RequestTimedOutError, CoordinatorNotAvailableError: the coordinator could not be asked,
-                or not in time; it may be committed.
+            UnknownTopicOrPartitionError: a partition does not exist; the others are committed.
+            UnknownMemberIdError, FencedMemberEpochError: this member was removed from the group;
+                other members now read its partitions and will see these records again.
+            RequestTimedOutError, CoordinatorNotAvailableError: the coordinator was unreachable or
+                too slow; the offsets may have been committed.
         """
         self._usable()
         session = self._session
@@ -364,10 +364,10 @@ class Consumer:
     async def committed(
         self, partitions: Iterable[TopicPartition] | None = None
     ) -> dict[TopicPartition, OffsetAndMetadata | None]:
-        """Return what the group has committed; of all its partitions if none are named.
+        """Return the group's committed offsets, by default for all its partitions.
 
-        ``None`` for a partition that nothing was committed for. Waits for transactions that are
-        about to change it. Raises as :meth:`commit`.
+        A partition without a committed offset has ``None``. Waits for transactions that are about
+        to change an offset. Raises the same errors as :meth:`commit`.
         """
         self._usable()
         assert self._session is not None
@@ -376,14 +376,14 @@ class Consumer:
         return await stable_offsets(coordinator, wanted)
 
     def group_metadata(self) -> ConsumerGroupMetadata:
-        """Return what a producer needs to commit for this member, in a transaction.
+        """Return the metadata that a producer needs to commit for this member in a transaction.
 
         See :meth:`ottla.client.Producer.send_offsets_to_transaction`.
 
         Raises:
             InvalidRequestError: the consumer has no ``group_id``.
-            FencedMemberEpochError: the group went on without this member; others process by now
-                what it has in hand.
+            FencedMemberEpochError: this member was removed from the group; other members are now
+                processing its uncommitted records.
         """
         self._usable()
         assert self._session is not None
@@ -393,10 +393,10 @@ class Consumer:
         return self._session.group.metadata()
 
     async def lag(self) -> dict[TopicPartition, int]:
-        """Return how many offsets each assigned partition is behind what is committed to it.
+        """Return how many offsets each assigned partition's position is behind its end.
 
-        Counted from where the application is, which may be beyond what the group has committed.
-        Raises as :meth:`end_offsets`.
+        The position is the application's, which may be ahead of the group's committed offset.
+        Raises the same errors as :meth:`end_offsets`.
         """
         positions = self.positions()
         ends = await self.end_offsets(positions)
@@ -405,12 +405,11 @@ class Consumer:
     # --- Where to read ------------------------------------------------------------------------
 
     def assign(self, partitions: Iterable[TopicPartition]) -> None:
-        """Read these partitions and no others; those that were read before keep their place.
+        """Read exactly these partitions. Those that were already assigned keep their positions.
 
         Raises:
-            InvalidRequestError: topics were named when the consumer was made, or a partition is
-                negative.
-            InvalidTopicError: a topic cannot have that name.
+            InvalidRequestError: the consumer was created with topics, or a partition is negative.
+            InvalidTopicError: a topic name is invalid.
         """
         fetcher = self._usable()
         wanted = [TopicPartition(*partition) for partition in partitions]
@@ -435,15 +434,16 @@ class Consumer:
                 fetcher.add(partition)
 
     def assignment(self) -> set[TopicPartition]:
-        """Return the partitions that are read."""
+        """Return the assigned partitions."""
         return set(self._usable().readers)
 
     def seek(self, partition: TopicPartition, offset: int) -> None:
-        """Read on at ``offset``; what was fetched ahead is dropped.
+        """Move the position to ``offset``, and discard prefetched records.
 
-        Whether the offset exists becomes clear when it is read; see ``auto_offset_reset``.
+        The offset is validated only when it is fetched; see ``auto_offset_reset``.
 
-        Raises :exc:`InvalidRequestError` if the partition is not assigned, or the offset negative.
+        Raises :exc:`InvalidRequestError` if the partition is not assigned or the offset is
+        negative.
         """
         reader = self._reader(partition)
         if offset < 0:
@@ -464,26 +464,26 @@ class Consumer:
         return positions | self.delivered_records.waiting()
 
     async def seek_to_beginning(self, *partitions: TopicPartition) -> None:
-        """Read on at the first record; of all assigned partitions if none are named.
+        """Seek to the first record of the given partitions, by default of all assigned ones.
 
         Returns when the new positions are known.
         """
         await self._seek_to(EARLIEST, partitions)
 
     async def seek_to_end(self, *partitions: TopicPartition) -> None:
-        """Read on behind the last committed record; of all assigned partitions if none are named.
+        """Seek to the end of the given partitions, by default of all assigned ones.
 
-        Returns when the new positions are known.
+        The end is after the last committed record. Returns when the new positions are known.
         """
         await self._seek_to(LATEST, partitions)
 
     async def seek_to_committed(
         self, *partitions: TopicPartition
     ) -> dict[TopicPartition, int | None]:
-        """Read on where the group has committed; of all assigned partitions if none are named.
+        """Seek to the group's committed offsets, by default in all assigned partitions.
 
-        Where nothing is committed, ``auto_offset_reset`` decides, and ``None`` is returned.
-        Raises as :meth:`commit`.
+        For a partition without one, ``auto_offset_reset`` applies and ``None`` is returned. Raises
+        the same errors as :meth:`commit`.
         """
         fetcher = self._usable()
         readers = [self._reader(partition) for partition in partitions or fetcher.readers]
@@ -500,25 +500,25 @@ class Consumer:
         return found
 
     async def position(self, partition: TopicPartition) -> int:
-        """Return the offset of the next record to be handed out, waiting until it is known.
+        """Return the offset of the next record to be returned, waiting until it is known.
 
         Raises:
             InvalidRequestError: the partition is not assigned.
-            RequestTimedOutError: no leader could be asked for ``request_timeout_ms``.
-            OttlaError: what keeps the partition from having a position.
+            RequestTimedOutError: no leader responded within ``request_timeout_ms``.
+            OttlaError: another error prevents finding the position.
         """
         (reader,) = await self._wait_for_positions((self._reader(partition),))
         assert reader.position is not None
         return self.delivered_records.waiting().get(reader.topic_partition, reader.position)
 
     def pause(self, *partitions: TopicPartition) -> None:
-        """Hand out nothing of these partitions until :meth:`resume`; positions stay."""
+        """Return no records of these partitions until :meth:`resume`; positions are kept."""
         for reader in [self._reader(partition) for partition in partitions]:
             self._usable().pause(reader)
             self.delivered_records.pause((reader.topic_partition,))
 
     def resume(self, *partitions: TopicPartition) -> None:
-        """Go on with partitions that were paused; no error if they were not."""
+        """Resume paused partitions. Partitions that are not paused are ignored."""
         for reader in [self._reader(partition) for partition in partitions]:
             self._usable().resume(reader)
             self.delivered_records.resume((reader.topic_partition,))
@@ -531,26 +531,26 @@ class Consumer:
     # --- What is there ------------------------------------------------------------------------
 
     def highwater(self, partition: TopicPartition) -> int | None:
-        """Return the end of what is committed, exclusive, as last received, or ``None``."""
+        """Return the partition's high watermark as last received, or ``None``."""
         return self._reader(partition).high_watermark
 
     async def beginning_offsets(
         self, partitions: Iterable[TopicPartition]
     ) -> dict[TopicPartition, int]:
-        """Return the offset of the first record of each partition, or where it will be.
+        """Return the log start offset of each partition.
 
-        Raises as :meth:`end_offsets`.
+        Raises the same errors as :meth:`end_offsets`.
         """
         return await self._find(dict.fromkeys(partitions, EARLIEST))
 
     async def end_offsets(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
-        """Return where the next committed record of each partition will be.
+        """Return each partition's end offset: the offset of its next committed record.
 
         The partitions need not be assigned.
 
         Raises:
-            UnknownTopicOrPartitionError: there is no such partition.
-            OttlaError: what kept a leader from answering for ``request_timeout_ms``.
+            UnknownTopicOrPartitionError: a partition does not exist.
+            OttlaError: a leader did not return the offset within ``request_timeout_ms``.
         """
         return await self._find(dict.fromkeys(partitions, LATEST))
 
@@ -576,7 +576,7 @@ class Consumer:
         }
 
     async def partitions_for_topic(self, topic: str) -> set[int]:
-        """Return the numbers of a topic's partitions; raises as :meth:`end_offsets`."""
+        """Return a topic's partition numbers. Raises the same errors as :meth:`end_offsets`."""
         self._usable()
         assert self._session is not None
         check_topic_name(topic)

@@ -17,43 +17,43 @@ from ottla.model.ids import TopicPartition
 
 
 class RebalanceListener(Protocol):
-    """Called when partitions come and go; each method may be left as it is.
+    """Callbacks for partitions that are assigned, revoked or lost; override those you need.
 
-    They are awaited one at a time, on the consumer's event loop, and may call the consumer: seek
-    where reading is to begin, commit what the application is done with. Records of a partition are
-    handed out after ``on_partitions_assigned`` has returned, and not any more when
-    ``on_partitions_revoked`` is called.
+    They are awaited one at a time on the consumer's event loop, and may call the consumer, for
+    example to seek or to commit. A partition's records are returned only after
+    ``on_partitions_assigned`` has returned, and no longer once ``on_partitions_revoked`` is called.
 
-    If one raises, so does the consumer's next call
-    (:exc:`~ottla.client.errors.RebalanceListenerError`); that the group went on without this
-    member, which a commit in there may find out, is no error of the listener.
+    If a callback raises, the consumer's next call raises
+    :exc:`~ottla.client.errors.RebalanceListenerError`. A commit in a callback that fails because
+    the member was removed from its group does not count as a listener error.
     """
 
     async def on_partitions_assigned(self, partitions: Sequence[TopicPartition]) -> None:
-        """Reading of these begins; at the committed offset, or by the policy."""
+        """Handle newly assigned partitions, which start at the committed offset or by policy."""
         del partitions  # a body, so that type checkers let it be left as it is
 
     async def on_partitions_revoked(self, partitions: Sequence[TopicPartition]) -> None:
-        """These go to others, or the consumer stops.
+        """Handle partitions that move to other members, or that the stopping consumer gives up.
 
-        With ``enable_auto_commit``, positions are committed already.
+        With ``enable_auto_commit``, their positions are already committed.
         """
         del partitions  # a body, so that type checkers let it be left as it is
 
     async def on_partitions_lost(self, partitions: Sequence[TopicPartition]) -> None:
-        """These are others' already: nothing can be committed for them any more."""
+        """Handle partitions that already belong to other members and can no longer be committed."""
         del partitions  # a body, so that type checkers let it be left as it is
 
 
 is_listening: Final = ContextVar("is_listening", default=False)
-"""Whether a rebalance listener is what runs, also in another thread: it knows nothing of what the
-application does with its records meanwhile, and cannot say that they are processed."""
+"""Whether a rebalance listener is running, possibly in another thread. A listener cannot know
+whether the application has finished its current records, so it must not commit them.
+"""
 
 Call = Callable[[RebalanceListener], Awaitable[None]]
 
 
 class ListenerCalls:
-    """Calls the listener, if there is one. Each method raises what came of the call before, too."""
+    """Calls the listener, if there is one. Each method also raises the previous call's error."""
 
     def __init__(self, listener: RebalanceListener | None) -> None:
         self.listener = listener
@@ -62,7 +62,7 @@ class ListenerCalls:
     async def assigned(self, partitions: Sequence[TopicPartition]) -> None:
         """Call the listener before reading begins.
 
-        Raises :exc:`RebalanceListenerError`, or what says that the member is none any more.
+        Raises :exc:`RebalanceListenerError`, or the error that removed the member from its group.
         """
         await self._call(lambda listener: listener.on_partitions_assigned(partitions))
 
@@ -75,7 +75,7 @@ class ListenerCalls:
         await self._call(lambda listener: listener.on_partitions_lost(partitions))
 
     async def stop(self) -> None:
-        """Wait no longer for a listener that is busy."""
+        """Stop waiting for a listener that is still running."""
         if self._running is not None:
             self._running.cancel()
             await asyncio.wait((self._running,))

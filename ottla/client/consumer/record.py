@@ -9,7 +9,7 @@ from ottla.record.batch import TimestampType
 
 
 class ConsumerRecord(NamedTuple):
-    """One record and its place in the log."""
+    """One record and its position in the log."""
 
     topic: str
     partition: int
@@ -18,13 +18,14 @@ class ConsumerRecord(NamedTuple):
     """Milliseconds since 1970; -1 if the producer gave none."""
 
     timestamp_type: TimestampType
-    """Whether the producer stamped the record, or the broker when it appended it."""
+    """Whether the timestamp was set by the producer, or by the broker when it appended the record.
+    """
 
     key: Any
-    """``bytes`` or ``None``, or what ``key_deserializer`` made of the bytes."""
+    """``bytes`` or ``None``, or the result of ``key_deserializer``."""
 
     value: Any
-    """``bytes`` or ``None``, or what ``value_deserializer`` made of the bytes."""
+    """``bytes`` or ``None``, or the result of ``value_deserializer``."""
 
     headers: tuple[tuple[str, bytes | None], ...]
     """In the producer's order; names may repeat."""
@@ -41,8 +42,8 @@ class ConsumerRecord(NamedTuple):
 
 
 class OffsetAndTimestamp(NamedTuple):
-    """Where a search by time ended."""
+    """The result of looking up an offset by time."""
 
     offset: int
     timestamp_ms: int
-    """Of the record at ``offset``."""
+    """The timestamp of the record at ``offset``."""

@@ -55,12 +55,12 @@ Outcome = Appended | OttlaError | SplitOutcome
 
 
 class RecordMetadata(NamedTuple):
-    """The place of a record in the log."""
+    """The position of a record in the log."""
 
     topic: str
     partition: int
     offset: int
-    """-1 if the broker does not return it: it appended the batch long ago and has forgotten it."""
+    """-1 if the broker no longer knows the offset of a batch that it appended long ago."""
 
     timestamp_ms: int
     """Milliseconds since 1970: the record's own, or the broker's on topics with LogAppendTime."""
@@ -220,11 +220,10 @@ def _renumbered(batch: ProducerBatch) -> bytes:
 
 
 class RecordHandle:
-    """One record that was sent: await it for its place in the log.
+    """A record that was sent. Await it for the record's position in the log.
 
-    ``await handle`` returns :class:`RecordMetadata`, or raises what the delivery failed with. It
-    may be awaited by any number of tasks, or by none. Cancelling who waits does not take the
-    record back.
+    ``await handle`` returns :class:`RecordMetadata`, or raises the delivery error. Any number of
+    tasks may await it, or none. Cancelling a waiting task does not cancel the record.
     """
 
     __slots__ = ("_index", "_timestamp_ms", "batch")
@@ -249,7 +248,7 @@ class RecordHandle:
 
     @property
     def topic_partition(self) -> TopicPartition:
-        """Where the record goes; known from the start."""
+        """The record's topic and partition, which are known from the start."""
         return self.batch.topic_partition
 
     def done(self) -> bool:
@@ -257,9 +256,9 @@ class RecordHandle:
         return self.batch.outcome is not None
 
     def result(self) -> RecordMetadata:
-        """Return the record's place in the log, or raise what its delivery failed with.
+        """Return the record's position in the log, or raise its delivery error.
 
-        Raises :exc:`asyncio.InvalidStateError` while neither has happened.
+        Raises :exc:`asyncio.InvalidStateError` if the record is still pending.
         """
         first_index, outcome = 0, self.batch.outcome
         if not isinstance(outcome, Appended):
@@ -275,18 +274,18 @@ class RecordHandle:
         return tuple.__new__(RecordMetadata, (topic, partition, offset, timestamp_ms))
 
     def exception(self) -> OttlaError | None:
-        """Return what the delivery failed with, ``None`` if it succeeded.
+        """Return the delivery error, or ``None`` if delivery succeeded.
 
-        Raises :exc:`asyncio.InvalidStateError` while neither has happened.
+        Raises :exc:`asyncio.InvalidStateError` if the record is still pending.
         """
         _, outcome = self._outcome()
         return outcome if isinstance(outcome, OttlaError) else None
 
     def add_done_callback(self, callback: Callable[[Self], object]) -> None:
-        """Have the event loop call ``callback(handle)`` once the record is settled.
+        """Have the event loop call ``callback(handle)`` when the record is acknowledged or fails.
 
-        At once, i.e. in the loop's next round, if it is settled already. What the callback raises
-        goes to the loop's exception handler.
+        If that has already happened, it is called in the loop's next iteration. Exceptions of the
+        callback go to the loop's exception handler.
         """
         loop = asyncio.get_running_loop()
         if self.batch.outcome is not None:

@@ -52,10 +52,10 @@ from ottla.record.builder import Headers
 
 
 class Producer:
-    """Sends records; see the module for what it promises.
+    """Produces records; the module describes its guarantees.
 
     Args:
-        bootstrap_servers: ``host:port`` of one broker or several, by their gRPC ports.
+        bootstrap_servers: ``host:port`` of the gRPC port of one or more brokers.
         **options: the settings of :class:`~ottla.client.settings.ProducerSettings`.
 
     Raises:
@@ -79,15 +79,15 @@ class Producer:
         self._is_stopped = False
 
     async def start(self) -> None:
-        """Connect, and get a producer id from the cluster unless idempotence is off.
+        """Connect and, if idempotence is on, get a producer id from the cluster.
 
-        No error if started before.
+        Does nothing if the producer is already started.
 
         Raises:
-            NoBrokersAvailableError: no broker answered within ``connect_timeout_ms``.
-            AccessDeniedError: a broker does not let this client in.
+            NoBrokersAvailableError: no broker responded within ``connect_timeout_ms``.
+            AccessDeniedError: a broker rejected this client's credentials.
             InvalidConfigError: a TLS file cannot be read.
-            ClientClosedError: the producer was stopped; make a new one.
+            ClientClosedError: the producer was stopped; create a new one.
         """
         if self._session is not None:
             return
@@ -96,10 +96,10 @@ class Producer:
         self._session = await ProducerSession.start(self._settings, RecordHandle)
 
     async def stop(self) -> None:
-        """Send what is buffered, wait for the acknowledgements, and disconnect.
+        """Send the buffered records, wait for their acknowledgements, and disconnect.
 
-        Takes ``delivery_timeout_ms`` at most. Nothing can be sent afterwards. No error if
-        stopped before.
+        Takes at most ``delivery_timeout_ms``. Nothing can be sent afterwards. Does nothing if the
+        producer is already stopped.
         """
         session, self._session = self._session, None
         self._is_stopped = True
@@ -130,25 +130,25 @@ class Producer:
         partition: int | None = None,
         timestamp_ms: int | None = None,
     ) -> RecordHandle:
-        """Put a record on its way; await the handle that is returned to know that it arrived.
+        """Queue a record for sending. Await the returned handle for its acknowledgement.
 
-        Waits only while the buffer is full, or until the partitions of a new topic are known, at
-        most ``max_block_ms``.
+        Waits only while the buffer is full or a new topic's metadata is loading, for at most
+        ``max_block_ms``.
 
         Args:
-            topic: where to.
-            value: what; ``None`` is a tombstone on compacted topics.
-            key: records of equal keys go to one partition.
+            topic: the topic to write to.
+            value: the record's value; ``None`` is a tombstone in compacted topics.
+            key: records with equal keys go to the same partition.
             headers: pairs of a name and bytes or ``None``; names may repeat.
-            partition: where to, instead of what the partitioner chooses.
-            timestamp_ms: milliseconds since 1970, instead of now.
+            partition: overrides the partitioner's choice.
+            timestamp_ms: milliseconds since 1970; the default is now.
 
         Raises:
             BufferFullError: the buffer was full for ``max_block_ms``.
             MessageTooLargeError: the record is larger than ``max_request_size``.
-            UnknownTopicOrPartitionError: there is no such topic or partition.
+            UnknownTopicOrPartitionError: the topic or partition does not exist.
             ClientClosedError: the producer was not started, or was stopped.
-            OttlaError: the producer has failed for good; every call raises why.
+            OttlaError: the producer has failed permanently; every call raises the cause.
         """
         session = self._usable()
         accumulator = session.accumulator
@@ -257,14 +257,14 @@ class Producer:
         partition: int | None = None,
         timestamp_ms: int | None = None,
     ) -> RecordMetadata:
-        """Send a record and wait until it is acknowledged; return its place in the log.
+        """Send a record, wait for its acknowledgement, and return its position in the log.
 
-        Its batch does not linger: it goes as soon as the tasks that are ready have run, so that
-        what they send goes with it. If a request to its broker is under way, it goes with the next.
+        Its batch does not linger: it is sent once the tasks that are ready have run, together with
+        their records. If a request to its broker is in flight, it goes with the next one.
 
-        Raises what :meth:`send` raises, and what awaiting the handle raises:
+        Raises the errors of :meth:`send`, and those of awaiting the handle:
             DeliveryTimeoutError: not acknowledged within ``delivery_timeout_ms``.
-            OttlaError: a broker refused the record.
+            OttlaError: a broker rejected the record.
         """
         handle = await self.send(
             topic,
@@ -279,18 +279,18 @@ class Producer:
         return await handle
 
     async def wait_for_space(self) -> None:
-        """Let the event loop run, and wait until another batch fits the buffer.
+        """Yield to the event loop, and wait until the buffer has space for another batch.
 
         Raises:
-            BufferFullError: none did for ``max_block_ms``.
+            BufferFullError: the buffer was full for ``max_block_ms``.
             OttlaError: the producer has failed, or was stopped.
         """
         await self._usable().wait_for_space()
 
     async def flush(self) -> None:
-        """Send what is buffered, lingering or not, and wait until all of it is settled.
+        """Send all buffered records now, and wait until each is acknowledged or has failed.
 
-        Records sent meanwhile are not waited for. Raises nothing for records that failed: their
+        Does not wait for records sent in the meantime. Does not raise for failed records: their
         handles do, and :meth:`statistics` counts them.
 
         Raises:
@@ -303,10 +303,10 @@ class Producer:
 
     @asynccontextmanager
     async def transaction(self) -> AsyncIterator[None]:
-        """Send in a transaction: it is committed at the end, and aborted on an exception.
+        """Run a ``with`` block in a transaction: commit at the end, abort on an exception.
 
-        Raises what :meth:`begin_transaction` and :meth:`commit_transaction` raise. After a
-        :exc:`TransactionAbortableError` it is aborted already, and may be tried again.
+        Raises the errors of :meth:`begin_transaction` and :meth:`commit_transaction`. After a
+        :exc:`TransactionAbortableError`, the transaction is already aborted and can be retried.
         """
         transactions = self._transactions()
         await transactions.begin()
@@ -318,38 +318,39 @@ class Producer:
             raise
 
     async def begin_transaction(self) -> None:
-        """Begin a transaction, to which everything belongs that is sent until it ends.
+        """Begin a transaction, which includes everything that is sent until it ends.
 
         Raises:
             InvalidRequestError: the producer has no ``transactional_id``.
-            InvalidTransactionStateError: one is open.
-            OttlaError: as :meth:`send`.
+            InvalidTransactionStateError: a transaction is already open.
+            OttlaError: as in :meth:`send`.
         """
         await self._transactions().begin()
 
     async def commit_transaction(self) -> None:
-        """Wait until everything that was sent is acknowledged, then let it count, all at once.
+        """Wait until all records of the transaction are acknowledged, then commit it atomically.
 
         Raises:
-            TransactionAbortableError: something in it failed, or it was open for too long. Abort
-                it; then it may be retried.
-            ProducerFencedError: another producer has begun with the same ``transactional_id``, or
+            TransactionAbortableError: an operation in it failed, or it timed out. Abort it; then it
+                can be retried.
+            ProducerFencedError: another producer has started with the same ``transactional_id``, or
                 an operator aborted the transaction. Stop this producer.
-            RequestTimedOutError: no coordinator answered for ``max_block_ms``. It may be committed;
-                call this again to find out.
+            RequestTimedOutError: no coordinator responded within ``max_block_ms``. The transaction
+                may be committed; call this again to find out.
             InvalidTransactionStateError: no transaction is open.
             OttlaError: the producer has failed, or was stopped.
         """
         await self._transactions().commit()
 
     async def abort_transaction(self) -> None:
-        """Let nothing count that was sent since the transaction began.
+        """Abort the open transaction, so that read_committed consumers never see its records.
 
         Records that are not acknowledged yet fail with :exc:`TransactionAbortedError`.
 
         Raises:
-            ProducerFencedError: as :meth:`commit_transaction`.
-            RequestTimedOutError: no coordinator answered for ``max_block_ms``. It will be aborted.
+            ProducerFencedError: as in :meth:`commit_transaction`.
+            RequestTimedOutError: no coordinator responded within ``max_block_ms``. The transaction
+                will still be aborted.
             InvalidTransactionStateError: no transaction is open.
         """
         await self._transactions().abort()
@@ -359,15 +360,15 @@ class Producer:
         offsets: Mapping[TopicPartition, int | OffsetAndMetadata],
         group_id: str | ConsumerGroupMetadata,
     ) -> None:
-        """Commit offsets for a consumer group, if and when the transaction is committed.
+        """Commit offsets for a consumer group as part of the transaction.
 
-        An offset is that of the *next* record to read. For a member of a group, give
+        An offset is that of the *next* record to read. For a group member, pass
         :meth:`consumer.group_metadata() <ottla.client.Consumer.group_metadata>` instead of the
-        name: then one that has lost its partitions to another cannot commit.
+        group id, so that a member that has lost its partitions cannot commit.
 
         Raises:
-            TransactionAbortableError: they were not taken. Abort the transaction.
-            ProducerFencedError, InvalidTransactionStateError: as :meth:`commit_transaction`.
+            TransactionAbortableError: the offsets were rejected. Abort the transaction.
+            ProducerFencedError, InvalidTransactionStateError: as in :meth:`commit_transaction`.
             InvalidRequestError: an offset is negative.
         """
         await self._transactions().send_offsets(offsets, group_id)
@@ -375,18 +376,18 @@ class Producer:
     # --- Knowing ----------------------------------------------------------------------
 
     async def partitions_for(self, topic: str) -> set[int]:
-        """Return the numbers of a topic's partitions; ``send_nowait`` may be used from then on.
+        """Return a topic's partition numbers. Afterwards ``send_nowait`` works for the topic.
 
         Raises:
-            UnknownTopicOrPartitionError: there is no such topic.
-            OttlaError: the producer has failed, or was stopped, or no broker answered.
+            UnknownTopicOrPartitionError: the topic does not exist.
+            OttlaError: the producer has failed or was stopped, or no broker responded.
         """
         session = self._usable()
         queues = session.accumulator.topic(topic) or await session.load_topic(topic)
         return set(queues.partitions)
 
     def statistics(self) -> ProducerStatistics:
-        """Return what was done so far; raises :exc:`ClientClosedError` when not running."""
+        """Return the producer's counters. Raises :exc:`ClientClosedError` if it is not running."""
         if self._session is None:
             raise self._why_not()
         return self._session.accumulator.statistics()
