@@ -1,4 +1,4 @@
-"""One broker: what it consists of, and the order of its start and stop."""
+"""One broker: its components, and the order in which they start and stop."""
 
 from ottla.broker.lifecycle import Broker
 

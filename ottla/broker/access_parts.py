@@ -1,4 +1,4 @@
-"""Who finds out who a client is, and what it may do."""
+"""Wires a broker's authentication and authorization."""
 
 from __future__ import annotations
 

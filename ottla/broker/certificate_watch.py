@@ -1,11 +1,11 @@
 """Watches a broker's certificates: checks them, takes new ones, and warns before they expire.
 
-The warning is in the log, in the metrics, in readiness, and with the controller, for
-``ottla cluster status``.
+The warning appears in the log, the metrics and the readiness probe, and is reported to the
+controller for ``ottla cluster status``.
 
-A certificate with a defect stops the start. The exception is a broker that has served before and
-may still work for some clients, such as those that verify no host names: it starts, logs the
-defect, and is not ready. A new certificate with a new defect is never taken.
+A defective certificate prevents the start. The exception is a broker that has served before and may
+still work for some clients, such as those that do not verify host names: it starts, logs the
+defect, and is not ready. A new certificate with a new defect is never loaded.
 """
 
 from __future__ import annotations

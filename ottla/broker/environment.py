@@ -1,4 +1,4 @@
-"""What a broker finds where it runs: a machine with threads and a network, or a simulation."""
+"""A broker's environment: a real machine with threads and a network, or a simulation."""
 
 from __future__ import annotations
 

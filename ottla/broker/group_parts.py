@@ -1,4 +1,4 @@
-"""The group coordinator of one broker, put together."""
+"""Wires a broker's group coordinator."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Decides who may read ``/metrics``, by the users and rules of the other ports."""
+"""Decides who may read ``/metrics``, with the same users and ACLs as the other ports."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Transactions on one broker, put together: their coordinator, and the markers of its partitions.
+"""Wires a broker's transaction coordinator and its writer of transaction markers.
 
-A leader asks coordinators whether a partition takes part, and a coordinator has leaders write
-markers; each may be this broker.
+A leader asks a coordinator whether a partition is part of a transaction, and a coordinator asks
+leaders to write markers. Either side may be this broker.
 """
 
 from __future__ import annotations

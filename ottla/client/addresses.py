@@ -1,6 +1,6 @@
-"""Where brokers listen, as people write it: ``host:port``, several separated by commas.
+"""Parses broker addresses: ``host:port``, separated by commas.
 
-An IPv6 address is in brackets, ``[::1]:7092``. A port may be left out: 7092.
+An IPv6 address is written in brackets, ``[::1]:7092``. The default port is 7092.
 """
 
 from __future__ import annotations

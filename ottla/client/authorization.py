@@ -1,8 +1,8 @@
-"""What a client sends with each call to say who it is: a user and its password, or a token.
+"""The credentials that a client sends with each call: a user and password, or a token.
 
-Tokens end. Whatever gives them is asked again when a fifth of a token's time is left, on a thread,
-because it may ask a provider over the network; calls never wait for it. If it fails it is asked
-again, and the token that there is goes on being sent.
+Tokens expire. The token source is called again when a fifth of the token's lifetime is left. That
+happens on a thread, because it may contact a provider, and calls never wait for it. If it fails it
+is retried, and the current token is still sent.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A channel whose every call says who makes it.
+"""A gRPC channel that adds credentials to every call.
 
 gRPC's own interceptors change what a streaming call can do, and its call credentials need TLS even
 on the loopback interface; stubs only need these four methods.

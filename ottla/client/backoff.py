@@ -1,7 +1,6 @@
-"""How long to wait before trying again: twice as long each time, up to a bound, with jitter.
+"""Exponential backoff with an upper bound and jitter.
 
-Jitter of a fifth either way keeps clients that failed together from coming back together
-(KIP-580 uses the same).
+A jitter of 20 % keeps clients that failed together from retrying together, as in KIP-580.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
-"""The cluster as a client knows it: brokers, partitions, and who leads what.
+"""The client's view of the cluster: brokers, partitions and leaders.
 
-A snapshot is a value; an answer of a broker makes a new one of it. Brokers know the metadata log up
-to different places, so each answer has its metadata offset, and metadata of a lower offset never
-replaces that of a higher one: a client that knows a new leader does not go back to the old one
-because some broker does not know the change yet.
+A snapshot is immutable; each response from a broker produces a new one. Brokers may be at different
+positions in the metadata log, so each response carries its metadata offset, and older metadata
+never replaces newer. A client that knows a new leader therefore does not return to the old one
+because of a lagging broker.
 """
 
 from __future__ import annotations

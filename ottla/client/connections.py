@@ -1,8 +1,8 @@
 """gRPC channels to brokers: one for each address, opened when first used.
 
-A channel reconnects by itself; our own back-off decides when to try again, so the channel's is
-kept short. A call on a broken channel fails at once instead of waiting (gRPC's "fail fast"),
-because the caller knows better: there may be another broker to ask.
+A channel reconnects automatically. The client's own backoff decides when to retry, so the channel's
+is kept short. A call on a broken channel fails at once (gRPC's "fail fast"), because the caller may
+have another broker to try.
 """
 
 from __future__ import annotations

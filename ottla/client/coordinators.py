@@ -1,8 +1,7 @@
-"""Calls the broker that coordinates a group, or a transactional id, wherever it is at the moment.
+"""Finds and calls the current coordinator of a group or a transactional id.
 
-Any broker names the coordinator; the answer holds until that one refuses or cannot be
-reached. Nothing here remembers what a request meant: asking again is safe for everything that can
-be asked of a coordinator.
+Any broker can name the coordinator, which is cached until it rejects a request or is unreachable.
+Every coordinator request is safe to retry, so this module need not know what a request means.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""What can go wrong on the client's side of the wire.
+"""Errors that originate in the client.
 
-Errors that a broker answers are the classes of :mod:`ottla.model.errors`, as they are.
-The ones here never cross the wire:
+Errors from brokers are raised as the classes of :mod:`ottla.model.errors`. The following never
+cross the wire:
 
 * :exc:`~ottla.model.errors.OttlaError`
     * :exc:`ClientClosedError` -- used before ``start`` or after ``stop``

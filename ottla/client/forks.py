@@ -1,14 +1,13 @@
-"""What becomes of clients when their process forks.
+"""Keeps clients safe when their process forks.
 
-gRPC does not survive a fork while it is in use: the child has its memory, locks included, and none
-of its threads. Servers that load an application once and then fork their workers (gunicorn with
-``--preload``, Celery) do that to whatever the application connected while it was loaded.
+gRPC does not survive a fork while it is in use: the child inherits its memory and locks, but none
+of its threads. This affects servers that load an application and then fork their workers, such as
+gunicorn with ``--preload`` and Celery.
 
-So a blocking client with nothing under way disconnects right before a fork. Used again, in the
-parent or in the child, it connects again. Some stay connected: consumers, which have their place in
-the partitions; producers whose records are not sent; clients of an event loop. They go on in the
-parent. In the child they are refused, with a sentence, and so is every other client: gRPC is of no
-use there.
+So an idle blocking client disconnects just before a fork, and reconnects at its next use, in the
+parent or the child. Consumers, producers with unsent records and asyncio clients stay connected and
+keep working in the parent. In the child, gRPC is then unusable, so these and all other clients
+raise an error that explains why.
 """
 
 from __future__ import annotations

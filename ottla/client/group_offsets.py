@@ -1,4 +1,4 @@
-"""Committed offsets of one group: commit them, ask for them, delete them."""
+"""Commits, fetches and deletes the offsets of one group."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """One event loop in a thread of its own, for the blocking clients of this process.
 
-The first client to start brings the thread up, the last to stop takes it down. Shared, because
+The first client to start creates the thread, and the last one to stop ends it. It is shared because
 gRPC wakes every event loop that uses it for every message.
 """
 

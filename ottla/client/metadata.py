@@ -1,17 +1,17 @@
-"""Keeps what the client knows of the cluster, and keeps it current.
+"""Caches the client's cluster metadata, and keeps it current.
 
-One immutable snapshot at a time. From the first topic on, one broker sends every change by itself
-(:class:`~ottla.client.metadata_watch.MetadataWatch`): who has lost a leader waits for that, and
-goes on as soon as the new one is known.
+There is one immutable snapshot at a time. Once a topic is in use, one broker pushes every change
+(:class:`~ottla.client.metadata_watch.MetadataWatch`), so a client that has lost a leader continues
+as soon as the new one is known.
 
-Brokers are also asked: when a topic is used for the first time; when a request shows a change that
-the watch does not send within ``retry_backoff_ms`` -- a broker answered that it does not lead (any
-more), a connection broke -- or at once while nothing is watched; and every ``metadata_max_age_ms``.
-Requests made while one is under way share the next answer.
+The client also requests metadata: when a topic is first used; every ``metadata_max_age_ms``; and
+when a request reveals a change, such as a "not leader" error or a broken connection, that the watch
+does not deliver within ``retry_backoff_ms`` (at once, if there is no watch). Requests made while
+one is in flight share the next response.
 
-Any broker can be asked: those known first, then the bootstrap addresses, starting at another one
-each time and leaving the one that is watched to the last, so that a broker that lags behind does
-not mislead for long. If the answer is newer, another broker is watched from then on.
+Any broker can be asked: known brokers first, then the bootstrap addresses. Each request starts at a
+different broker and tries the watched one last, so that a lagging broker does not mislead the
+client for long. If the response is newer than the watch, the client watches another broker.
 """
 
 from __future__ import annotations

@@ -1,11 +1,11 @@
 """Receives changes of leaders from one broker, as soon as they happen.
 
 One ``WatchMetadata`` stream is open at a time. When it breaks, the next broker is watched at once;
-only when all have failed in a row is there a pause. Its first answer is whole, so nothing that
-happened in between is missed. A silent broker may have no change to report: whether it still
-runs, the connection's own pings find out (see :mod:`ottla.client.connections`).
+the client pauses only after all have failed in a row. A stream's first response is complete, so no
+change is missed. A silent broker may simply have nothing to report; the connection's pings detect
+whether it is alive (see :mod:`ottla.client.connections`).
 
-A broker that does not know this call is asked as before, by polling.
+A broker that does not support this call is polled instead.
 """
 
 from __future__ import annotations

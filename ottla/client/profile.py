@@ -1,4 +1,4 @@
-"""Profiles: files that say how to reach a cluster, and as whom.
+"""Profiles: files with a cluster's addresses and a client's credentials.
 
 A profile is a TOML file with the names of :class:`~ottla.client.settings.ConnectionSettings`::
 
@@ -8,13 +8,13 @@ A profile is a TOML file with the names of :class:`~ottla.client.settings.Connec
     username = "billing"
     password = "..."
 
-Files that it names are searched beside it, so a directory with a profile and its certificates can
-be copied as a whole. ``prod`` stands for ``~/.config/ottla/prod.toml``; what has a slash or ends
-with ``.toml`` is the file itself. No other user may read a file with a password or a token: it is
-refused otherwise, as ``ssh`` and ``psql`` do.
+Relative paths are resolved against the profile's directory, so a profile can be copied together
+with its certificates. ``prod`` means ``~/.config/ottla/prod.toml``; a name that has a slash or ends
+with ``.toml`` is a path. As with ``ssh`` and ``psql``, a file with a password or token is rejected
+if other users can read it.
 
-Variables of the environment outrank the file, and arguments outrank both. Who gives another user
-does not get the password of this one: see :func:`completed`.
+Environment variables override the file, and arguments override both. If another user is specified,
+the profile's password is not used: see :func:`completed`.
 """
 
 from __future__ import annotations

@@ -1,12 +1,12 @@
-"""Which brokers a client reaches through the proxy that the environment names.
+"""Decides which brokers a client reaches through the proxy that the environment configures.
 
-gRPC sends every connection through the proxy of ``http_proxy`` and its kin, even one to this
-machine. Of the exceptions it reads ``no_proxy`` in small letters alone, without ``*`` and ports. So
-we decide, as browsers and other HTTP clients do: this machine is always reached directly, and so is
-whatever ``no_proxy`` or ``NO_PROXY`` names.
+gRPC sends every connection through the proxy in ``http_proxy`` and related variables, even to this
+machine. It reads only the lowercase ``no_proxy``, without ``*`` or ports. So the client decides
+itself, as browsers and other HTTP clients do: this machine and everything in ``no_proxy`` or
+``NO_PROXY`` is reached directly.
 
-An exception is a name (with all below it, whether or not it begins with a dot), an address, a
-network such as ``10.0.0.0/8``, each with a port or without, or ``*`` for everything.
+An entry is a domain (including its subdomains, with or without a leading dot), an address, or a
+network such as ``10.0.0.0/8``, each with an optional port; or ``*`` for everything.
 """
 
 from __future__ import annotations

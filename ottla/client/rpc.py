@@ -1,9 +1,8 @@
-"""One call to one broker, and what its failure means.
+"""Makes one call to one broker, and maps its failure to an error class.
 
-A request that fails as a whole ends with a gRPC status. If the broker itself ended it, the status
-carries an ``ottla.v1.Error`` in its details and becomes the class that has that code. Otherwise
-gRPC made the status up -- no server listens, the connection broke, time ran out -- and the table
-below maps that to an error.
+A request that fails as a whole ends with a gRPC status. If the broker ended it, the status details
+carry an ``ottla.v1.Error``, whose code selects the class. Otherwise gRPC generated the status (no
+server, a broken connection, a timeout), and the table below maps it to an error.
 """
 
 from __future__ import annotations

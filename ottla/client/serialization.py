@@ -1,7 +1,7 @@
-"""From what an application has to the bytes of keys and values, and back.
+"""Serializes and deserializes keys and values.
 
-Without a serializer these must be bytes already. Text is refused instead of encoded: a program that
-reads the topic needs to know how.
+Without a serializer, they must be bytes. A string is rejected instead of encoded, because consumers
+need to know the encoding.
 """
 
 from __future__ import annotations

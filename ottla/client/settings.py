@@ -1,4 +1,4 @@
-"""Settings of the clients, by the names that Python users of Kafka type.
+"""The clients' settings, with the names that Kafka's Python clients use.
 
 Each area is one frozen dataclass: the field is the setting, its default is the default, and
 the text below it is its documentation. The ``*Options`` dictionaries repeat names and types,

@@ -1,9 +1,8 @@
-"""The tasks of a stream of answers: one reads until it breaks, with helpers beside it.
+"""Runs the tasks of a response stream: one reader, and its helpers.
 
-Shared by the producer's, the consumer's and the metadata's streams. A stream lasts until the first
-thing that goes wrong with it as a whole, or until its owner gives it up; then it has the reason. A
-helper that crashes takes the stream down with its own exception: a bug must not look like a broken
-connection.
+Used by the producer, consumer and metadata streams. A stream ends at its first stream-level error
+or when its owner abandons it, and then keeps the reason. A helper that crashes ends the stream with
+its own exception, so that a bug does not look like a broken connection.
 """
 
 from __future__ import annotations

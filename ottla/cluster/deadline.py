@@ -1,4 +1,4 @@
-"""When something that takes several steps has to be over."""
+"""A deadline for an operation with several steps."""
 
 from __future__ import annotations
 

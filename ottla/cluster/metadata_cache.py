@@ -1,4 +1,4 @@
-"""The cluster as this broker knows it now, for all that runs on the event loop.
+"""This broker's current cluster image, for everything that runs on the event loop.
 
 An image is a value that never changes, so a reader of the cache may keep it across an ``await``.
 What the cache adds is waiting: for an image that satisfies a condition, with a deadline.

@@ -1,4 +1,4 @@
-"""Who may do what: the rows of these settings for the table, and their typed values."""
+"""The settings of access control: their rows in the table, and their typed values."""
 
 from __future__ import annotations
 

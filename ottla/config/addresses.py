@@ -1,4 +1,4 @@
-"""``host:port`` as people write it, and back.
+"""Parses and formats ``host:port``.
 
 An IPv6 address stands in brackets, because it has colons of its own: ``[::1]:7092``.
 """

@@ -1,8 +1,8 @@
 """The configuration of one broker: every setting as a typed value, checked as a whole.
 
-A configuration begins as text by key, from wherever it was read (:mod:`ottla.config.sources`).
-:func:`broker_config` turns it into frozen values, one small class an area, or refuses it with *all*
-that is wrong at once: an operator should not have to start it five times to learn of five mistakes.
+A configuration starts as text by key (:mod:`ottla.config.sources`). :func:`broker_config` turns it
+into frozen values, one small class per area, or rejects it with *all* its problems at once, so that
+an operator does not need five starts to find five mistakes.
 
 Settings of topics stay text here (:attr:`BrokerConfig.values`). They turn into numbers together
 with what each topic sets itself, in

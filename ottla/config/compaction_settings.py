@@ -1,4 +1,4 @@
-"""How a broker compacts: settings that can be changed while it runs."""
+"""The broker's compaction settings, most of which can be changed at runtime."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
 """The settings of consumer groups: their rows for the table, and their typed values.
 
-Names, meanings and defaults are Kafka's, but for the number of members: there is a bound by
-default.
+Names, meanings and defaults are Kafka's, except that the number of members is limited by default.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Reads where gRPC is served and by which listener brokers find each other, and checks it."""
+"""Parses and validates the gRPC listeners, including the inter-broker listener."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Settings of Kafka's brokers that change nothing here.
+"""Kafka broker settings that have no effect in Ottla.
 
-People bring the configuration that they have, and tools set some of these while brokers run. What
-only tunes a part that is built otherwise is taken, and described as it was set. What would promise
-something takes the value that is true here, and no other.
+People bring existing configurations, and tools set some of these at runtime. A setting that only
+tunes a component which Ottla builds differently is accepted, and described with the value that was
+set. A setting that promises a behaviour accepts only the value that is true of Ottla.
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
-"""Where a broker serves Kafka's protocol and gRPC, as Kafka's settings write it.
+"""Parses a broker's Kafka and gRPC listeners, in Kafka's syntax.
 
-``listeners`` has the name and the address of each: ``PLAINTEXT://0.0.0.0:9092``.
-``advertised.listeners`` has the addresses for clients, by the same names, and
-``listener.security.protocol.map`` what is spoken there; a name that is itself a protocol needs no
-entry. A client gets the addresses of all brokers for the name of the listener that it came through,
-so several listeners are for clients in several networks.
+``listeners`` has each listener's name and address: ``PLAINTEXT://0.0.0.0:9092``.
+``advertised.listeners`` has the addresses for clients under the same names, and
+``listener.security.protocol.map`` the protocols; a name that is itself a protocol needs no entry. A
+client gets every broker's address for the listener that it connected to, so several listeners serve
+clients in several networks.
 
 ``grpc.listen`` and ``grpc.advertised`` are the same for gRPC. Mostly there is one listener, which
 is then written without a name: ``0.0.0.0:7092``.

@@ -1,4 +1,4 @@
-"""Times as people write them: so long ago, in milliseconds since 1970, or as a date."""
+"""Parses points in time: a duration ago, milliseconds since 1970, or a date."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """The one table of broker settings: parsing, the page in docs/ and DescribeConfigs read it.
 
-A row is a key, what it takes, its default and a sentence or two on its effect. Three kinds of
-row meet here:
+A row has a key, its allowed values, its default and a short description. There are three kinds of
+row:
 
 * the broker's own, in the order in which a reader wants to meet them: what changes behaviour
   first, what only tunes it last;
@@ -10,8 +10,8 @@ row meet here:
 * Kafka's coarser units of some of those (:data:`UNIT_ROWS`), e.g. ``log.retention.hours``: only
   another way of writing the row in milliseconds.
 
-Text that a row does not take is refused with :exc:`~ottla.model.errors.InvalidConfigError`, whose
-message has the key, the value and what it takes.
+An invalid value is rejected with :exc:`~ottla.model.errors.InvalidConfigError`, whose message has
+the key, the value and the allowed values.
 """
 
 from __future__ import annotations

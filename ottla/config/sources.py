@@ -1,13 +1,13 @@
-"""Where settings are read: a TOML file, the environment, flags; the later outranks the earlier.
+"""Reads settings from a TOML file, the environment and flags, in rising order of precedence.
 
 In the file a key may be written with its dots (``log.retention.ms = 1``) or under tables
 (``[log.retention]`` and ``ms = 1``): TOML takes the two for the same. In the environment it is
 ``OTTLA_`` and the key in capitals with underscores for dots, ``OTTLA_LOG_RETENTION_MS``.
 
-Kubernetes puts the addresses of its Services into the environment of every container. Those of a
-Service called ``ottla``, or ``ottla-`` and more, begin like ours, and are not meant for us.
+Kubernetes puts the addresses of its Services into every container's environment. Those of a Service
+named ``ottla`` or ``ottla-*`` have our prefix, and are ignored.
 
-Each value keeps the place it was found at, so that a problem can name it.
+Each value keeps its origin, so that an error message can name it.
 """
 
 from __future__ import annotations

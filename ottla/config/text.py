@@ -1,8 +1,8 @@
-"""Text as people's programs save it: decoded by its byte order mark, which is left out.
+"""Decodes text files according to their byte order mark, and removes the mark.
 
-Windows' editors put a mark before UTF-8, and PowerShell's ``>`` writes UTF-16. Whatever reads text
-of users (configuration files, lines to send) reads it by way of this module. Text without a mark is
-taken as it is: code pages cannot be distinguished, and nothing is guessed.
+Windows editors put a mark before UTF-8, and PowerShell's ``>`` writes UTF-16. All user text
+(configuration files, lines to produce) is read through this module. Text without a mark is passed
+unchanged: code pages cannot be distinguished, and nothing is guessed.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """The kinds of value that a broker setting takes.
 
-A kind knows two things: how to say what it takes, as the rest of a sentence that begins
-"it takes", and the *canonical* form of a text, the one string that stands for all ways of writing
-the same value; ``None`` where the text is no value at all.
+A kind describes its allowed values, as the rest of a sentence that begins "it takes". It also
+returns the *canonical* form of a text, which is the same for all spellings of a value, or ``None``
+if the text is invalid.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What can go wrong between Ottla and Kafka Connect."""
+"""Errors in running or calling Kafka Connect."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Gets the jars of Kafka Connect and its connectors, once, and keeps them for the user.
+"""Downloads the jars of Kafka Connect and its connectors once, and caches them per user.
 
-``jars.txt`` names each jar with its version and its SHA-256. Apache Maven fetches them, so that a
-user's ``~/.m2/settings.xml`` counts: mirrors, proxies, credentials. What arrives is compared with
-``jars.txt``, and only a complete set gets the name by which the next start finds it.
+``jars.txt`` lists each jar with its version and SHA-256. Apache Maven downloads them, so that the
+mirrors, proxies and credentials in ``~/.m2/settings.xml`` apply. The files are verified against
+``jars.txt``, and only a complete set is renamed to where the next start looks for it.
 """
 
 from __future__ import annotations

@@ -1,9 +1,10 @@
 """Decides when a failed task is started again.
 
-Kafka Connect leaves a failed task down until a person restarts it. Here a task is restarted some
-seconds after its first failure, and after twice as long each time it fails again, up to
-``CONNECT_RESTART_DELAY_MAX_MS``. One that ran for ``CONNECT_STEADY_MS`` starts from the beginning.
-It is never given up: most reasons (a database that is away, a full disk) end without notice.
+Kafka Connect leaves a failed task down until a person restarts it. Here a task is restarted a few
+seconds after its first failure, and the delay doubles with each further failure, up to
+``CONNECT_RESTART_DELAY_MAX_MS``. The delay is reset once the task has run for
+``CONNECT_STEADY_MS``. Restarts never stop, because most causes (an unavailable database, a full
+disk) clear without notice.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A worker of Kafka Connect: its settings, and the process that it is.
+"""A Kafka Connect worker: its settings and its process.
 
 Java does not notice when the program that started it is killed. So a shell starts it: in the
 background, the shell reads a pipe that ends when its writer does, and then asks Java to stop.

@@ -1,4 +1,4 @@
-"""Asks a worker of Kafka Connect, over its REST interface."""
+"""A client for the REST interface of a Kafka Connect worker."""
 
 from __future__ import annotations
 

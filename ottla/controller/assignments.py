@@ -1,7 +1,7 @@
-"""Replicas that a user chose for new partitions: what may be chosen.
+"""Validates the replica assignments that users specify for new partitions.
 
-Each partition needs as many replicas as the others, on different brokers that are registered, and
-one of them that can lead. A broker that is draining gets nothing new, chosen or not.
+All partitions need the same number of replicas, on distinct registered brokers, at least one of
+which can lead. A draining broker gets no new replicas, even if it is specified.
 """
 
 from __future__ import annotations

@@ -1,15 +1,15 @@
-"""Brokers: who is in the cluster, and who of them serves.
+"""Broker membership: which brokers are in the cluster, and which of them are serving.
 
 A broker *registers* when its process starts (:mod:`ottla.controller.registration`). Registered
 brokers are fenced until they have caught up with the metadata log and are *unfenced*; only unfenced
 ones lead, are in sync, and get clients. When one sends no more heartbeats it is fenced again.
 
-Stopping in good order
-----------------------
-A broker that stops announces it, and is *shutting down*: others lead what it led, it is not
-elected, nothing new is placed on it. It goes on serving as a follower, and as leader of what
-no other can lead. It is fenced when it is gone. A broker whose disk is full says the same, and
-takes it back when there is room: it asks to be unfenced.
+Controlled shutdown
+-------------------
+A stopping broker announces that, and is *shutting down*: others take over its leaderships, it is
+not elected, and it gets no new replicas. It keeps serving as a follower, and as the leader of
+partitions that no other broker can lead. It is fenced when it is gone. A broker with a full disk
+makes the same announcement, and withdraws it by asking to be unfenced when space is free.
 
 Hard and soft state: registration and fencing are in the metadata log. When a broker was last seen
 is not; the shell of the controller keeps that, and asks for fencing.

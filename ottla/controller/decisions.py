@@ -1,10 +1,9 @@
-"""A decision: what to write to the metadata log, and what to answer once it is applied.
+"""A decision: what to write to the metadata log, and what to respond once it is applied.
 
-The records of a decision come in *steps*. A step is applied whole or not at all, and after any
-number of steps the state is a sound one; so a decision that is too large for one entry of the log
-becomes several, cut between steps. (Fencing a broker that leads a hundred thousand partitions is
-such a one.) The record that says "done" is in the last step: if the controller fails half way, the
-caller asks again, and the rest is done.
+A decision's records come in *steps*. A step is applied atomically, and the state is consistent
+after any number of steps. So a decision that is too large for one log entry, such as fencing a
+broker that leads 100,000 partitions, is split between steps. The record that completes it is in the
+last step: if the controller fails partway, the caller retries, and the rest is done.
 """
 
 from __future__ import annotations

@@ -1,58 +1,58 @@
-"""Who leads a partition, who is in sync and who is eligible, whatever happens. Pure functions.
+"""Pure functions that decide a partition's leader, in-sync replicas and eligible replicas.
 
-Words
+Terms
 -----
-A *holder* of a partition has every committed record of it. Members of the in-sync set (ISR) are
-holders, because nothing is committed without all of them. *Eligible leader replicas* (ELR,
-KIP-966) are holders too: they left the in-sync set when it fell below ``min.insync.replicas``,
-and since then nothing was committed, for a leader commits only while enough replicas are in sync.
-So ISR and ELR together keep at least ``min.insync.replicas`` holders, whatever order brokers
-come and go in, until they lose what they have on disk.
+A *holder* of a partition has all its committed records. The in-sync replicas (ISR) are holders,
+because nothing is committed without all of them. *Eligible leader replicas* (ELR, KIP-966) are
+holders too: they left the ISR when it fell below ``min.insync.replicas``, and nothing has been
+committed since, because a leader commits only while enough replicas are in sync. So ISR and ELR
+together keep at least ``min.insync.replicas`` holders, in whatever order brokers fail and return,
+unless they lose data on disk.
 
-A broker is *electable* if it is unfenced and is not stopping in good order.
+A broker is *electable* if it is unfenced and not in a controlled shutdown.
 
-Who leads: the first of these that there is
--------------------------------------------
-1. The present leader, if it is in sync and electable. Moving costs every client a round trip.
-2. The first replica, in the order of preference, that is in sync and electable.
-3. The present leader, if it is in sync and only stopping: better than none until it is gone.
-4. None, until the replicas have reported what their logs hold.
+The leader is the first of these that exists
+--------------------------------------------
+1. The current leader, if it is in sync and electable. A move costs every client a round trip.
+2. The first replica, in order of preference, that is in sync and electable.
+3. The current leader, if it is in sync and merely stopping: better than none until it is gone.
+4. None, until the replicas have reported the state of their logs.
 
-Rule 2 takes a member at its word: it has been in sync without a break since it joined, so what it
-has is not only what files say. Without a leader there is no such member any more. A replica that
-comes back then may bring an old backup, or a disk that lost something, and would have all others
-truncated down to that. So the replicas report first, and the most complete log leads
-(:mod:`ottla.controller.log_reports`).
+Rule 2 can trust an ISR member, because it has been in sync continuously since it joined. Without a
+leader, no replica has that guarantee. One that returns may bring an old backup or a disk that lost
+data, and all others would be truncated to match it. So the replicas report first, and the most
+complete log leads (:mod:`ottla.controller.log_reports`).
 
 Brokers of the first version do not report. They are elected on trust: in sync, then eligible and,
 if the topic allows unclean elections, any.
 
-Who is in sync and who is eligible
-----------------------------------
-* A broker that is fenced leaves the in-sync set, so that writes go on without it. *The last
-  member stays*, fenced: it is the holder that the partition waits for. If an eligible replica
-  serves, that one can lead instead, and the former last member becomes eligible.
-* Who leaves a set that falls below ``min.insync.replicas`` becomes eligible. As soon as the in-sync
-  set has as many again, none is eligible: records are committed that those may lack.
-* A broker that *lost* its replicas is no holder: it leaves both sets, even as the last. If none is
-  left in either, the partition is offline until an unclean election. Two things lose replicas:
-  another data directory; and, for a topic with ``write.caching``, an unclean end, for a record may
-  have been acknowledged from memory. In the latter case the last holder stays all the same: what it
-  still has is the best there is, and waiting would not bring more. (KIP-966 remembers it as the
-  "last known leader", for the same use.) Without write caching, records are acknowledged when they
-  are on disk, and a broker that is killed loses none of them.
+In-sync and eligible replicas
+-----------------------------
+* A fenced broker leaves the ISR, so that writes continue without it. *The last member stays*,
+  fenced: it is the holder that the partition waits for. If an eligible replica is serving, that one
+  can lead instead, and the former last member becomes eligible.
+* A replica that leaves an ISR which falls below ``min.insync.replicas`` becomes eligible. Once the
+  ISR is large enough again, none is eligible, because new commits may be missing there.
+* A broker that *lost* its replicas is not a holder, and leaves both sets even as the last member.
+  If both are then empty, the partition is offline until an unclean election. Replicas are lost with
+  a new data directory and, for a topic with ``write.caching``, after an unclean shutdown, because
+  records may have been acknowledged from memory. In the latter case the last holder still stays:
+  its log is the best there is, and waiting would not help. (KIP-966 keeps it as the "last known
+  leader" for the same purpose.) Without write caching, records are acknowledged only when they are
+  on disk, so a killed broker loses none.
 
-A holder that does not count
-----------------------------
-A leader may be elected while a holder is away, after a time or by a decision. What that holder has
-more than the leader may have been committed. So it is noted as *uncounted* until it is in sync, and
-keeps beside its log what it has to truncate (:mod:`ottla.cluster.partitions.truncation`).
+Uncounted holders
+-----------------
+A leader may be elected while a holder is unavailable, after a timeout or by an operator. That
+holder's extra records may have been committed. So it is marked *uncounted* until it is in sync, and
+saves the records that it must truncate next to its log
+(:mod:`ottla.cluster.partitions.truncation`).
 
 Epochs
 ------
-Every change raises the partition epoch. A change of leader, to none included, also raises the
-leader epoch, by which replicas and clients distinguish leaders; and so does the
-removal of a replica, so that the leader forgets how far it was before it may come back, empty.
+Every change raises the partition epoch. A change of leader, including to none, also raises the
+leader epoch, by which replicas and clients distinguish leaders. So does removing a replica, so that
+the leader forgets its progress before it can return empty.
 """
 
 from __future__ import annotations

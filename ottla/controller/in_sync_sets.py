@@ -1,18 +1,18 @@
-"""In-sync sets: what a leader proposes, and what becomes of it (AlterPartition, KIP-497).
+"""Decides leaders' proposals to change the in-sync replicas (AlterPartition, KIP-497).
 
-The leader of a partition knows who keeps up; the controller alone can put changes of the set and
-elections in one order. So the leader proposes the set that it wants, on the partition epoch that it
-knows. If the partition has changed since, the proposal is refused, and the leader gets the change
-and thinks again.
+A partition's leader knows which followers keep up, but only the controller can order ISR changes
+and elections. So the leader proposes the set that it wants, at the partition epoch that it knows.
+If the partition has changed since, the proposal is rejected, and the leader decides again after it
+sees the change.
 
-A broker that is to join must be electable, with the broker epoch in which the leader saw it catch
-up (KIP-903). Otherwise a broker that was restarted, or lost its disk, in between could join by what
-it had before. Members stay without being looked at again: when one of them is fenced, or registers
-again, it leaves the set and the partition epoch rises.
+A joining broker must be electable, with the broker epoch in which the leader saw it catch up
+(KIP-903). Otherwise a broker that has since restarted or lost its disk could join because of data
+that it no longer has. Existing members are not rechecked: when one is fenced or registers again, it
+leaves the set and the partition epoch rises.
 
-A leader proposes for all its partitions together, and each is decided on by itself. The set that
-there is may be proposed too: the partition epoch rises, and with that every copy of an earlier
-proposal that may still be under way is refused.
+A leader proposes for all its partitions together, and each is decided separately. Proposing the
+current set is allowed: it raises the partition epoch, which voids any earlier proposal that is
+still in flight.
 """
 
 from __future__ import annotations

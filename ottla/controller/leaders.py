@@ -1,14 +1,14 @@
-"""Leaders on request: the preferred ones, or any at all.
+"""Leader elections on request: preferred or unclean.
 
-The first replica of a partition is its *preferred leader*: placement spreads those evenly. After
-brokers were away and came back, others lead, and the load is uneven until the preferred ones are
-elected again. :func:`imbalanced` says where that is possible; electing there is what automatic
-balancing does.
+A partition's first replica is its *preferred leader*, and placement spreads those evenly. After
+brokers restart, others lead their partitions, and the load is uneven until the preferred leaders
+are elected again. :func:`imbalanced` finds the partitions where that is possible, for automatic
+balancing.
 
-An *unclean* election makes a replica lead that may lack acknowledged records. It is asked for by
-hand, for a partition whose holders are all gone for good, and loses what the elected one has not.
-So the most complete log is chosen of those that were reported. Or an operator names the leader,
-also where there is one, and so says which of two copies counts that differ in what was committed.
+An *unclean* election elects a replica that may lack acknowledged records, which are then lost. An
+operator requests it for a partition whose holders are all permanently gone, and the most complete
+of the reported logs is chosen. Or the operator names the leader, even if there is one, to choose
+between two replicas that differ in committed records.
 """
 
 from __future__ import annotations

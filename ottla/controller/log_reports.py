@@ -1,18 +1,17 @@
-"""What replicas report of their logs, and who leads because of it.
+"""Elects leaders for leaderless partitions from the log state that their replicas report.
 
-Where there is no leader, the first replica that comes back must not lead for that reason alone. Its
-files may be an old backup, or lack what a disk has lost, and all others would be truncated to them.
-So each broker reports what its logs hold of the partitions without a leader: the epoch of the last
-record, the end, and how far it can be trusted (:class:`~ottla.model.log_condition.LogCondition`).
+The first replica to return must not lead merely because it is first. Its files may be an old backup
+or have lost data, and all others would be truncated to match them. So each broker reports, for
+every leaderless partition, the epoch of its last record, its end offset, and how far the log can be
+trusted (:class:`~ottla.model.log_condition.LogCondition`).
 
 The most complete log
 ---------------------
-is the one whose last record has the latest epoch and, of those, the one that ends last. All that
-was committed is in the log of every sound holder. So only a log that ends in the same epoch and
-later surpasses it: both are beginnings of what the leader of that epoch wrote. Then it matters
-neither whose copy is wrong, nor whether the copy that wins was in sync by the metadata. A log of a
-later epoch does not count unless a holder has it: a leader since then may have committed older
-records that it lacks.
+is the one whose last record has the latest epoch and, among those, the highest end offset. Every
+sound holder has all committed records. So only a log that ends later in the same epoch surpasses
+it: both are prefixes of what that epoch's leader wrote. It then does not matter which replica is
+faulty, or whether the winner was in sync according to the metadata. A log with a later epoch counts
+only if a holder has it, because a later leader may have committed older records that it lacks.
 
 A log that was not in sync may have missed a deletion. The election then notes where the sound
 holders begin (``deleted_before``), so that the deleted records do not come back with it.

@@ -1,6 +1,6 @@
-"""Changes of many partitions at once: each that changes is a step of its own.
+"""Changes many partitions at once, with a separate step for each.
 
-So that a decision may be cut between any two of them, and as many as fit go into one entry.
+A decision can then be split between any two of them, and each entry holds as many as fit.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Producer ids: every broker gets blocks of its own, so that no two producers share one.
 
-The log remembers one number, the first id that is free. A broker that restarts forgets what is
-left of its block; there are 2^63.
+The log stores one number, the first unused id. A restarting broker discards the rest of its block;
+there are 2^63 ids.
 """
 
 from __future__ import annotations

@@ -1,18 +1,18 @@
-"""Reassignments: other brokers replicate a partition, while it is written and read (KIP-455).
+"""Reassignments: move a partition to other brokers while it stays in use (KIP-455).
 
 ::
 
     replicas 1 2 3, to be 4 2 1           replicas 4 2 1 3   adding 4   removing 3
     4 has caught up and is in sync        replicas 4 2 1     no one eligible, 3 forgets it
 
-While a reassignment is under way both the old and the new replicas belong to the partition. It is
-complete as soon as all that were added are in sync and those who stay are as many in sync as were
-before; the change of the in-sync set that makes it so completes it in one record
-(:func:`~ottla.controller.elections.settled`). If the leader is one of those that go, another leads
-from then on.
+During a reassignment, both the old and the new replicas belong to the partition. It is complete
+once all added replicas are in sync and the remaining ones have as many in sync as before; the ISR
+change that achieves this completes it in the same record
+(:func:`~ottla.controller.elections.settled`). If the leader is removed, another replica takes over.
 
-Another target takes the place of one that is under way; no target cancels it. Those who were only
-being added leave at once then, unless no other is in sync: then it is refused.
+A new target replaces a reassignment in progress, and no target cancels it. Replicas that were only
+being added then leave at once, unless no other replica is in sync, in which case the request is
+rejected.
 """
 
 from __future__ import annotations

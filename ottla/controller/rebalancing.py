@@ -1,4 +1,4 @@
-"""Which replicas to move so that every broker has its share. A plan, and pure.
+"""Plans the replica moves that give every broker its share. A pure function.
 
 A plan is a list of reassignments that an operator looks at before they begin. Moving a replica
 copies all of its records, so the plan moves as few as it finds, for one of these reasons, in this
@@ -12,9 +12,9 @@ order:
 4. *Leaders*: a broker is the preferred leader of at least two more partitions than another one.
    That is put right by the order of the replicas alone, which costs nothing.
 
-Only brokers that serve and do not drain are given anything. What is on a fenced broker stays: it
-will likely be back, and if not, it is drained first. A partition that is being reassigned is
-counted as it will be, and left alone.
+Only serving brokers that are not draining receive replicas. Replicas on a fenced broker stay: it
+will probably return, and otherwise it is drained first. A partition that is being reassigned is
+counted by its target, and left alone.
 """
 
 from __future__ import annotations

@@ -1,13 +1,12 @@
-"""The answers of the latest batches, for retries.
+"""The results of the latest metadata batches, for retries.
 
 A proposer whose leadership ended does not know whether its batch was applied. If it proposes the
-same batch again, it should get the answer that it would have got. This table remembers the answers
-of the last ``METADATA_BATCHES_REMEMBERED`` batches that changed the state, by ``(client,
-sequence)``.
+batch again, it should get the original result. This table keeps the results of the last
+``METADATA_BATCHES_REMEMBERED`` batches that changed the state, by ``(client, sequence)``.
 
-The table is part of the replicated state, because all replicas must answer alike. It is a
-courtesy, not a safeguard: a batch that has been forgotten here is still never applied twice,
-because the version it was decided on is gone.
+The table is part of the replicated state, because all replicas must return the same result. Safety
+does not depend on it: a batch that has been evicted is still never applied twice, because the state
+version that it was decided on is gone.
 """
 
 from __future__ import annotations

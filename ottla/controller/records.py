@@ -1,4 +1,4 @@
-"""Records of the metadata log: from the model's values to bytes, and the answers they get.
+"""Encodes the records of the metadata log, and defines their results.
 
 A *record* states one fact; a *batch* is the records of one proposal, which apply together or not
 at all. ``proto/ottla/v1/metadata_record.proto`` is the format. The functions here make records;

@@ -1,22 +1,22 @@
 """Registration: a broker process has started, with its identity and addresses.
 
-A broker that registers is given a *broker epoch*, which distinguishes its incarnations: what an
-earlier one still has under way bears an older epoch and is refused. A process that registers again
-with the incarnation id it has had -- because the first answer was lost -- gets the epoch it has.
+A registering broker gets a *broker epoch*, which distinguishes its incarnations: requests of an
+earlier one carry an older epoch and are rejected. A process that registers again with the same
+incarnation id, because the first response was lost, gets the same epoch.
 
-A broker that registers with an id takes it over, whether or not another process of this id was seen
-from a moment ago. A broker that was killed is so back at once, and two processes that were given
-one id show it by fencing each other, not by writing to one log: the lock on the data directory and
-the epochs see to that. A request names the registration that it replaces, so that the delayed
-request of a process that has died cannot displace its successor.
+A registering broker takes over its id, even if another process with that id was seen a moment ago.
+So a killed broker is back at once, and two processes with the same id reveal that by fencing each
+other, not by writing to one log: the directory lock and the epochs ensure that. A request names the
+registration that it replaces, so that a dead process's delayed request cannot displace its
+successor.
 
-What it still has
------------------
-A broker registers with the id of its data directory. Another id than before means that its
-replicas are gone: it is in sync nowhere and eligible nowhere any more, before it may serve. The
-same id after an unclean end costs it its place only where records are acknowledged from memory
-(:mod:`ottla.controller.elections`). A copy of an earlier directory counts as the known one:
-what it may lack, the broker reports itself (:mod:`ottla.controller.log_reports`).
+The data directory
+------------------
+A broker registers with the id of its data directory. A different id means that its replicas are
+gone, so it is removed from all in-sync and eligible sets before it may serve. With the same id
+after an unclean shutdown, it is removed only where records are acknowledged from memory
+(:mod:`ottla.controller.elections`). A copy of an earlier directory counts as the known one; the
+broker itself reports what it may lack (:mod:`ottla.controller.log_reports`).
 
 A broker that votes in the metadata quorum has its votes in that directory too. The first
 registration *admits* the directory; a voter that comes with another is refused, for it may have

@@ -1,8 +1,8 @@
-"""What the controller can be asked, and what it answers.
+"""The controller's requests and responses.
 
-A request about several topics is answered topic by topic, in the same order: an error there says
-that nothing was done for that topic, and nothing about the others. A request about one thing is
-refused as a whole, by an exception.
+A request with several topics has one result per topic, in the same order. An error there means that
+nothing was done for that topic, and does not affect the others. A request about one thing is
+rejected as a whole, with an exception.
 
 These are plain values. The servers (gRPC, Kafka) translate into them and back, and limit what they
 let in; the errors documented here are raised here.

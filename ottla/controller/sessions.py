@@ -1,4 +1,4 @@
-"""Which brokers send heartbeats: the soft state of the active controller, and its only clock.
+"""Tracks brokers' heartbeats: the active controller's soft state, and its only use of a clock.
 
 Each broker keeps a *session* open to the controller and sends heartbeats. This machine
 finds the serving brokers that have been silent too long, and are to be fenced:

@@ -6,11 +6,10 @@ the next state; what the records do not touch is shared between the two: all top
 named, all brokers if no broker changed. A batch costs one copy of each *index* it touches (topics
 by name, partitions of one topic), not a copy of what is in it.
 
-Replay refuses nothing. Decisions were checked when they were made, on this very state (by its
-version, see :mod:`ottla.controller.state_machine`), so a record that does not fit is a
-bug of ours: an assertion, which stops the node before anything changed. A record or a level that a
-newer version brought stops it too, but is an :exc:`~ottla.model.errors.UnsupportedVersionError`,
-for that is an operator's to mend.
+Replay rejects nothing. Decisions were validated on this very state (identified by its version, see
+:mod:`ottla.controller.state_machine`), so a record that does not fit is our bug: an assertion stops
+the node before anything changes. A record or level of a newer version also stops it, but with
+:exc:`~ottla.model.errors.UnsupportedVersionError`, because an operator can fix that.
 """
 
 from __future__ import annotations

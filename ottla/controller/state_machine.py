@@ -1,4 +1,4 @@
-"""What the metadata log drives: entries in, the state and the image of the cluster out.
+"""The metadata state machine: applies entries, and produces the state and the cluster image.
 
 Decide, then replay
 -------------------

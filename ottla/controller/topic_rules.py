@@ -1,4 +1,4 @@
-"""What a topic's settings mean to the controller: how many must be in sync, what may be lost.
+"""The topic settings that the controller uses: how many must be in sync, and what may be lost.
 
 Three settings decide on elections (:mod:`ottla.controller.elections`). Each is looked up in the
 topic first, then in the default that the cluster has for all brokers, which the metadata log

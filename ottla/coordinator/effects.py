@@ -1,8 +1,8 @@
-"""What a shard of the group coordinator wants done: append records, answer requests.
+"""The effects of a coordinator shard: records to append, and responses to send.
 
-A shard is a machine that touches nothing. It changes its own state as it takes a request, and
-returns what must follow. Its shell appends ``records`` in one batch, in order, to the shard's
-partition, and lets an answer go once everything that the shard had appended by then is committed.
+A shard is a state machine without I/O. It updates its state as it takes a request, and returns the
+effects. Its shell appends ``records`` in order, as one batch, to the shard's partition, and sends a
+response once everything that the shard had appended by then is committed.
 
 If records cannot be appended, the shell drops the whole machine and reads the log again: what a
 machine holds is never ahead of its log for longer than one call. Waiting clients get a retriable

@@ -1,17 +1,16 @@
-"""When committed offsets are too old, and looking for those that are.
+"""Decides when committed offsets expire, and finds those that have.
 
-An offset outlives its commit by ``offsets.retention.minutes``. Where there are members to come
-back to it, that time does not begin before the group has lost the last of them (KIP-211): an offset
-of a group that has run for a year on a quiet topic is as good as new. So, what is too old, of
+An offset is kept for ``offsets.retention.minutes`` after its commit. For a group with members, that
+time starts only when the last one has left (KIP-211), so a group that has run for a year on an idle
+topic keeps its offsets. These offsets expire:
 
-* a group that is empty: everything, once it has been empty for that long, but what a member has
-  committed for it since;
-* a group that has members: what was committed long ago for topics that they do not read any more.
-  Of a classic group, that is known if they are consumers and do not rebalance;
-* offsets without a group, of who reads by itself: what was committed long ago.
+* in an empty group: all, once it has been empty for that long, except those committed since;
+* in a group with members: old offsets of topics that they no longer subscribe to. For a classic
+  group, the subscriptions are known only if its members are consumers and it is not rebalancing;
+* without a group, for a standalone consumer: old offsets.
 
-A commit of an old client may say how long to keep it. Then that counts from the commit on, except
-for topics that members read.
+An old client's commit may specify its retention. That counts from the commit, except for topics
+that members subscribe to.
 """
 
 from __future__ import annotations

@@ -1,20 +1,19 @@
-"""Groups read partitions that are made while they read from the first record on.
+"""Makes groups read newly created partitions from their first record.
 
-Where nothing is committed, a client goes by its own policy, and that is by default to begin behind
-the last record: the last one at the moment when the client looks, which is seconds or minutes after
-the partition was made. What was sent until then it would never see. So offset 0 is committed for a
-group
+Without a committed offset, a client applies its reset policy, which by default starts at the end of
+the log. It looks seconds or minutes after the partition was created, and would never see the
+records sent until then. So offset 0 is committed for a group
 
-* when a topic grows that its members read, or, if it has none at the moment, that it has committed
-  offsets for: for the new partitions;
-* when a topic is made that its members subscribe to, by name or by an expression.
+* for the new partitions of a topic that its members subscribe to or, if it is empty, that it has
+  committed offsets for;
+* for a new topic that its members subscribe to, by name or by pattern.
 
-Members of the classic protocol keep their expressions to themselves, and join again with the names
-that they found in the metadata, after some minutes. So the topics of the last hour are remembered:
-a group that had members when one of them was made begins it at 0, too.
+Classic members do not send their patterns; they rejoin some minutes later with the names that they
+found in the metadata. So the topics of the last hour are remembered, and a group that had members
+when one was created also starts it at 0.
 
-What grows while there is no coordinator, from the failure of one coordinator until the next one
-reads the log, is not noticed.
+Partitions that are added during a coordinator failover, before the new coordinator has loaded the
+log, are not detected.
 """
 
 from __future__ import annotations

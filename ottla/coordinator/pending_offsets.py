@@ -1,7 +1,7 @@
 """Offsets that were committed in transactions which have not ended.
 
-They count once their transaction is committed, and never if it is aborted. Until then they are in
-the log as records of the producer's transaction, so that the next coordinator finds them there.
+They take effect when their transaction is committed, and never if it is aborted. Until then they
+are in the log as records of the producer's transaction, so that the next coordinator finds them.
 
 Of two commits for a partition the later one counts, whichever of them was in a transaction. A
 transaction may end long after its offsets were written, so that what is committed or deleted
@@ -12,8 +12,8 @@ transaction::
     commit 9                      │ 9 counts; 9 is pending in A
     A is committed                └ 9 counts
 
-So nothing but the log's order is needed to know what counts, and a record that says what has long
-been so may be written again at any time.
+So the log's order alone determines the current offset, and a record of the current state may be
+rewritten at any time.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The records of classic groups and of committed offsets: our words for them, and Kafka's bytes.
+"""Converts the records of classic groups and committed offsets to and from Kafka's format.
 
 :mod:`ottla.wire.group_records` has the formats.
 """

@@ -1,4 +1,4 @@
-"""What is wrong with a request by itself, whatever its group is."""
+"""Validates a request's own fields, independently of its group."""
 
 from __future__ import annotations
 

@@ -1,9 +1,9 @@
-"""What a group coordinator can be asked, and what it answers.
+"""The group coordinator's requests and responses.
 
-Plain values, the same for both servers: Kafka's protocol and gRPC translate into them and back.
-Each request names its group and says, by its type, what it is answered with. A request that is
-refused as a whole is answered with an :exc:`~ottla.model.errors.OttlaError`; where one request is
-about many things (partitions, members), each has a result of its own.
+They are plain values for both servers, which translate Kafka's protocol and gRPC to and from them.
+Each request names its group, and its type determines the response's. A request that is rejected as
+a whole results in an :exc:`~ottla.model.errors.OttlaError`; one with many partitions or members has
+a result for each.
 
 Three kinds of group share the values here:
 

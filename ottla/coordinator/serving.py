@@ -1,4 +1,4 @@
-"""Which group a request goes to, and what happens if it is of another kind or is not there.
+"""Routes a request to its group, and handles groups that are missing or of another type.
 
 =====================  ======================  ==========================  =========================
 Request                no such group           a consumer group            a classic group

@@ -16,13 +16,13 @@ has the rules)::
 ``now_ms`` is the wall clock, which the shell keeps from going back: what is written of it outlives
 the broker.
 
-A request that raises an :exc:`~ottla.model.errors.OttlaError` is answered with it. A group comes to
-be when a client joins it or commits an offset for it. Those of which the log knows go when they are
-empty and have no offsets, which is looked for every ``offsets.retention.check.interval.ms``, a few
+If a request raises an :exc:`~ottla.model.errors.OttlaError`, that is its response. A group is
+created when a client joins it or commits an offset for it. A stored group is removed when it is
+empty and has no offsets, which is checked every ``offsets.retention.check.interval.ms``, a few
 thousand offsets at a time.
 
-The log is kept short by writing :meth:`GroupShard.live_records` again. That is everything which it
-must say, key by key, so that nothing here may depend on the order of records of different keys.
+The log is kept short by rewriting :meth:`GroupShard.live_records`, the complete state by key. So
+nothing here may depend on the order of records with different keys.
 """
 
 from __future__ import annotations

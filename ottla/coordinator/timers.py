@@ -1,10 +1,10 @@
-"""Deadlines by key, cheap to put off.
+"""Deadlines by key, which are cheap to postpone.
 
-Most deadlines of a group coordinator are sessions: each is moved later with every heartbeat, and
-almost none is ever reached. So moving one later only notes the new time. The heap keeps the entry
-of the old one, which when its time has come is put back for the new one; a cancelled deadline
-leaves an entry that is dropped then. :meth:`Timers.deadline_ms` may therefore be earlier than
-any deadline there is, which costs a look at an entry and nothing else.
+Most of a group coordinator's deadlines are sessions, which every heartbeat postpones and which
+almost never expire. So postponing only notes the new time. The heap keeps the old entry, and
+reinserts it for the new time when it comes due; the entry of a cancelled deadline is dropped then.
+:meth:`Timers.deadline_ms` may therefore be earlier than any real deadline, which costs only a look
+at that entry.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""``ottla.v1.AccessControl``: rules, and users with their passwords."""
+"""``ottla.v1.AccessControl``: ACLs, users and quotas."""
 
 from __future__ import annotations
 

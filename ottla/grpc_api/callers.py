@@ -1,8 +1,8 @@
-"""Who calls by gRPC: the name in a certificate, or a user that sends its password with each call.
+"""Authenticates gRPC callers, by certificate or by the credentials sent with each call.
 
-A password comes in the call's metadata as HTTP has it (``authorization: Basic ...``), which every
-gRPC client can send, and over TLS only by clients that care for it. The client id that quotas name
-is the metadata ``client-id-bin``, or else the first comment in the user agent.
+A password is sent in the call's metadata as in HTTP (``authorization: Basic ...``), which every
+gRPC client can do; it is encrypted only if the client uses TLS. The client id for quotas is the
+metadata ``client-id-bin``, or else the first comment in the user agent.
 """
 
 from __future__ import annotations

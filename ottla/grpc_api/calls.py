@@ -1,8 +1,8 @@
-"""What every method does around its own work: let in, measure, and end with the right status.
+"""Wraps every gRPC method: admits the call, measures it, and ends it with the right status.
 
-A servicer writes ``async with self._calls.call("Fetch", context):`` around what it does. Whatever
-leaves that block is translated on its way: typed errors to their status, cancellation to nothing,
-anything else to an incident. So no method has error handling of its own.
+A servicer runs its work in ``async with self._calls.call("Fetch", context):``. Exceptions that
+leave the block are translated: typed errors to their status, cancellation to nothing, and anything
+else to an incident. So no method needs its own error handling.
 """
 
 from __future__ import annotations

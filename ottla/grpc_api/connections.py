@@ -1,7 +1,7 @@
-"""How many connections each address and each user has, and which are too many.
+"""Counts gRPC connections per address and per user, and enforces their limits.
 
-gRPC does not report when a connection opens or closes, only from where a call comes. So a
-connection counts while a call of it is being served: a silent one costs the broker next to nothing.
+gRPC does not report when a connection opens or closes, only the peer of each call. So a connection
+counts while one of its calls is being served; an idle one costs the broker almost nothing.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Messages of the API to values of the service layer, and back. It has no rules."""
+"""Converts between API messages and the service layer's values. It contains no rules."""
 
 from __future__ import annotations
 

@@ -1,9 +1,9 @@
 """One ``FetchStream`` call: the client steers, batches flow.
 
-The *reader* hands the client's messages to the service's stream; the *writer* sends what becomes
-readable. gRPC's own window holds the writer back if the client does not read at all, and credit if
-it reads but has nowhere to put more. A client that closes its side keeps receiving until its
-credit is used up, which ends the call.
+The *reader* passes the client's messages to the service's stream, and the *writer* sends what
+becomes readable. gRPC's flow control holds the writer back if the client does not read, and credit
+does if the client's buffer is full. A client that closes its side keeps receiving until its credit
+is used up, which ends the call.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""The broker's gRPC ports: one for most, one for each network that clients come from for some.
+"""The broker's gRPC listeners: usually one, or one per client network.
 
-A gRPC method does not know by which port it was called. So each listener is a server of its own,
-which knows by which name its clients get addresses; the services for clients are the same on
-all. Only the listener between brokers has the services that brokers call.
+A gRPC method cannot tell on which port it was called. So each listener is a separate server that
+knows its name and returns the matching addresses. The services for clients are the same on all;
+only the inter-broker listener has the services that brokers call.
 """
 
 from __future__ import annotations

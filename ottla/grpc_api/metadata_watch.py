@@ -1,4 +1,4 @@
-"""One ``WatchMetadata`` call: what changes flows to the client, until one side ends it.
+"""One ``WatchMetadata`` call: streams changes to the client until either side ends it.
 
 gRPC's window holds the writer back if the client does not read; the service then keeps the names of
 what changed, and nothing else.

@@ -1,14 +1,14 @@
-"""One ``ProduceStream`` call: requests come in, answers go out, in the same order.
+"""One ``ProduceStream`` call: receives requests and sends responses in the same order.
 
 Two coroutines share a queue. The *reader* takes a request from the stream, appends its batches at
-once, and puts what is outstanding into the queue; it does not wait for acknowledgements. The
-*writer* answers from the head of the queue, whenever that is acknowledged. So many requests are
-under way at once, one sync covers them all, and still both orders hold: appends happen in the order
-sent, answers come in that order.
+once, and queues the pending acknowledgement without waiting for it. The *writer* responds from the
+head of the queue as each is acknowledged. So many requests are in flight and one sync covers them
+all, while appends and responses both stay in the order sent.
 
-The bytes unanswered are bounded: past the bound the reader stops taking requests, gRPC's window
-fills, and the client waits. If a request fails as a whole, the ones before it are answered, then
-the call ends with that error. If the broker stops, the requests taken are answered and no more are.
+Unacknowledged bytes are bounded: beyond the bound the reader stops, gRPC's window fills, and the
+client waits. If a request fails as a whole, the earlier ones get their responses, and then the call
+ends with that error. A stopping broker responds to the requests that it has read, and reads no
+more.
 """
 
 from __future__ import annotations

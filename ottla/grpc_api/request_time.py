@@ -1,4 +1,4 @@
-"""Answers of gRPC calls that come at the rate of the client's time (``request_percentage``).
+"""Delays gRPC responses to enforce the client's request time quota (``request_percentage``).
 
 Calls of the ``Log`` service are left out: most are streams, whose requests are counted one by one
 by the services behind them (:mod:`ottla.cluster.services.throttled_records`).

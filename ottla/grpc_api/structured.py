@@ -1,12 +1,11 @@
-"""Records as messages: a batch is built from them on the way in, and taken apart on the way out.
+"""Converts between ``Record`` messages and batches.
 
-The services only ever see batches. This costs the broker work for every record, so whatever is
-more than a few runs on a thread (:func:`in_background`): callers of other methods do not wait for
-it.
+The services see only batches. Conversion costs work for every record, so more than a few are
+converted on a thread (:func:`in_background`), and other calls do not wait.
 
-On the way out a batch may expand to far more than one message can hold. So answers are cut where
-they are large enough, in the middle of a batch if need be: ``next_offset`` says where to read on,
-and a client that reads on there gets the rest of the same batch.
+A batch may expand to far more than one message can hold. So a response ends when it is large
+enough, in the middle of a batch if necessary; a client that continues at ``next_offset`` gets the
+rest of that batch.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""``ottla.v1.Topics``: create, delete, grow, describe."""
+"""``ottla.v1.Topics``: create, delete, add partitions, describe."""
 
 from __future__ import annotations
 

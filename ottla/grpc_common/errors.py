@@ -1,13 +1,12 @@
 """Errors as gRPC reports them.
 
-A failed *part* of a request is an ``ottla.v1.Error`` in the answer. A failed *request* is a gRPC
+A failed *part* of a request is an ``ottla.v1.Error`` in the response. A failed *request* is a gRPC
 status, with the same ``Error`` as a detail (``google.rpc.Status`` in the trailer
 ``grpc-status-details-bin``).
 
 An unexpected exception is an *incident*: it is logged with its traceback under a number, and the
-caller gets that number and nothing else. Such an exception came out of a request, before or while
-it was answered; it says nothing about the state of the log, whose own invariants are assertions
-that stop the broker.
+caller gets only that number. Such an exception affects one request and says nothing about the state
+of the log, whose invariants are assertions that stop the broker.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""One request answered by an ASGI application, such as the console, behind the HTTP port.
+"""Serves one HTTP request with an ASGI application, such as the console.
 
-The request's body is whole before the application begins: it is small. What the application sends
-goes out piece by piece, each within the time that a reader has for an answer, so that a page can
-follow what happens for as long as its reader stays.
+The request body is small, and is read completely before the application runs. The response is sent
+in chunks, each with its own write timeout, so that a page can stream updates for as long as its
+client stays connected.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The other end of an HTTP connection."""
+"""The client of an HTTP connection."""
 
 from __future__ import annotations
 

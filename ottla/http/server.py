@@ -11,9 +11,9 @@
 If the broker has a certificate, the port speaks both TLS and plaintext; the first byte of a
 connection tells which. So probes never need TLS or a login, whatever the rest requires.
 
-h11 reads and writes the protocol; this module moves its bytes and holds the bounds: size of a
-request, number of connections, time to send a request and to take the answer. Whatever a
-connection does costs that connection only.
+h11 parses and writes the protocol. This module moves its bytes and enforces the limits: request
+size, number of connections, and the time to send a request and to read a response. A misbehaving
+connection affects only itself.
 """
 
 from __future__ import annotations

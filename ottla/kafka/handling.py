@@ -1,15 +1,14 @@
 """How requests of Kafka's protocol are handled: the types that the listener and handlers share.
 
-A handler takes a decoded request and its :class:`RequestContext` and returns what to await for the
-response. Requests of one connection are handled strictly one after another, as clients of Kafka
-rely on: a commit of offsets is over before the member that sent it leaves. The one exception makes
-producing fast: a handler may return :class:`Begun`, at once or when it is awaited. That says that
-everything whose order matters has happened already and only the acknowledgement is outstanding;
-then the next request is begun meanwhile. Responses always go out in the order of the requests.
-A handler is called outside any task; only what it returns is awaited in one.
+A handler takes a decoded request and its :class:`RequestContext`, and returns an awaitable for the
+response. A connection's requests are handled strictly in sequence, as Kafka clients expect: an
+offset commit completes before its member leaves. One exception makes producing fast: a handler may
+return :class:`Begun`, at once or when awaited, to say that all order-sensitive work is done and
+only the acknowledgement is pending. The next request then starts meanwhile. Responses are always
+sent in request order. A handler is called outside any task; only its result is awaited in one.
 
-Handlers raise no errors of the world: those have codes in the responses. What they cannot express
-is raised as :exc:`DisconnectError` and costs the connection, as in Kafka.
+Handlers do not raise operational errors, which have codes in the responses. A failure that a
+response cannot express is raised as :exc:`DisconnectError` and closes the connection, as in Kafka.
 """
 
 from __future__ import annotations

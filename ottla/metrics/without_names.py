@@ -1,4 +1,4 @@
-"""Metrics that name no topic and no group, for a port on which nobody logs in.
+"""Metrics without topic and group names, for a port without authentication.
 
 Series that differ only in such names become one, under the same metric, so that alerts and
 dashboards work as before: they say that a group is behind, and not which one.

@@ -1,1 +1,1 @@
-"""Nouns: identifiers, errors, limits, the image of the cluster. No behaviour beyond arithmetic."""
+"""Shared values: identifiers, errors, limits and the cluster image. No behaviour beyond arithmetic."""

@@ -1,4 +1,4 @@
-"""How old the oldest record is that a group has not read: its lag in seconds."""
+"""A group's lag in seconds: the age of its oldest unread record."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The nouns of the log, one type each.
+"""The identifiers and positions of the log, with one type each.
 
 An offset, an epoch and a broker id are all integers; giving each its own type
 lets mypy refuse ``fetch(leader_epoch, offset)`` with the arguments swapped.

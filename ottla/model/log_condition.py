@@ -1,7 +1,7 @@
-"""What a broker can say of its copy of a partition after it has opened it.
+"""The condition of a broker's replica after its log has been opened.
 
-The order is that of trust: of two copies that end at the same place, the one with the smaller
-number rather has everything that was acknowledged.
+The values are ordered by trust: of two replicas with the same end offset, the one with the lower
+value is more likely to have all acknowledged records.
 """
 
 from __future__ import annotations

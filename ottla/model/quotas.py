@@ -1,4 +1,4 @@
-"""The quotas that clients can have, by Kafka's names, and who can have them."""
+"""The kinds of client quota, by Kafka's names, and the entities that can have them."""
 
 from __future__ import annotations
 

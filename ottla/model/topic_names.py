@@ -1,4 +1,4 @@
-"""Which names a topic may have.
+"""Validates topic names.
 
 A topic's name is the name of a directory, and of a metric in which ``.`` turns into ``_``.
 """

@@ -1,4 +1,4 @@
-"""Who writes in transactions, and the states that a transactional id goes through."""
+"""The identity of a transactional producer, and the states of a transactional id."""
 
 from __future__ import annotations
 

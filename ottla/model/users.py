@@ -1,4 +1,4 @@
-"""Users with passwords, as brokers keep them: what proves a password, never the password."""
+"""The stored credentials of users with passwords; never the password itself."""
 
 from __future__ import annotations
 

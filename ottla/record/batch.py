@@ -1,4 +1,4 @@
-"""A record batch as the broker sees it: 61 bytes of header, and a rest that it leaves alone.
+"""A record batch as the broker sees it: a header of 61 bytes, and opaque records.
 
 The batch is the unit of everything: what a producer sends, what a segment holds, what followers
 and consumers fetch. The layout is Kafka's record batch, version 2, big-endian:

@@ -1,4 +1,4 @@
-"""The five codecs of a record batch: what others can read is written, what others write is read.
+"""The five compression codecs of a record batch, compatible with other Kafka implementations.
 
 Only the records of a batch are compressed, never its header, so a broker that passes batches on
 needs no codec at all. Where one is needed, three rules apply.

@@ -1,4 +1,4 @@
-"""The keys of a batch, read as fast as Python can: what compaction wants to know of its records.
+"""Scans the keys of a batch for compaction, as fast as Python can.
 
 :func:`~ottla.record.records.iterate_records` makes an object of each record. Compaction looks at
 the records of a log, mostly to leave them where they are; so :func:`scan_keys` finds where each

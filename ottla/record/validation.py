@@ -1,26 +1,25 @@
-"""What a batch must be for the broker to append it on a client's behalf.
+"""Validates a client's batch before the broker appends it.
 
 :func:`check_client_batch` looks at the header, the checksum and the first bytes of the records, so
 its cost is that of one pass over the bytes at memory speed. :func:`checked_records` decodes every
 record, at about a microsecond each, so it is for those that need it:
 
-* all batches of compacted topics, for every record must have a key;
-* batches of which :func:`need_records` says that the header does not decide whether the timestamps
-  are what the topic allows. That is so where the header contradicts itself (some clients send -1
-  for the largest timestamp), where the first or the largest is out of range, for Kafka names the
-  records that are; and, if ``message.timestamp.before.max.ms`` is set, where there is more than one
-  record, for an older one may be among them.
+* all batches of compacted topics, because every record must have a key;
+* batches for which :func:`need_records` says that the header cannot show whether the timestamps are
+  allowed. That is the case if the header contradicts itself (some clients send -1 as the largest
+  timestamp); if the first or largest timestamp is out of range, because Kafka reports the offending
+  records; and if ``message.timestamp.before.max.ms`` is set and the batch has several records,
+  because one of them may be older.
 
-Afterwards the largest timestamp in the header is that of the records: lookup by time and retention
-go by it.
+Afterwards the header's largest timestamp matches the records; lookup by time and retention rely on
+it.
 
-The checks are Kafka's, in Kafka's order where a batch fails several of them: place and size first,
-then the checksum, then what the header says about the records. We refuse four things that Kafka
-lets pass, because each damages the log in a way that no reader can repair: more records claimed
-than bytes can hold (offsets would be spent on nothing); a producer id without an epoch, and a
-transaction without a producer id (their state could not be kept); and the delete horizon bit,
-which is compaction's own. ``partition_leader_epoch`` is not looked at: clients send -1, 0 or what
-they like, and the leader overwrites it.
+The checks are Kafka's, in Kafka's order: offset and size, then the checksum, then the header's
+claims about the records. Ottla rejects four things that Kafka accepts, because each damages the log
+beyond repair: more records than the bytes can hold (which would waste offsets); a producer id
+without an epoch, and a transaction without a producer id (whose state could not be tracked); and
+the delete horizon bit, which only compaction sets. ``partition_leader_epoch`` is ignored: clients
+send arbitrary values, and the leader overwrites it.
 
 These rules are for clients. What a follower fetches was checked by its leader.
 """

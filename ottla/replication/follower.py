@@ -3,11 +3,11 @@
 Inputs go in through :meth:`PartitionFollower.step`; what must happen because of them comes out as
 a list of effects. Nothing here waits, opens a file, sends a message or reads a clock.
 
-How a log is copied
--------------------
-The follower sends its log end and the epoch of its last record. The leader
-compares that with its own log, and either sends what follows, batch after batch as they are
-appended, or says why not::
+How a log is replicated
+-----------------------
+The follower sends its log end offset and the epoch of its last record. The leader compares them
+with its own log, and either streams the following batches as they are appended, or says why it
+cannot::
 
     link opened ──Begin──► streaming ──batches──► append, acknowledge when durable
                              ▲   │
@@ -16,16 +16,16 @@ appended, or says why not::
                              │   └─ not served now ──► wait a little ──┐    │
                              └─────────────────────────────────────────┴────┘
 
-Each ``Begin`` has a number of its own, the *generation*, which comes back in all answers to it.
-What was on its way when the follower began again is of an earlier one, and is ignored.
+Each ``Begin`` has its own number, the *generation*, which all responses to it repeat. Messages that
+were in flight when the follower began again have an earlier one, and are ignored.
 
-Where a log is cut
-------------------
-Never at the high watermark, which a follower learns late: a committed record could go (KIP-101).
-If the logs differ, the leader names the largest epoch of its own that is not above that of our last
-record, and where it ended; what both have of that epoch is the same (KIP-279, KIP-320). We cut
-at the lower of that end and of ours for the same epoch, or for the largest of ours below it, and
-ask again::
+Where a log is truncated
+------------------------
+Never at the high watermark, which a follower learns late, so a committed record could be lost
+(KIP-101). If the logs differ, the leader returns its largest epoch that is not above that of our
+last record, and where it ended; the records that both have of that epoch are the same (KIP-279,
+KIP-320). We truncate at the lower of that end and our own for the same epoch (or for our largest
+below it), and ask again::
 
     leader   [0 epoch 1][20 epoch 3           ][60 epoch 6
     we       [0 epoch 1][20 epoch 2][30 epoch 4][50 epoch 5 .. 70)
@@ -33,14 +33,14 @@ ask again::
     we       [0 epoch 1][20 epoch 2 .. 30)              epoch 1 ended at 20; so did ours
     we       [0 epoch 1 .. 20)                          the same; go on from 20
 
-Every answer that is not the last takes away at least one epoch of ours, so this ends.
+Every response but the last removes at least one of our epochs, so this terminates.
 
-What a leader cannot have cut
------------------------------
-What we know to be committed. A leader that was elected cleanly has all of it, so one that asks for
-such a cut has lost something, and ours may be the last copy: the log stays as it is, nothing is
-copied, and an operator has to decide (:class:`CommittedDiffers`). Only records from before an
-*unclean* election may go: the operator who started it has accepted that.
+What is never truncated
+-----------------------
+Records that we know to be committed. A cleanly elected leader has all of them, so one that requires
+such a truncation has lost data, and ours may be the last copy: the log stays unchanged, nothing is
+replicated, and an operator must decide (:class:`CommittedDiffers`). Only records from before an
+*unclean* election may be removed, because the operator who started it accepted that.
 
 When a log is rebuilt
 ---------------------
@@ -50,9 +50,9 @@ hold records that it applied to. Then we start empty at the leader's log start
 
 What is acknowledged
 --------------------
-Only what a crash cannot take: what is durable, or for a topic that allows write caching the end of
-the log. The leader counts with nothing else. With it goes where our log begins, as far as a crash
-cannot take that back: a request to delete records is answered when they are gone from every copy.
+Only what survives a crash: the durable end or, for a topic with write caching, the end of the log.
+The leader relies on nothing else. The acknowledgement also carries our durable log start offset,
+because a request to delete records completes only when they are gone from every replica.
 
 Rules for the driver
 --------------------

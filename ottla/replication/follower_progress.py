@@ -1,4 +1,4 @@
-"""What a leader knows of one follower: how far it is, and when it was last caught up.
+"""A leader's view of one follower: its progress, and when it was last caught up.
 
 A follower *was caught up at* time ``t`` if it now holds every record that the leader held at
 ``t``. To know such a ``t`` the leader sets a *mark*, its own end at some fetch, and waits until
@@ -10,10 +10,10 @@ the follower has got there::
                        mark             └── holds what the leader held at 100: caught up at 100,
                       at 20                 and the next mark is 32, set at 103
 
-A fetch at the leader's present end means caught up now. The mark stays until it is reached. Under
-load many acknowledgements are under way at once: each is below the end that the leader had at the
-one before it, and comparing those two alone, as is done where a follower asks again only when it
-has everything, would say nothing, and evict a follower a few milliseconds behind.
+A fetch at the leader's current end means caught up now. The mark stays until it is reached. Under
+load, many acknowledgements are in flight, and each is below the leader's end at the previous one.
+Comparing only those two, which works if a follower fetches again only when it has everything, would
+evict a follower that is a few milliseconds behind.
 """
 
 from __future__ import annotations

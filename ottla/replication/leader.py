@@ -5,51 +5,51 @@ a list of effects. Nothing here waits, opens a file, sends a message or reads a 
 
 What is committed
 -----------------
-A record is committed when it cannot be lost while one replica that may be elected survives. The
-*high watermark* is the end of what is committed. It is the lowest *end* among those who count,
-where the end of a replica is what a crash cannot take from it: its durable end or, for a topic
-that allows write caching, the end of its log. Who counts:
+A record is committed when it cannot be lost while one electable replica survives. The *high
+watermark* is the end of the committed records. It is the lowest *end* among the replicas that
+count, where a replica's end is its durable end or, for a topic with write caching, the end of its
+log. These replicas count:
 
-* the members of the in-sync set that the controller committed, for any of them may be elected;
-* those that we have *asked* the controller to add, for it may already have agreed: together
-  with the former the *maximal* in-sync set (KIP-497);
-* for a moment, a serving follower about to be asked for. To join it must hold everything below
-  the high watermark, and under steady load that moves on while the follower's acknowledgement is
-  under way. So we wait for a follower that has just caught up, but never longer than
-  ``JOIN_HOLD_MAX_MS`` without a message from it.
+* the members of the in-sync set that the controller committed, because any of them may be elected;
+* those that we have *asked* the controller to add, because it may already have agreed; together
+  with the former, they are the *maximal* in-sync set (KIP-497);
+* briefly, a serving follower that is about to be proposed. To join, it must hold everything below
+  the high watermark, which under steady load advances while its acknowledgement is in flight. So we
+  wait for a follower that has just caught up, but at most ``JOIN_HOLD_MAX_MS`` without a message
+  from it.
 
-And it moves only while the committed in-sync set has ``min.insync.replicas`` members (KIP-966):
-what one replica alone has committed, it alone can lose. A topic of fewer replicas than that needs
-all of them, those not counted that a reassignment is only bringing.
+The high watermark advances only while the committed in-sync set has ``min.insync.replicas`` members
+(KIP-966), because a record committed on one replica is lost with that replica. A topic with fewer
+replicas than that needs all of them, not counting those that a reassignment is adding.
 
-A new leader does not know how far its predecessor's high watermark was, only that it was not
-beyond the log end that it starts with, the *epoch start*. Until its own gets there it has none to
-show (:attr:`PartitionLeader.served_high_watermark`): a reader who saw the predecessor's would see
-it go back. If the leader is the whole in-sync set, that takes one sync of its log.
+A new leader does not know its predecessor's high watermark, only that it was not beyond the new
+leader's initial log end, the *epoch start*. Until its own reaches that offset, it serves none
+(:attr:`PartitionLeader.served_high_watermark`), because a consumer could see it go back. If the
+leader is the whole in-sync set, that takes one sync of its log.
 
 What is deleted
 ---------------
-Deleted records must not come back with another leader. So a follower says, too, where its log
-begins for good, and the *low watermark* is the lowest such beginning among the same who count for
-the high one: everything below is gone wherever a leader may come from. Who joins the in-sync set
-must have let go of what was below it, and below our log's start when we began to lead: a
-predecessor may have acknowledged its deletion. Brokers of a version that does not report where
-their logs begin are not waited for.
+Deleted records must not reappear under another leader. So a follower also reports its durable log
+start offset, and the *low watermark* is the lowest among the replicas that count for the high
+watermark: everything below it is gone from every possible leader. A replica that joins the in-sync
+set must have deleted everything below it, and below our log start offset when we became leader,
+because a predecessor may have acknowledged that deletion. Brokers of a version that does not report
+its log start offset are not waited for.
 
 Who is in sync
 --------------
 A follower acknowledges by fetching: a fetch *at* offset ``n`` proves that it holds every record
-below ``n``. (What is pushed to it as it is appended it acknowledges the same way; see
-:mod:`ottla.cluster.replication.follower_streams`.)
-It *was caught up at* time ``t`` if it now holds every record that we held at ``t``.
-(Comparing with our present end instead would evict a healthy follower of a busy partition, which
-is always a little behind.) Who has not been caught up for ``replica.lag.time.max.ms`` is to leave
-the set; who serves, and holds all that is or may prove to be committed, is to join it. The
-controller decides (it alone can order changes of the set and elections); until it has, the larger
-set counts. Who left the set, or ceased to serve, is unknown to us until it fetches again.
+below ``n``. (It acknowledges pushed batches the same way; see
+:mod:`ottla.cluster.replication.follower_streams`.) It *was caught up at* time ``t`` if it now holds
+every record that we held at ``t``. (Comparing with our current end would evict a healthy follower
+of a busy partition, which is always slightly behind.) A follower that has not been caught up for
+``replica.lag.time.max.ms`` must leave the set; one that is serving and holds everything that is or
+may be committed must join it. The controller decides, because only it can order ISR changes and
+elections; until then, the larger set counts. The progress of a follower that left the set or
+stopped serving is unknown until it fetches again.
 
-A reassignment brings and removes followers while we lead. One that is brought joins as any other
-does. One that is removed counts for as long as the in-sync set that we know to be committed has it.
+A reassignment adds and removes followers while we lead. An added one joins like any other. A
+removed one counts for as long as it is in the committed in-sync set that we know.
 
 Rules for the driver
 --------------------

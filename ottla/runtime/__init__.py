@@ -1,1 +1,1 @@
-"""Ports to the world (files, clocks, tasks) and their production ends."""
+"""Interfaces to files, clocks and tasks, and their production implementations."""

@@ -1,4 +1,4 @@
-"""What time it is: one port, because two kinds of time are easily confused.
+"""The clock interface, which keeps two easily confused kinds of time apart.
 
 *Monotonic* time measures how long something took and never goes back; deadlines are in it. *Wall*
 time is what people and records carry; it jumps when an operator sets the clock, so nothing waits

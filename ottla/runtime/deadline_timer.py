@@ -1,4 +1,4 @@
-"""A timer for a deadline that mostly moves on, and so is rarely set anew."""
+"""A timer for a deadline that is usually postponed, and so is rarely rescheduled."""
 
 from __future__ import annotations
 

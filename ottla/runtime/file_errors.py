@@ -1,4 +1,4 @@
-"""Which errors of a file system pass, and leave everything as it was.
+"""Classifies file system errors as transient or fatal.
 
 ========================  ==========================  ===========================================
 what the system says      means                       then

@@ -1,9 +1,9 @@
-"""The port to the disk.
+"""The file system interface.
 
-Everything that must survive a crash goes through :class:`FileSystem`, so that the
-same code runs on a real disk (:mod:`ottla.runtime.posix`) and on a simulated one that
-loses what was not synced, tears writes, fills up and fails
-(:mod:`ottla.simulation.disk`). One conformance suite holds both to this page.
+Everything that must survive a crash goes through :class:`FileSystem`, so that the same code runs on
+a real disk (:mod:`ottla.runtime.posix`) and on a simulated one that loses unsynced data, tears
+writes, fills up and fails (:mod:`ottla.simulation.disk`). One conformance suite tests both against
+this contract.
 
 What survives a crash
 ---------------------

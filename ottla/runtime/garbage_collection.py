@@ -1,9 +1,10 @@
-"""When Python goes through all objects to find garbage.
+"""Decides when Python runs a full garbage collection.
 
-By itself it does when a quarter more have outlived two small collections, whether they are still
-there or not. What a request for thousands of partitions makes lives that long, and is gone soon
-after. So a broker with many partitions would stand still every few requests, for tenths of a second
-and to find nothing. Here the rule is the one that is meant: when there *are* a quarter more.
+By default it does so when the objects that survived two young collections reach a quarter of the
+old ones, even if they have since been freed. The objects of a request for thousands of partitions
+live just that long. So a broker with many partitions would pause every few requests, for tenths of
+a second, and find nothing. Here a full collection runs when there really *are* a quarter more
+objects.
 """
 
 from __future__ import annotations

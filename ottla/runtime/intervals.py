@@ -1,7 +1,7 @@
-"""When to do what recurs: at whole multiples of its interval.
+"""Schedules periodic work at whole multiples of its interval.
 
-Waking costs an idle broker more than what it then does, above all in gRPC's threads. This way,
-heartbeats of different intervals share their wake-ups.
+Waking up costs an idle broker more than the work itself, especially in gRPC's threads. This way,
+heartbeats with different intervals share their wake-ups.
 """
 
 from __future__ import annotations

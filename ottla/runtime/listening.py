@@ -1,4 +1,4 @@
-"""Where a port listens, alike for every port of a broker.
+"""Resolves a host to listening addresses, in the same way for every port of a broker.
 
 ==============================  ==================================================================
 host                            listens at
@@ -9,10 +9,9 @@ another name                    every address that it stands for and that the ma
 another address                 that one
 ==============================  ==================================================================
 
-``localhost`` is ``::1`` first on many machines, and not every client goes on to ``127.0.0.1`` when
-no server answers there. What libraries make of the same words differs: asyncio listens at
-``0.0.0.0`` by IPv4 alone, gRPC by both. So the words are taken apart here, and libraries get
-numbers.
+On many machines ``localhost`` resolves to ``::1`` first, and not every client falls back to
+``127.0.0.1``. Libraries also differ: at ``0.0.0.0``, asyncio listens on IPv4 only and gRPC on both.
+So hosts are resolved here, and libraries get numeric addresses.
 """
 
 from __future__ import annotations

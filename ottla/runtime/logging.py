@@ -1,4 +1,4 @@
-"""Diagnostics: the broker's log for its operator, one line an event, on stderr.
+"""The broker's diagnostic log: one line per event, on stderr.
 
 An event has a constant name and fields, never a sentence with values inside: people read
 the line, and programs group by the name. Events are declared beside the code that emits them::
@@ -15,10 +15,10 @@ in one of two forms::
 Beneath is the standard library's logging, so that what libraries log arrives on the same stream
 in the same form, as the event ``library`` with the fields ``logger`` and ``message``.
 
-A line never holds a line break or a terminal's control character, whatever a value contains: names
-come from clients. An event that repeats more than ``DIAGNOSTICS_PER_EVENT_MAX`` times within a
-second is dropped; the next one says how often as ``suppressed``. An event that says what it is
-``about`` is dropped for ten minutes after the last one about the same.
+A line never contains a line break or a terminal control character, because values may come from
+clients. An event that repeats more than ``DIAGNOSTICS_PER_EVENT_MAX`` times per second is dropped,
+and the next one reports the count as ``suppressed``. An event with an ``about`` key is dropped for
+ten minutes after the last one with the same key.
 
 State machines emit nothing; the shell emits events for their effects and errors.
 """

@@ -1,6 +1,6 @@
-"""What a process knows of the machine or container it runs on, for those who look after it.
+"""Facts about the machine or container that the process runs on, for operators.
 
-Read from files of Linux's kernel, from memory; elsewhere most is not known.
+They are read from the Linux kernel's in-memory files; on other systems most are unknown.
 """
 
 from __future__ import annotations

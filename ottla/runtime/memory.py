@@ -1,12 +1,11 @@
-"""How much memory the process may use and does use, and what happens to memory that was freed.
+"""The process's memory limit and use, and how freed memory is retained.
 
-A request or a response of a busy broker is one buffer of a few hundred kilobytes to some megabytes,
-and is used for a moment. The C library of Linux (glibc) gives such a buffer back to the kernel at
-once, and the next one begins with a page fault for every 4 KiB: the same pages are unmapped,
-cleared and mapped again. Keeping them takes the kernel's share of a fetch of 300 MB from 0.6 s to
-0.2 s of processor time; producing gains less.
+A busy broker's requests and responses are short-lived buffers of a few hundred kilobytes to several
+megabytes. glibc returns such a buffer to the kernel at once, so the next one starts with a page
+fault for every 4 KiB. Retaining the pages reduces the kernel time of a 300 MB fetch from 0.6 s to
+0.2 s; producing gains less.
 
-Other C libraries do as they like; nothing happens there.
+With other C libraries, nothing is changed.
 """
 
 from __future__ import annotations

@@ -1,26 +1,26 @@
-"""A file system whose files take few descriptors, however many of them are open.
+"""A file system that needs few descriptors, however many files are open.
 
-A broker has some files open for every partition, and a process may have only so many descriptors.
-So a file that is open here has a descriptor only while it is used: of those that were not used
-lately, some give theirs back when others need one. The user of the file does not notice.
+A broker has several files open per partition, but a process has a limited number of descriptors. So
+an open file holds a descriptor only while it is in use, and idle files release theirs when others
+need one. This is invisible to the file's user.
 
     open files     a  b  c  d  e  f  g  h ...           as many as there are logs
     descriptors    a        d     f                     at most ``descriptors_max``
 
-* A file that was written to since its last sync keeps its descriptor: the kernel reports a failed
-  write that failed behind our back only to those who had the file open. If all are like that, one
-  is synced to take its descriptor; should that fail, the file raises that from then on.
-* A file goes along when it is renamed, or the directory that it is in. One that was removed can be
-  read as long as it has its descriptor, and is missing afterwards.
-* If the process has no descriptor left for anything else that is done with files, such as
-  writing a checkpoint, some are taken back, and it is done again.
+* A file with unsynced writes keeps its descriptor, because the kernel reports a failed background
+  write only to descriptors that were open at the time. If all files have unsynced writes, one is
+  synced to free its descriptor; if that sync fails, the file raises the error from then on.
+* A file follows a rename of itself or of its directory. A removed file is readable while it has its
+  descriptor, and missing afterwards.
+* If the process has no descriptor left for another file operation, such as writing a checkpoint,
+  some are released and the operation is retried.
 * Calls that wait for the disk are listed in :attr:`OpenFiles.calls` while they run. Appends are
-  not: they go to the page cache, and are on the hot path. The flusher lists the journal's writes.
+  not, because they go to the page cache and are on the hot path. The flusher lists the journal's
+  writes.
 
-Threads: what is used again and again takes no lock. A writer says that it writes before it looks
-for the descriptor, and the thread that takes one away looks for writers after it has done so; one
-of both sees the other. A reader that was overtaken gets a :exc:`ValueError`, and asks again with
-the lock.
+Threads: the hot paths take no lock. A writer announces itself before it looks up the descriptor,
+and a thread that takes a descriptor away checks for writers afterwards, so at least one sees the
+other. A reader that loses the race gets a :exc:`ValueError`, and retries with the lock.
 """
 
 from __future__ import annotations

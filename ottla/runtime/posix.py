@@ -1,13 +1,13 @@
-"""The real disk.
+"""The file system interface on a real disk.
 
-Two choices carry this end of the port:
+It rests on two decisions:
 
-* Writes name their position (``pwritev``), they do not append. What a failed write left
-  beyond the end is cut off; should even that fail, it is cut before the next write, and
-  no reader ever looks beyond ``size``.
-* A descriptor is borrowed for the length of one system call. Closing a file while
-  another thread reads or syncs it takes effect when that thread is done: otherwise the
-  number could already belong to another file, and the read would return its bytes.
+* Writes specify their position (``pwritev``) instead of appending. Whatever a failed write left
+  beyond the end is truncated; if that fails too, it is truncated before the next write, and no
+  reader ever looks beyond ``size``.
+* A descriptor is borrowed for one system call. Closing a file while another thread reads or syncs
+  it takes effect when that thread is done. Otherwise the number could already belong to another
+  file, and the read would return that file's bytes.
 
 ``sync=False`` makes every sync a no-op, for clusters whose data is not needed afterwards.
 """

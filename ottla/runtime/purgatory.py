@@ -1,4 +1,4 @@
-"""Where requests wait: for an offset to be reached, or for their time to run out.
+"""Holds requests that wait for an offset to be reached, or until their timeout.
 
 A deletion of records waits until the low watermark reaches its offset; a long
 poll waits until one of its partitions has changed. Both are a *waiter*: some

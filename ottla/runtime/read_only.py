@@ -1,4 +1,4 @@
-"""A file system that nothing can be written to, for tools that look at files of others.
+"""A read-only file system, for tools that inspect a broker's files.
 
 It needs the permission to read only, and cannot change anything by mistake.
 """

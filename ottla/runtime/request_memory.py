@@ -1,13 +1,12 @@
 """Memory for requests, shared by all connections of a broker.
 
-Every buffer that holds a request counts, from its first byte to the end of its handling. What is
-small is only counted: a connection keeps little of that (:mod:`ottla.kafka.network.pipeline`). A
-large request asks before its buffer grows, and if there is no room, nothing more is read from its
-connection until there is.
+Every request buffer counts from its first byte until its handling ends. Small requests are only
+counted, because a connection holds few of them (:mod:`ottla.kafka.network.pipeline`). A large
+request reserves memory before its buffer grows; if none is free, its connection is not read until
+some is.
 
-One of those that wait may always go on, or requests that are all half received could wait for each
-other for ever. The next one does so only when that request has been served, so the bound is
-exceeded by one request and not by a queue of them.
+One waiting request may always proceed, or half-received requests could deadlock. The next one
+proceeds only after that one has been served, so the limit is exceeded by at most one request.
 """
 
 from __future__ import annotations

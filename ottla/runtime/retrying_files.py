@@ -1,8 +1,8 @@
-"""A file system that waits for room instead of raising that there is none.
+"""A file system that waits for free space or descriptors instead of raising an error.
 
-For what cannot be answered with "try again": a node of the metadata quorum has to write down what
-it promises, or stop. What had no room, or no descriptor, is done again after a pause; nothing of it
-had been done (:mod:`ottla.runtime.file_errors`). A failed sync is raised as it is.
+It is for work that cannot return a retriable error: a quorum node must persist its promises, or
+stop. An operation that lacked space or a descriptor had no effect
+(:mod:`ottla.runtime.file_errors`), and is retried after a pause. A failed sync is raised unchanged.
 """
 
 from __future__ import annotations

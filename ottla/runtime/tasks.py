@@ -1,9 +1,9 @@
 """Background tasks that cannot die unnoticed.
 
-An unexpected exception in a task of the broker means that a part of it has stopped: a partition
-that replicates no more, a timer that never rings again. asyncio mentions that when the task is
-garbage collected, perhaps. Here it goes to a *fatal handler* at once, which stops the broker
-loudly; a restart recovers, a half-dead broker does not.
+An unexpected exception in a broker's task means that a component has stopped: a partition no longer
+replicates, or a timer never fires. asyncio may mention that when the task is garbage collected.
+Here it goes at once to a *fatal handler*, which stops the broker with a log line: a restart
+recovers, but a half-dead broker does not.
 
 A task may end in two good ways: its owner cancels it (:meth:`stop_task`), or it was started with
 :meth:`run`, for finite work, and returns. Everything else is fatal:

@@ -1,8 +1,8 @@
-"""A thread that works in rounds, each begun by what comes into its inbox.
+"""A thread that works in rounds, each triggered by an item in its inbox.
 
-The work is a generator: it yields how long it would wait for the inbox, and is sent what came
-first, or :data:`NOTHING` if nothing did. What else is there it takes by :meth:`Worker.take`. So the
-work says nothing of threads, and a simulation does its rounds when it likes.
+The work is a generator. It yields how long it will wait for the inbox, and is sent the first item,
+or :data:`NOTHING` after the timeout. It gets further items with :meth:`Worker.take`. So the work
+does not depend on threads, and a simulation can schedule its rounds.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""Who may connect: TLS and mutual TLS."""
+"""TLS, certificates, authentication and ACLs."""

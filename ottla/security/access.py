@@ -1,13 +1,13 @@
-"""Decides by the access control lists: deny before allow, and who may do something sees it.
+"""Evaluates ACLs: deny takes precedence over allow, and most permissions imply describe.
 
 A decision is the first of these that holds:
 
-1. the principal is one of ``super.users``: allowed;
-2. some rule denies it: refused;
-3. some rule allows it: allowed. Who may read, write, delete or alter something may also describe
-   it; who may alter settings may also read them;
-4. no rule speaks of the resource: as ``allow.everyone.if.no.acl.found`` says;
-5. refused.
+1. the principal is in ``super.users``: allowed;
+2. a rule denies it: denied;
+3. a rule allows it: allowed. Read, write, delete and alter imply describe, and alter configs
+   implies describe configs;
+4. no rule covers the resource: ``allow.everyone.if.no.acl.found`` decides;
+5. otherwise: denied.
 
 Hosts are compared as addresses, whatever their spelling. The rules never change: new ones make a
 new :class:`AccessRules`.

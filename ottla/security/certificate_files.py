@@ -1,8 +1,8 @@
-"""The certificate files of a broker, and what is made of them: again when they change.
+"""A broker's certificate files, and the TLS objects that are rebuilt when they change.
 
-A certificate is renewed while brokers run. What uses the files gets a function that returns what
-was made of them last, and calls it for each new connection. The files are replaced one after
-another, so a key may not belong to its certificate for a moment: then what there was stays.
+Certificates are renewed while brokers run. Each user of the files gets a function that returns the
+latest object, and calls it for each new connection. The files are replaced one at a time, so a key
+may briefly not match its certificate; the previous objects then stay in use.
 """
 
 from __future__ import annotations

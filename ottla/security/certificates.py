@@ -1,4 +1,4 @@
-"""An authority of one's own, and certificates of it, for a test or a small cluster.
+"""A private certificate authority and its certificates, for a test or a small cluster.
 
 ====================  ==========================================================================
 ``ca``                signs the others and nothing else; its key is needed to add brokers later
@@ -6,15 +6,15 @@
 any other name        a client
 ====================  ==========================================================================
 
-Who a certificate is for stands in its common name; :mod:`ottla.security.identity` reads it.
+A certificate's common name identifies its owner; :mod:`ottla.security.identity` reads it.
 
-Keys are on P-256, which every TLS library has and which costs a handshake least. The authority may
-sign certificates, not further authorities. There is no revocation: a client that must be shut out
-is shut out by a new authority, or by waiting for the end of the certificate.
+Keys use P-256, which every TLS library supports and which has the cheapest handshake. The CA may
+sign certificates, but not other CAs. There is no revocation: to lock out a client, create a new CA
+or wait until its certificate expires.
 
-To renew a certificate is to sign the same key, name and hosts again with a later end. No client
-gets another key, and the old and the new one are good beside each other until the old one ends.
-That holds for the authority's own as well: what it signed before stays good.
+Renewing a certificate signs the same key, name and hosts again with a later expiry. No client needs
+a new key, and both certificates are valid until the old one expires. The same holds for the CA's
+own certificate: what it signed before stays valid.
 """
 
 from __future__ import annotations

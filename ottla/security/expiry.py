@@ -1,7 +1,7 @@
-"""When certificates end, and whether the operator should be warned.
+"""When certificates expire, and whether to warn the operator.
 
-Once a certificate has ended no client can connect, and nothing is wrong until then. So there is a
-time of warning: the last thirty days, or the last fifth of a shorter validity.
+Nothing looks wrong until a certificate expires, and then no client can connect. So there is a
+warning period: the last thirty days, or the last fifth of a shorter validity.
 """
 
 from __future__ import annotations

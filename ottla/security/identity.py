@@ -1,9 +1,9 @@
-"""Who is at the other end of a connection, by its certificate.
+"""Identifies the peer of a connection by its certificate.
 
-A broker's certificate has the common name ``broker-<node.id>``, which ``ottla certs create`` writes
-into it; every other name is a client's. The names of hosts in a certificate say where a broker may
-be found, and are checked by the client; the common name says who it is, and is checked by the
-server: a client's certificate is of the same authority, but it is no broker's.
+A broker's certificate has the common name ``broker-<node.id>``, as written by ``ottla certs
+create``; any other name is a client's. The client verifies a certificate's host names, which say
+where a broker may be found. The server verifies the common name, which says who the peer is: a
+client's certificate comes from the same CA, but is not a broker's.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Checks passwords against what the metadata log keeps of them, and makes what it keeps.
+"""Derives the credentials that the metadata log stores, and verifies passwords against them.
 
 Names and passwords are taken as their UTF-8 bytes, without normalization, as in Kafka. The messages
 of SCRAM (RFC 5802) are in :mod:`ottla.security.scram`.

@@ -1,4 +1,4 @@
-"""Proofs of identity by SASL, for one connection: PLAIN, SCRAM and OAUTHBEARER.
+"""SASL authentication for one connection: PLAIN, SCRAM and OAUTHBEARER.
 
 ::
 

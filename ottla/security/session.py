@@ -1,4 +1,4 @@
-"""How far one connection has come in proving who its client is, and for how long that counts."""
+"""The authentication state of one connection, and when it expires."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A broker as it is, without the servers for clients: what runs in a simulated process.
+"""The production broker without its client servers: what runs in a simulated process.
 
 It starts and stops as :mod:`ottla.broker.lifecycle` says. What it finds around it is simulated: the
 disk, the clock, threads, connections to other brokers, and random numbers.

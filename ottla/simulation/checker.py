@@ -1,4 +1,4 @@
-"""The end of a history: is everything there that was promised, once, and in order?
+"""Checks a finished history: every acknowledged record is present, once, and in order.
 
 Everything has healed and all replicas agree. What is in the logs now is compared with what
 producers got acknowledged and what consumers read on the way.

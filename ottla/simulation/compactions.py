@@ -1,4 +1,4 @@
-"""Stands for the process that compacts: the same work, step by step, on the simulated disk."""
+"""Replaces the compaction process: does the same work, step by step, on the simulated disk."""
 
 from __future__ import annotations
 

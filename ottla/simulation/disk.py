@@ -1,4 +1,4 @@
-"""A disk in memory that keeps exactly what the port promises, and not a byte more on purpose.
+"""An in-memory disk that keeps only what the file system interface guarantees.
 
 Theory of operation
 -------------------

@@ -1,4 +1,4 @@
-"""What must be true at every moment, checked where it could become false.
+"""The invariants of a simulated cluster, each checked where it could be violated.
 
 Each check has the name that docs/simulation.md explains, mostly that of the published models of
 the same protocols (Raft's paper; the TLA+ models of Kafka's replication and of KIP-966).

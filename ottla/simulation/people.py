@@ -1,4 +1,4 @@
-"""What an operator does when all faults are over: decides where no rule may.
+"""The operator's decisions after all faults have ended, where no rule may decide.
 
 The controller can come to count on nobody for a partition, though one copy has everything: a broker
 that loses its disk is taken for in sync, and for the next leader, until its silence shows.

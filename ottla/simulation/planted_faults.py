@@ -1,4 +1,4 @@
-"""Known mistakes, made on purpose, to see that the simulation finds them.
+"""Deliberately planted bugs, to verify that the simulation finds them.
 
 Each is a variant of a part, put in the part's place by :class:`~ottla.simulation.node.Machinery`;
 the part itself is not touched. All have been made in real systems.

@@ -1,4 +1,4 @@
-"""Mistakes of coordinators, and of leaders that have records of transactions.
+"""Planted bugs of coordinators, and of leaders with transactional records.
 
 As those in :mod:`ottla.simulation.planted_faults`, which lists all.
 """

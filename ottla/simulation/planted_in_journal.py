@@ -1,4 +1,4 @@
-"""Mistakes with the journal; see :mod:`ottla.simulation.planted_faults`."""
+"""Planted bugs of the journal; see :mod:`ottla.simulation.planted_faults`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a simulated broker has in the place of threads: work that is done a moment later.
+"""Replaces threads in a simulated broker with work that is done a moment later.
 
 Each :class:`SimulatedThread` does one thing after another, at times that the seed draws; a slow
 disk makes it slow.

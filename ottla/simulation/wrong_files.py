@@ -1,4 +1,4 @@
-"""A broker comes back with files that are not what it had, and does not know it.
+"""Restarts a broker with stale or damaged files, without its knowledge.
 
 What belongs to the metadata quorum is left as it is, but where a whole directory is restored: then
 a voter has forgotten what it promised since the backup.

@@ -1,7 +1,7 @@
-"""Quix Streams' ``Application`` with other defaults; every argument of it can be given.
+"""Quix Streams' ``Application`` with different defaults; it accepts all the same arguments.
 
-Its own are for a broker on a desk: one copy of each topic, results that may come twice, state in
-the current directory. Here, they are for data that counts.
+Quix Streams' defaults suit development: one replica per topic, results that may be duplicated, and
+state in the current directory. These defaults suit production data.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Where the brokers are, and as whom to speak to them: as for the command ``ottla``."""
+"""The brokers' addresses and the client's credentials, found as the ``ottla`` command finds them."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
 """The folder of one running instance: its state, and the name by which brokers know it.
 
-Instances of one application on one machine take the folders 1, 2, 3 and so on, each the first that
-no other holds. One that was killed finds its own again: it goes on with the state on disk, and its
-transactional id ends the transaction in which it was killed, so that nobody waits for a time-out.
+Instances of one application on one machine each take the first unused folder of 1, 2, 3 and so on.
+A killed instance gets its folder back at restart: it resumes with the state on disk, and its
+transactional id ends the interrupted transaction, so that nobody waits for a timeout.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Keeps a table of PostgreSQL as a topic says: the fields of a record are the columns of its row.
+"""Writes a topic to a PostgreSQL table: a record's fields are the columns of its row.
 
 The table's primary key says which row a record is about. So a record that is read twice is one row,
 and a later record about the same row changes it. A record without a value deletes the row that its

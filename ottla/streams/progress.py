@@ -1,14 +1,14 @@
-"""Until when an application has processed everything, whichever of its instances did it.
+"""The time up to which an application has processed all records, across all its instances.
 
-A window may close when nothing more can come for it. Its own partition does not tell: while it is
-silent, another instance may still have old records to pass on. The log and the committed offsets
-do. What a topic has at a time *t* is processed once the group has committed past its end; then
-later records are from after *t*. The topics are looked at in the order in which records pass
-through them, so that what the first have led to is in those that follow.
+A window may close when no more records can arrive for it. Its own partition cannot show that: while
+it is idle, another instance may still have old records to forward. The log and the committed
+offsets can. A topic's records as of time *t* are processed once the group has committed past its
+end at *t*; later records are from after *t*. Topics are checked in the order in which records flow
+through them, so that the results of earlier topics are already in later ones.
 
-An end offset is not enough to see that all is read: behind the last record, there may be marks of
-transactions, past which nobody commits. So what is left is read, once, until a record shows or
-nothing.
+An end offset alone does not show that everything was read, because transaction markers may follow
+the last record, and nobody commits past them. So the remainder is read once, to see whether it has
+a record.
 """
 
 from __future__ import annotations

@@ -1,15 +1,15 @@
-"""A sink that loses nothing while its destination is away, and repeats no more than it must.
+"""A sink that loses nothing while its destination is unavailable, and minimizes duplicates.
 
-Quix Streams gathers records in a sink and flushes it before each commit. If the destination is away
-then, the sink says so by ``SinkBackpressureError``: nothing is committed, the application pauses,
-stays in its group, and reads the same records again later. Those that had arrived are not sent
-twice, also if another sink of the application is the one that failed::
+Quix Streams collects records in a sink and flushes it before each commit. If the destination is
+unavailable, the sink raises ``SinkBackpressureError``: nothing is committed, and the application
+pauses, stays in its group, and rereads the same records later. Records that were delivered are not
+sent twice, even if it was another sink of the application that failed::
 
     flush: a b c d      a, b arrive; then the destination is away; pause of 1, 2, 4 ... 60 s
     flush: a b c d e    sends c, d, e
 
-What was sent is known to this process alone. One that is killed between a delivery and its commit
-leaves records that its successor sends again, under the same :attr:`Record.id`.
+Only this process knows what was sent. If it is killed between a delivery and its commit, its
+successor sends those records again, with the same :attr:`Record.id`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Puts each record into an index of OpenSearch or Elasticsearch, where people find it.
+"""Indexes each record in OpenSearch or Elasticsearch.
 
 A document's id is the place of its record in the log, so that a record that is read twice is one
 document. With ``document_id`` or ``by_key``, later records replace a document and a record without

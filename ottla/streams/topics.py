@@ -1,4 +1,4 @@
-"""The topics that an application makes: those it names, and those that Quix Streams adds."""
+"""The topics that an application creates: those it names, and those that Quix Streams adds."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Windows that close when their time is over, also if nothing more comes.
+"""Windows that close when their time has passed, even if no further record arrives.
 
-Quix Streams closes a window when a later record of the same key arrives. :class:`WindowCloser` does
-the same when :class:`~ottla.streams.progress.Progress` tells that nothing more can come: it has
-Quix end the windows that are due, in the transaction that is open, and passes them on.
+Quix Streams closes a window when a later record with the same key arrives. :class:`WindowCloser`
+also closes it when :class:`~ottla.streams.progress.Progress` shows that no more records can arrive:
+it has Quix end the due windows in the open transaction, and forwards them.
 """
 
 from __future__ import annotations

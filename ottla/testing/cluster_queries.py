@@ -1,7 +1,7 @@
 """Creates topics for tests, and finds leaders and coordinators.
 
-These are plain requests on a socket that waits, to the brokers themselves: no fault of a proxy is
-in their way, no client is needed, and they can be asked where an event loop runs.
+These are plain requests on a blocking socket, sent directly to the brokers. Proxy faults do not
+affect them, they need no client, and they work where an event loop is running.
 """
 
 from __future__ import annotations

@@ -1,15 +1,15 @@
 """One connection of Kafka's protocol as a proxy sees it, without any I/O.
 
-Bytes are passed on as they come. What is followed is where frames begin, and of a request the
-first bytes: its kind, and for Produce whether it wants a response at all. A request that a fault is
-about is set aside until it is whole; nothing else is held, and nothing is copied or decoded.
+Bytes are forwarded as they arrive. The proxy tracks only frame boundaries and the first bytes of
+each request: its type, and for Produce whether it expects a response. A request that a fault
+applies to is held until it is complete; nothing else is held, copied or decoded.
 
-Kafka answers the requests of a connection in their order, and clients insist on that. So for each
-request that waits for its response there is an entry in a queue, and a response that is made here
-waits behind those that the broker owes. It is sent between two frames of the broker, never within.
+Kafka responds to a connection's requests in order, and clients rely on that. So each pending
+request has an entry in a queue, and a response made by the proxy waits behind those that the broker
+owes. It is sent between two of the broker's frames, never within one.
 
-What does not look like the protocol is passed on as it is, to the end of the connection: the broker
-may say what it thinks of it.
+Data that does not look like the protocol is forwarded unchanged for the rest of the connection, and
+left to the broker.
 """
 
 from __future__ import annotations

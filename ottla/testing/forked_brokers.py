@@ -1,4 +1,4 @@
-"""Starts brokers for tests, faster than from nothing, and leaves none behind.
+"""Starts brokers for tests quickly, and leaves none running.
 
 Where that works (Linux), brokers are forked from a process that has imported everything, see
 :mod:`ottla.cli.server.fork_server`. There is one for each process that runs tests, started when it

@@ -1,4 +1,4 @@
-"""What clients did and saw, and whether a commit log may look like that.
+"""Records what clients sent and read, and checks it against the guarantees of a commit log.
 
 The questions are those that Jepsen asks of Kafka-like systems. Every value that is sent is
 different from every other, so a value in the log identifies its producer and its number:

@@ -1,4 +1,4 @@
-"""Responses of Kafka's protocol that say that everything failed, made from the requests.
+"""Builds Kafka error responses from requests.
 
 A client notices an error only where it looks for it. That is the error code of the whole response
 where its version has one, and otherwise that of each thing that the request names: a topic, a

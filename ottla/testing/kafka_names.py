@@ -1,9 +1,8 @@
-"""What Kafka calls its requests and errors, and the numbers they have on the wire.
+"""The names and wire numbers of Kafka's requests and errors.
 
-All errors of Kafka are here, not only those that a broker of Ottla answers: a test may want to see
-what a client makes of any. Names are found however they are written, ``"NOT_COORDINATOR"``,
-``"NotCoordinator"`` or ``"not_coordinator"``, and also by what they were called in Kafka before 2.0
-or are called by clients in C.
+All of Kafka's errors are listed, not only those that Ottla returns, so that a test can inject any
+of them. Names are accepted in any style (``"NOT_COORDINATOR"``, ``"NotCoordinator"``,
+``"not_coordinator"``), including those of Kafka before 2.0 and of C clients.
 """
 
 from __future__ import annotations

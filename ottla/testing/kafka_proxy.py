@@ -1,4 +1,4 @@
-"""A proxy in front of a broker's Kafka port, which can cut, delay and answer in the broker's place.
+"""A proxy in front of a broker's Kafka port that can cut, delay, or respond instead of the broker.
 
 Each connection of a client has its counterpart at the broker. What passes between the two is
 :mod:`ottla.testing.conversation`'s business; here are the sockets::

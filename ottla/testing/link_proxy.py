@@ -1,9 +1,9 @@
-"""A TCP proxy that stands for the network between two brokers, and can be cut.
+"""A TCP proxy that represents the network between two brokers, and can be cut.
 
-A cut that closed connections would be noticed at once, and real networks are not so kind: packets
-vanish without a notice. So a cut proxy goes on accepting connections and keeps them open, and
-passes nothing on, in one direction or in both. What it dropped cannot be delivered later without
-holes, so :meth:`LinkProxy.heal` closes every connection that was open during a cut.
+A cut that closed connections would be detected at once, but real networks drop packets silently. So
+a cut proxy still accepts connections and keeps them open, but forwards nothing in one or both
+directions. Dropped bytes would leave holes in the stream, so :meth:`LinkProxy.heal` closes every
+connection that was open during a cut.
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
-"""Ports that belong to a test for as long as it wants them, also while no broker listens.
+"""Reserves ports for a test, even while no broker listens on them.
 
-A port that was free a moment ago may be another program's by the time a broker listens on it, above
-all when several workers run tests side by side, and again when a broker that was killed comes back.
-A socket that is bound to the port and does not listen keeps others away: a client that connects is
-refused, and the system gives the port to no other program. Linux lets a server listen nevertheless
-if both say ``SO_REUSEADDR``, as servers do; elsewhere the port is only known to have been free.
+A port that was free a moment ago may be taken before a broker listens on it, especially with
+parallel test workers or when a killed broker restarts. A socket that is bound to the port without
+listening reserves it: clients are refused, and the system gives the port to no other program. Linux
+still lets a server listen there if both use ``SO_REUSEADDR``, as servers do. On other systems the
+port is only known to have been free.
 """
 
 from __future__ import annotations

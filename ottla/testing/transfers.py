@@ -1,4 +1,4 @@
-"""Money is moved between accounts in many partitions, and no reader may see any made or lost.
+"""A workload of transfers between accounts, in which no reader may see money created or lost.
 
 Every transfer is a transaction with two records, in two partitions: what one account gives, and
 what another one takes. The program that sends them has said so before, a line for each step::

@@ -1,4 +1,4 @@
-"""Applications that write and read while something is being done to the cluster.
+"""Producers and consumers that run while faults are injected into the cluster.
 
 Producers send small records, each with a value of its own, at a steady rate; consumers read along.
 What was sent, acknowledged and read goes into a :class:`~ottla.testing.history.History`. At the end

@@ -1,4 +1,4 @@
-"""What spans say, by OpenTelemetry's conventions for messaging.
+"""The attributes of spans, following OpenTelemetry's conventions for messaging.
 
 The system is ``kafka``, as the spans of Kafka's clients call the same topics: so tools that draw
 who sends to whom show each topic once.

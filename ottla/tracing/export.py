@@ -1,4 +1,4 @@
-"""Sends spans where the standard variables say, in a process that has no tracer provider.
+"""Exports spans as the standard variables specify, in a process without a tracer provider.
 
 OpenTelemetry's SDK reads most variables itself. Its thread exports from a bounded queue, and drops
 what does not fit; the rest goes when the process ends. The provider is not made the global one:

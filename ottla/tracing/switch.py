@@ -1,8 +1,8 @@
 """Whether this process traces. Nothing of OpenTelemetry is imported unless it does.
 
-It does if the application has set a tracer provider, or if the standard variables say where spans
-go. Platforms set those for every process that they start, so variables that cannot be followed cost
-a warning, and never the start of a broker or a client.
+It traces if the application has set a tracer provider, or if the standard variables specify an
+exporter. Platforms set those for every process, so invalid variables cause a warning and never
+prevent a broker or client from starting.
 """
 
 from __future__ import annotations

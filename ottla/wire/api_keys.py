@@ -1,7 +1,7 @@
 """The numbers of Kafka's requests that clients and tools send.
 
-Which versions of each this code can read and write stands in
-:data:`ottla.wire.messages.catalogue.APIS`; which a broker offers is for its listener to say.
+:data:`ottla.wire.messages.catalogue.APIS` lists the versions that the codec supports; a broker's
+listener decides which it offers.
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
 """Frames of Kafka's protocol: the header of a request, and a response with its header and size.
 
-A frame is its size in four bytes, then that many. A request begins with the number and version of
-its kind, a correlation id that its response bears again, and the client's name for itself; from the
-first flexible version on, tagged fields follow (header version 2). A response begins with the
-correlation id, from the first flexible version on with tagged fields behind it; only the answer to
-``ApiVersions`` never has these, for the client does not know yet what the broker knows (KIP-511).
+A frame is a four-byte size followed by that many bytes. A request begins with its API key and
+version, a correlation id that the response repeats, and the client id; from the first flexible
+version on, tagged fields follow (header version 2). A response begins with the correlation id,
+followed by tagged fields from the first flexible version on. Only the ``ApiVersions`` response
+never has those, because the client does not yet know what the broker supports (KIP-511).
 
 Kafka's ``RequestHeader.json`` and ``ResponseHeader.json`` define the layouts.
 """

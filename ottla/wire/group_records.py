@@ -1,4 +1,4 @@
-"""The records of ``__consumer_offsets``: what the coordinator of groups remembers.
+"""The records of ``__consumer_offsets``: the group coordinator's stored state.
 
 The key of each record begins with two bytes for its kind: 0 and 1 an offset, 2 a
 classic group, 3 to 8 and 16 a group of KIP-848; its fields follow. The value begins with two bytes

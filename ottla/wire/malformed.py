@@ -1,8 +1,8 @@
-"""The one way in which bytes can be refused.
+"""The one error for malformed bytes.
 
-Whatever a peer sends, decoding either returns a message or raises :exc:`MalformedError`; a
-connection that sent such a frame is closed, for nothing behind it can be trusted. The functions
-here make the errors, so that generated code can raise them in few words.
+Whatever a peer sends, decoding either returns a message or raises :exc:`MalformedError`. The
+connection is then closed, because nothing after that frame can be trusted. The functions here build
+the errors, so that generated code can raise them concisely.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Lines of Python being written, with the names that they may use.
+"""Builds Python source code, together with the names that it may use.
 
 The codec turns each table of fields into a function, because a loop over a table costs five times
 as much as the statements that it stands for. All text comes from our own tables, none from a peer.

@@ -1,4 +1,4 @@
-"""The records of ``__transaction_state``: what the coordinator of transactions remembers.
+"""The records of ``__transaction_state``: the transaction coordinator's stored state.
 
 One kind of record for each transactional id, with its producer and its transaction; a tombstone
 when the id is forgotten. Kafka's ``transaction-coordinator/src/main/resources/common/message``

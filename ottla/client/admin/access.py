@@ -1,4 +1,4 @@
-"""Administration of rules and users."""
+"""Administration of ACLs, users and quotas."""
 
 from __future__ import annotations
 

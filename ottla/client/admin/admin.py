@@ -1,18 +1,18 @@
-"""Create, describe, change and delete topics; look at brokers and settings; move partitions.
+"""The admin client: manages topics, settings, brokers and partition reassignments.
 
     async with Admin("127.0.0.1:7092") as admin:
         await admin.create_topics([NewTopic("web", partitions=6)])
         for topic in await admin.describe_topics():
             print(topic.name, len(topic.partitions))
 
-Every method raises what went wrong as its own class: :exc:`TopicAlreadyExistsError`,
-:exc:`InvalidConfigError`... A request that names several things does all it can first; if one
-thing was named, its error is raised, if several, a
-:exc:`~ottla.client.errors.PartialFailureError` that has all of them, and what succeeded.
+Every method raises a specific error class, such as :exc:`TopicAlreadyExistsError` or
+:exc:`InvalidConfigError`. A request with several items completes as many as it can, and then raises
+:exc:`~ottla.client.errors.PartialFailureError` with all errors and results. A request with one item
+raises that item's error.
 
-What may pass -- a broker that is away, a controller that moves -- is tried again for
-``request_timeout_ms``. A request whose answer was lost may have been served; trying it again can
-then say, for example, that the topic already exists.
+Transient failures, such as an unavailable broker or a controller change, are retried for
+``request_timeout_ms``. A request whose response was lost may have succeeded, so its retry can
+report, for example, that the topic already exists.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""How much is in partitions, asked of those who know it: their leaders.
+"""Gets the sizes and offsets of partitions from their leaders.
 
-Any broker knows who leads a partition, but sizes and offsets only of those that it leads itself.
+Any broker knows a partition's leader, but only the leader knows its size and offsets.
 """
 
 from __future__ import annotations

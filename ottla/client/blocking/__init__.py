@@ -1,4 +1,4 @@
-"""The clients for programs without an event loop: same names, same settings, same promises.
+"""The clients for programs without an event loop, with the same names, settings and guarantees.
 
     with Producer("127.0.0.1:7092") as producer:
         for line in lines:
@@ -8,9 +8,9 @@
         for record in consumer:
             print(record.value)
 
-The work is done by the asyncio clients, on an event loop in a thread that all blocking clients
-of the process share. A client starts when it is first used (``start`` does it at once), and is to
-be stopped. Ctrl-C interrupts any wait and leaves the client usable.
+The asyncio clients do the work, on an event loop in a thread that all blocking clients of the
+process share. A client starts at first use, or at once with ``start``, and must be stopped. Ctrl-C
+interrupts any wait and leaves the client usable.
 """
 
 from __future__ import annotations

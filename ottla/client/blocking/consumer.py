@@ -1,8 +1,8 @@
 """The consumer for programs without an event loop.
 
-Records come over from the event loop's thread in pieces and are handed out one by one from
-there, because each crossing costs as much as dozens of records. Positions, seeking and pausing
-behave as if they came one by one; so does a group that takes partitions away, or commits
+Records cross from the event loop's thread in lists and are then returned one by one, because each
+crossing costs as much as dozens of records. Positions, seeking, pausing, rebalances and commits
+behave as if records crossed one by one
 (:class:`~ottla.client.consumer.delivered.DeliveredToThread`).
 """
 

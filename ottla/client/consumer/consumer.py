@@ -4,11 +4,10 @@
         async for record in consumer:
             print(record.offset, record.value)
 
-Records of one partition come in order, each once, without gaps, from wherever reading began:
-through lost connections, broker restarts and changes of leader. Only committed records are seen.
-Where reading begins is ``auto_offset_reset``, or :meth:`Consumer.seek`. With ``group_id``,
-consumers share the partitions among them, and go on where the group has committed; see
-:mod:`ottla.client.consumer.group`.
+A partition's records arrive in order, once each and without gaps, across lost connections, broker
+restarts and leader changes. Only committed records are returned. ``auto_offset_reset`` or
+:meth:`Consumer.seek` determines where reading starts. With ``group_id``, consumers share the
+partitions and resume at the group's committed offsets; see :mod:`ottla.client.consumer.group`.
 
 Records are fetched ahead, up to ``prefetch_bytes``; see :mod:`ottla.client.consumer.fetcher`.
 """

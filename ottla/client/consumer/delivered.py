@@ -1,11 +1,11 @@
-"""Which records are in the application's hands, and may not be processed yet.
+"""Tracks the records that the application has received but may not have processed yet.
 
-A record counts as processed when the application comes back for the next one: committing what was
-handed out before that would lose it if the process died meanwhile. So a commit that was not asked
-for, and a partition that is to be given up, wait for the application to come back.
+A record counts as processed when the application asks for the next one. Committing it earlier would
+lose it if the process died. So automatic commits and partition revocations wait until the
+application asks again.
 
-An application in another thread is given records in pieces; what of them it has not seen yet
-*waits* there. :class:`DeliveredToThread` is both the queue of what waits and the account of it.
+An application in another thread receives records in lists, and the ones that it has not seen yet
+*wait* there. :class:`DeliveredToThread` both queues and tracks those records.
 """
 
 from __future__ import annotations

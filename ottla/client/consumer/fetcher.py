@@ -1,8 +1,8 @@
-"""Keeps every assigned partition being read from the right broker, and hands records out.
+"""Fetches every assigned partition from the right broker, and delivers its records.
 
-One task a broker (a :class:`~ottla.client.consumer.stream.FetchStream`), one that looks up
-positions, one for metadata. :meth:`Fetcher.route` is the one place that decides where a partition
-belongs; it is called whenever something about the partition changed, and comes to one of these:
+There is one task per broker (a :class:`~ottla.client.consumer.stream.FetchStream`), one for
+position lookups, and one for metadata. Only :meth:`Fetcher.route` decides where a partition
+belongs. It is called whenever the partition's state changes, and leaves the partition:
 
     * on the stream of its leader, or of a follower in the consumer's rack
       (:mod:`ottla.client.consumer.read_replicas`);
@@ -11,20 +11,19 @@ belongs; it is called whenever something about the partition changed, and comes 
     * being looked up: it has no position yet, or the one it had is out of range;
     * paused, or blocked by an error until the application seeks elsewhere.
 
-A refused login or a missing right blocks nothing: the partition backs off, and the application gets
-the error through :mod:`ottla.client.consumer.rejections`.
+An authentication or authorization error does not block a partition: it backs off, and the
+application gets the error through :mod:`ottla.client.consumer.rejections`.
 
-A follower that fails a partition is left, and what that means is for the leader to say: that an
-offset is out of range, that the disk failed. Leader and follower go on where the other ended, so
-nothing is read twice or left out.
+After an error from a follower, the partition returns to its leader, which decides whether the
+offset is out of range or a disk has failed. Each continues where the other ended, so no record is
+repeated or skipped.
 
-Credit: ``prefetch_bytes`` is shared evenly between the streams; see
-:meth:`~ottla.client.consumer.stream.FetchStream.replenish`. A stream that opens while others are
-idle gets its share at once, although theirs, granted when they were fewer, may be larger for a
-while: to wait for it could take for ever.
+Credit: ``prefetch_bytes`` is divided evenly between the streams; see
+:meth:`~ottla.client.consumer.stream.FetchStream.replenish`. A new stream gets its share at once,
+even though idle streams may still hold larger shares that were granted earlier: waiting for those
+could take forever.
 
-Nothing dies in silence: if a task ends in a way that is not foreseen, the next call to the
-consumer raises.
+No task fails silently: if one ends unexpectedly, the next call to the consumer raises.
 """
 
 from __future__ import annotations

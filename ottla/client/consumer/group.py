@@ -1,25 +1,26 @@
-"""A consumer's membership in its group: heartbeats, taking and giving up partitions.
+"""A consumer's membership in its group: heartbeats, and assigning and revoking partitions.
 
-Two conversations run side by side. *Heartbeats* keep the member alive and bring its target; the
-coordinator holds each until something changes, so a rebalance does not wait for the next beat.
-*Reconciling* gives up what is not in the target any more and takes what is new:
+Two activities run concurrently. *Heartbeats* keep the member alive and return its target
+assignment; the coordinator holds each one until something changes, so a rebalance does not wait for
+the next interval. *Reconciling* gives up partitions that have left the target and takes new ones:
 
     give up:  hand out nothing more  ->  wait until the application is done with what it has
               ->  commit  ->  ``on_partitions_revoked``  ->  report
     take:     ask what was committed  ->  report  ->  ``on_partitions_assigned``
               ->  hand out records
 
-If the coordinator answers that the member is none any more -- it was silent for too long, or did
-not give up partitions in time -- everything is lost at once (``on_partitions_lost``; committing
-would be refused), and the member joins again.
+If the coordinator has removed the member, because it missed heartbeats or did not give up
+partitions in time, all partitions are lost at once (``on_partitions_lost``; a commit would be
+rejected), and the member rejoins.
 
-An application that has records and does not come back for ``max_poll_interval_ms`` is taken for
-dead: the member leaves, so that others can go on, and joins again when it comes back.
+If the application has records and does not ask for more within ``max_poll_interval_ms``, it is
+considered dead: the member leaves so that others can continue, and rejoins when the application
+asks again.
 
-Only the consumer's start is impatient: a member that cannot join at all raises why. A member that
-was one, or that subscribes later, goes on trying for as long as the application likes. That holds
-for refused logins and missing rights, too. After ``request_timeout_ms`` without an accepted
-heartbeat, a refused member gives up its partitions, because the group will give them to others.
+A failure to join is raised only while the consumer starts. A member that has joined before, or that
+subscribes later, retries indefinitely, even after authentication and authorization errors. After
+``request_timeout_ms`` without an accepted heartbeat, a rejected member gives up its partitions,
+because the group will reassign them.
 """
 
 from __future__ import annotations

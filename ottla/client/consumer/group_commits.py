@@ -1,9 +1,9 @@
-"""The commits of one member: by hand, at intervals, and of partitions that it gives up.
+"""A member's offset commits: manual, periodic, and for revoked partitions.
 
-One commit is under way at a time. So a partition is given up only after every commit of it has been
-answered, and the last one that the member makes of a partition is the one that holds. What the
-application did not ask for is committed up to where it is certainly done
-(:mod:`ottla.client.consumer.delivered`), and not beyond where it sought back to.
+One commit is in flight at a time. So a partition is given up only after all its commits have
+completed, and the member's last commit is the one that applies. An automatic commit covers only
+records that are certainly processed (:mod:`ottla.client.consumer.delivered`), and never goes beyond
+a position that the application has sought back to.
 """
 
 from __future__ import annotations

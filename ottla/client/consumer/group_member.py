@@ -1,9 +1,9 @@
-"""One member of a consumer group: its next heartbeat, and what the last answers had.
+"""One member of a consumer group: its next heartbeat, and the state from the last responses.
 
-A state machine without clock or network, the client's side of KIP-848. The coordinator gives a
-member its *target*: the partitions that it may read. The member gives up what it owns beyond that,
-takes what it does not own yet, and reports what it then owns. A report asks for the target again,
-so that whenever an answer may have been lost, the next heartbeat is a report.
+This is the client's side of KIP-848, as a state machine without clock or network. The coordinator
+sends the member its *target*: the partitions that it may read. The member gives up other
+partitions, takes new ones, and reports what it then owns. A report also requests the target again,
+so whenever a response may have been lost, the next heartbeat is a report.
 """
 
 from __future__ import annotations

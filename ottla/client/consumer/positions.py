@@ -1,11 +1,11 @@
-"""Find out where to read: for partitions without a position, or with one that is out of range.
+"""Finds positions for partitions that have none, or whose position is out of range.
 
-``auto_offset_reset`` decides. Only a position that deletion has overtaken goes on at the first
-record that is left, unless the policy is to choose nothing: what is still there is not skipped.
+``auto_offset_reset`` decides, with one exception: a position below the log start continues at the
+first remaining record, so that existing records are not skipped, unless the policy is ``none``.
 
-A position that a broker calls out of range is looked at again before it is given up: the complaint
-may be about an earlier one, which was under way while the application sought elsewhere. One behind
-which the log has changed (:exc:`~ottla.client.errors.LogTruncatedError`) is given up at once.
+A position that a broker reports as out of range is checked again before it is reset, because the
+error may refer to a fetch that was in flight when the application called ``seek``. After
+:exc:`~ottla.client.errors.LogTruncatedError`, the position is reset at once.
 """
 
 from __future__ import annotations

@@ -1,15 +1,15 @@
 """Which broker a partition is read from: its leader, or a follower in the reader's rack (KIP-392).
 
-A leader that knows the rack of a reader names, beside records, the follower that the reader had
-better ask. The name counts
+A leader that knows the consumer's rack returns a preferred read replica along with its records.
+That preference applies
 
     * while who gave it leads: a new leader is asked first, and gives a name of its own;
     * while metadata has the follower alive and in sync;
     * for ``metadata_max_age_ms``, then the leader is asked again: there may be a nearer one now;
     * until the follower fails the reader.
 
-A leader does not know what is between a reader and a follower. One that failed a reader is not
-asked by it again for a while, although the leader goes on naming it: the leader serves meanwhile.
+A leader cannot know whether a consumer can reach a follower. After a follower fails, the consumer
+avoids it for a while and reads from the leader, even if the leader keeps naming it.
 
 No clock and no network: times are milliseconds of the caller's clock.
 """

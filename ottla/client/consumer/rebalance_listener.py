@@ -1,7 +1,7 @@
-"""Calls an application's listener when partitions come and go, one call after another.
+"""Calls the application's rebalance listener, one call at a time.
 
-A call of the listener is left to finish, also if the group goes on without the member meanwhile:
-the next call waits for that. Only the end of the consumer does not wait for ever.
+A call always runs to completion, even if the member is removed from its group meanwhile, and the
+next call waits for it. Only stopping the consumer has a timeout.
 """
 
 from __future__ import annotations

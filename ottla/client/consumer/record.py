@@ -1,4 +1,4 @@
-"""What a consumer hands out."""
+"""The values that a consumer returns."""
 
 from __future__ import annotations
 

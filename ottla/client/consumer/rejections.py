@@ -1,9 +1,9 @@
-"""Refusals of a running consumer's login or rights, which may be transient.
+"""Authentication and authorization errors of a running consumer, which may be transient.
 
-A rule is replaced, a password is rotated, a token is renewed late: the consumer keeps its place and
-retries with back-off. The application gets each distinct refusal as an error once, however many
-partitions it concerns, and again every ``REPEAT_MS`` while it lasts. A refusal that is over before
-the application asks for records is not raised.
+When an ACL is replaced, a password is rotated or a token is renewed late, the consumer keeps its
+position and retries with backoff. The application gets each distinct error once, however many
+partitions it affects, and again every ``REPEAT_MS`` while it lasts. An error that clears before the
+application asks for records is not raised.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What a consumer has between start and stop."""
+"""The state of a running consumer."""
 
 from __future__ import annotations
 

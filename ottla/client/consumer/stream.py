@@ -4,14 +4,12 @@ The broker sends what is readable without being asked, as long as it has credit.
 added, moved and removed while the stream runs; all changes that come up while a message is being
 written travel together in the next one.
 
-What was under way when a partition is moved still arrives. That does no harm if the new place is
-at or beyond what this stream has brought: the reader drops what lies below. Moving *back* is
-another matter -- a batch under way would look like a gap -- so it takes a new stream, on which
-nothing old can arrive: see :meth:`FetchStream.can_serve`.
+Data in flight still arrives after a seek. That is harmless if the new position is at or beyond what
+this stream has delivered, because the reader drops lower offsets. After a seek *backwards*, a batch
+in flight would look like a gap, so that needs a new stream: see :meth:`FetchStream.can_serve`.
 
-A stream on which nothing has arrived for a while may be idle, or its broker may hang. Then a small
-call on the same connection is made to find out; while that is not answered, other brokers are asked
-who leads now.
+A silent stream may be idle, or its broker may hang. To tell which, the client makes a small call on
+the same connection; while that gets no response, it asks other brokers for the current leaders.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The fetcher of a consumer that traces: a class of its own, so that the others pay nothing."""
+"""The fetcher of a consumer with tracing. It is a separate class so that others pay nothing."""
 
 from __future__ import annotations
 

@@ -1,12 +1,11 @@
-"""A batch that is too large for its topic goes on in halves, which may be halved again.
+"""Splits a batch that is too large for its topic into halves, repeatedly if necessary.
 
-The halves take the place of the batch: its sequence numbers, its order, its time. A record's handle
-stays with the batch that it was put into; what becomes of the parts is gathered here, and settles
-the batch when nothing is missing any more.
+The halves inherit the batch's sequence numbers, order and deadline. A record's handle still refers
+to the original batch, which completes when all its parts have completed.
 
-Whether a batch of unknown fate is in the log cannot be asked with its halves, for a broker knows a
-repetition by its first *and* last sequence number. Until one half is acknowledged, "out of order"
-may therefore mean that the whole is in the log already: the parts are *in doubt*.
+The halves cannot reveal whether a batch with an unknown outcome is in the log, because a broker
+recognises a duplicate by its first *and* last sequence number. Until one half is acknowledged, "out
+of order" may therefore mean that the whole batch is already in the log: the parts are *in doubt*.
 """
 
 from __future__ import annotations

@@ -1,11 +1,12 @@
-"""A batch on its way, and the handle that stands for one record in it.
+"""A batch that is being delivered, and the handle of one record in it.
 
-Records share their batch's fate, so a handle is no future of its own: it is a batch and a number. A
-million handles cost a million small objects and nothing else; a future, a callback and a place in
-the event loop's queue are only made for those that are waited for.
+Records share their batch's outcome, so a handle is just a batch and an index, not a future. A
+million handles cost only a million small objects; futures and callbacks are created only for
+handles that are awaited.
 
-A batch too large for its topic is sent in parts (:mod:`ottla.client.producer.batch_splitting`). It
-is settled when all of them are, and then each record has the fate of its part.
+A batch that is too large for its topic is sent in parts
+(:mod:`ottla.client.producer.batch_splitting`). It completes when all parts have, and each record
+gets the outcome of its part.
 
 Batches are filled on the application's thread and completed on the event loop's. In the asyncio
 client these are the same; in the blocking one, the accumulator's lock stands between.

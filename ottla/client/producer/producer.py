@@ -7,20 +7,19 @@
             await producer.send("web", line)      # waits only if the buffer is full
         await producer.flush()                    # waits until all are acknowledged
 
-What is promised, with the defaults: a record whose handle returned its place is on every
-in-sync replica and synced to disk there; it is in the log once; and records of one partition are
-in the log in the order in which they were sent -- through lost connections, broker restarts
-and changes of leader. A record whose handle raised is not promised either way.
+With the default settings, a record whose handle returned its position is synced to disk on every
+in-sync replica and is in the log exactly once, and a partition's records are in the order sent.
+This holds across lost connections, broker restarts and leader changes. A record whose handle raised
+may or may not be in the log.
 
-With a ``transactional_id``, records count together or not at all, in several partitions:
+With a ``transactional_id``, records in several partitions are committed atomically:
 
     async with producer.transaction():            # commits at the end, aborts on an exception
         await producer.send("debits", b"7", key=b"anna")
         await producer.send("credits", b"7", key=b"ben")
 
-``send`` and its kind cost about a microsecond because they only put the record into a batch; see
-:mod:`ottla.client.producer.accumulator` and :mod:`ottla.client.producer.sender` for the rest of its
-way.
+``send`` and its variants cost about a microsecond, because they only add the record to a batch.
+:mod:`ottla.client.producer.accumulator` and :mod:`ottla.client.producer.sender` do the rest.
 """
 
 from __future__ import annotations

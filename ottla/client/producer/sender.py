@@ -1,9 +1,9 @@
-"""Gets what the accumulator holds to the brokers that lead the partitions.
+"""Sends the accumulator's batches to the leaders of their partitions.
 
-One task a broker (a :class:`~ottla.client.producer.stream.ProduceStream`), opened when first
-needed. Everything between is done by :meth:`Sender.step`, an ordinary function that runs on the
-event loop whenever something happened or a time has come: mark what is due, fail what is too
-late, and offer each queue that can send to the stream of its leader.
+There is one task per broker (a :class:`~ottla.client.producer.stream.ProduceStream`), opened when
+first needed. Everything else is done by :meth:`Sender.step`, an ordinary function that runs on the
+event loop after each event or timer: it marks batches as due, fails expired ones, and offers each
+queue that can send to its leader's stream.
 
 A queue is not offered
     * while its partition has no known leader: new metadata brings it back;
@@ -14,8 +14,8 @@ A queue is not offered
       for ``ANSWER_GRACE_MS`` only: then the batches are taken back, and sent again under the
       same numbers to the leader there is now. It has them already, or the old one's do not count.
 
-Nothing dies in silence: if a task ends in a way that is not foreseen, the producer fails, every
-record on its way with it, and the next call to it raises.
+No task fails silently: if one ends unexpectedly, the producer and all pending records fail, and the
+next call raises.
 """
 
 from __future__ import annotations

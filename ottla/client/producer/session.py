@@ -1,4 +1,4 @@
-"""What a producer has between ``start`` and ``stop``, and the waiting that it does.
+"""The state of a running producer, and its waits for memory and metadata.
 
 Shared by the asyncio producer and the blocking one. Everything here but ``accumulator.append``
 belongs to the event loop.

@@ -1,10 +1,9 @@
-"""One ProduceStream to one broker: requests out, answers in, until it breaks.
+"""One ProduceStream to one broker: sends requests and reads responses until it breaks.
 
-The broker appends requests in the order sent and answers in that order, so the oldest
-unanswered request is always the one that an answer belongs to. A stream lasts until the first
-thing that goes wrong with it as a whole; what was not answered then is of unknown fate, and the
-sender opens another stream. A partition that has another leader by then can be taken back before:
-whatever this broker still answers for it does not count any more.
+The broker appends and responds in the order sent, so a response always belongs to the oldest
+pending request. A stream ends at its first stream-level error; pending requests then have an
+unknown outcome, and the sender opens another stream. A partition whose leader has changed can be
+withdrawn earlier, and this broker's later responses for it are ignored.
 
 The stream works in *rounds*. A request is put together from what is ready at the moment when it can
 be written, and an idle stream writes at once. While a request is unanswered, batches that are not

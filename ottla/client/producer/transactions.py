@@ -8,12 +8,13 @@
       │                  └──────────► ABORTING ──┐                                    │
       └──────────────────────────────────────────┴──── the coordinator has decided ───┘
 
-While no coordinator answers, the state stays ``COMMITTING``: the transaction may be committed, and
-all that can be done is to ask again. An abort that was not answered is asked for again before the
-next transaction begins.
+While no coordinator responds, the state stays ``COMMITTING``: the transaction may be committed, and
+the only option is to retry. An abort without a response is retried before the next transaction
+begins.
 
-The coordinator returns the identity under which the next transaction is sent: each has an epoch of
-its own (KIP-890). Whatever of an aborted transaction is still under way is refused by it.
+The coordinator returns the producer id and epoch for the next transaction; each transaction has its
+own epoch (KIP-890). That epoch fences any batches of an aborted transaction that are still in
+flight.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""Access control: the services once more, each asking first whether the caller may do it."""
+"""Authorization: wrappers of the services that first check the caller's permissions."""

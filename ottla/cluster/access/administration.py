@@ -1,4 +1,4 @@
-"""Topics, settings and the cluster, for callers that may see or change them.
+"""Authorizes requests about topics, settings and the cluster.
 
 A topic that a caller may not describe is not listed. A request that names it is rejected whether it
 exists or not, and a request that has its id does not learn its name.

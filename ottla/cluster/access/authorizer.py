@@ -1,7 +1,8 @@
-"""Decides for one broker, by the rules of the metadata that it has, and keeps a record.
+"""Authorizes one broker's requests with the ACLs in its metadata, and logs the decisions.
 
-The broker's log has each change that a caller was allowed to make, and each refusal: once for a
-caller, an operation and a resource, until the rules change, for refused clients try again.
+The broker's log has every change that a caller was allowed to make, and every denial. Because
+denied clients retry, a denial is logged once per caller, operation and resource until the ACLs
+change.
 """
 
 from __future__ import annotations

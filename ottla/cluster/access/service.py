@@ -1,4 +1,4 @@
-"""Rules and passwords for callers that may see or change them; and all services under rules."""
+"""The service for ACLs and passwords, and the function that puts all services under ACLs."""
 
 from __future__ import annotations
 

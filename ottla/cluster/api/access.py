@@ -1,7 +1,7 @@
-"""Who is asking, for the services that decide what a caller may do, and how rules are changed.
+"""The identity of the caller, and the interface for changing ACLs and users.
 
-A server sets :data:`CALLER` before it handles a request. It is a context variable, so that no
-method of a service has to take it, and what a task begins belongs to the same caller.
+A server sets :data:`CALLER` before it handles a request. It is a context variable, so that service
+methods need no parameter for it, and tasks inherit their caller.
 """
 
 from __future__ import annotations

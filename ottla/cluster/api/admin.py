@@ -1,4 +1,4 @@
-"""The services for administrators, as values and protocols: settings, and which broker has what."""
+"""The interfaces and values of the administrative services: settings, and replica placement."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whether the broker serves; both servers ask it before each request.
+"""Whether the broker is serving; both servers check it before each request.
 
 ::
 
@@ -7,10 +7,9 @@
                 suspend() ▼   │ resume()
                         SUSPENDED
 
-While the gate is not open, requests are refused with ``BROKER_NOT_AVAILABLE``, which clients retry.
-Closing wakes the requests that stay open for long -- streams and long polls -- so that they end by
-themselves and in order, rather than be cut off. So does suspending, which a broker of a cluster
-does while its disk is stalled.
+While the gate is not open, requests are rejected with ``BROKER_NOT_AVAILABLE``, which clients
+retry. Closing it wakes streams and long polls, so that they end cleanly instead of being cancelled.
+So does suspending it, which a broker in a cluster does while its disk is stalled.
 """
 
 from __future__ import annotations

@@ -1,9 +1,8 @@
-"""The services for transactions: what producers ask of a coordinator, and it of the leaders.
+"""The interfaces of the transaction services: producer to coordinator, and coordinator to leader.
 
-A transactional id is coordinated by the broker that leads its partition of
-``__transaction_state``. When a transaction ends, its coordinator has a marker written to every
-partition that took part: readers of committed records wait for it, and consumer groups take over
-the offsets that were committed in the transaction.
+The broker that leads a transactional id's partition of ``__transaction_state`` coordinates it. When
+a transaction ends, the coordinator has a marker written to each of its partitions. read_committed
+consumers wait for that marker, and it makes the transaction's offset commits take effect.
 
 A failed part of a request is a result, as in :mod:`ottla.cluster.api.services`.
 """

@@ -1,4 +1,4 @@
-"""The messages between a broker and its compacting process: a JSON document a line.
+"""The messages between a broker and its compaction process: one JSON document per line.
 
     broker                                process
     CompactionJob                  ->

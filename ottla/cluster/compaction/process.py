@@ -1,4 +1,4 @@
-"""The broker's end of its compacting process, which runs while there is something to do.
+"""The broker's handle on its compaction process, which runs only while there is work.
 
 A process that neither reports nor reads for ``COMPACTION_STALL_MS`` is killed, and its job fails.
 No successor starts until it has exited, because both would write the same files.

@@ -1,10 +1,10 @@
-"""The process that compacts: it reads jobs from its standard input, and reports on its output.
+"""The compaction process: reads jobs from standard input, and reports on standard output.
 
-Looking at every record keeps a processor busy and, in the broker, would keep all other tasks from
-the interpreter. Here it disturbs none: the process reads no faster than its jobs say, and gives way
-to all others. In Linux's class for idle processors, a thread of the broker that wakes up takes the
-processor at once; in another it would wait for some milliseconds, and a producer with it. It
-changes no file that is part of a log, so it can be killed at any time.
+Examining every record is CPU-bound, and in the broker it would hold the interpreter from all other
+tasks. Here it disturbs none: the process reads no faster than its jobs allow, and runs at the
+lowest priority. In Linux's idle scheduling class, a broker thread that wakes up preempts it at
+once; in any other class, that thread and its producer would wait a few milliseconds. The process
+changes no file of a log, so it can be killed at any time.
 """
 
 from __future__ import annotations

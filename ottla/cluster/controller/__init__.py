@@ -1,1 +1,1 @@
-"""Being the controller, finding it, staying registered with it; runs :mod:`ottla.controller`."""
+"""Runs :mod:`ottla.controller`, finds the current controller, and stays registered with it."""

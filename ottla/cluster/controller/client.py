@@ -1,8 +1,8 @@
-"""Asks the controller, wherever it is.
+"""Sends requests to the current controller.
 
-A broker knows from its metadata quorum who leads it, and the leader is the controller. If that is
-this broker the request goes to its :class:`~ottla.cluster.controller.driver.ControllerDriver`, else
-over the network to the same class of another broker. Controllers come and go meanwhile::
+The leader of the metadata quorum is the controller. If that is this broker, a request goes to its
+:class:`~ottla.cluster.controller.driver.ControllerDriver`; otherwise it goes over the network to
+that of another broker. The controller may change meanwhile::
 
     who leads? ──none────► wait for an election
         │
@@ -12,14 +12,13 @@ over the network to the same class of another broker. Controllers come and go me
         ├──certainly not done────────► try the broker that it named, or wait, and retry
         └──not known─────────────────► retry if the request is idempotent, else report that
 
-* *Certainly not done*: no connection, or ``NOT_CONTROLLER``. Anything may be asked again then.
-* *Not known*: the connection broke, or the controller was deposed while it was at it, or it hangs.
-  Only the requests of ``REPEATABLE`` are asked again; for the others the caller gets
-  ``REQUEST_TIMED_OUT`` and has to look what became of it.
+* *Certainly not done*: no connection, or ``NOT_CONTROLLER``. Any request may be retried.
+* *Not known*: the connection broke, or the controller hangs or was deposed during the request. Only
+  the requests in ``REPEATABLE`` are retried; for the others the caller gets ``REQUEST_TIMED_OUT``
+  and must check the outcome.
 
-Everything ends by the caller's deadline. If there was no controller until then, the error says
-which voters are missing: with two of three voters gone a change is refused, in time, and with a
-reason.
+Every request ends by the caller's deadline. If there was no controller until then, the error names
+the missing voters: with two of three voters down, a change is rejected in time and with a reason.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
-"""Has others lead what this broker leads while its directory takes no records.
+"""Transfers leadership while the data directory is not writable.
 
-Here they would only be refused; and no write need wait any longer for this broker to have it. What
-no other broker can lead stays, to be read. When there is room again, the broker is back in sync and
-leads as before, after some time: a disk on which there is room now and then should not have
-partitions change their leader each time. A stalled disk is handled by :mod:`.stall_handoff`.
+Writes to this broker would only be rejected, and other leaders need not wait for its replicas any
+longer. A partition that no other broker can lead stays here, readable. When space is free again,
+the broker catches up and leads as before, but only after a delay, so that a disk that is full on
+and off does not move leaders each time. :mod:`.stall_handoff` handles a stalled disk.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Elects preferred leaders periodically, and after a broker has come back.
 
-Placement spreads the preferred leaders evenly. When a broker goes others lead what it led, and when
-it comes back they still do. So the controller elects the preferred leaders
+Placement spreads the preferred leaders evenly. When a broker goes down, others take over its
+partitions, and keep them after it returns. So the controller elects the preferred leaders
 
 * when a broker has come back: every ``SETTLING_INTERVAL_MS``, those that have caught up by then,
   until all replicas on brokers that serve are in sync, or it has taken too long;

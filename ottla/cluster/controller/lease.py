@@ -1,18 +1,18 @@
-"""Leadership lease: how long this broker may answer reads as a leader.
+"""Leadership lease: how long this broker may serve reads as a leader.
 
-The controller elects other leaders when a broker was silent for the session timeout, counted from
-the arrival of its last heartbeat. So no other broker leads before that time has passed since this
-one *sent* the last heartbeat that was answered. Afterwards this broker cannot know: if it is cut
-off, it gets no metadata. A session that ends is given up sooner, and the next controller may know
-nothing of a session with the last one. If an answer says that the broker was fenced, others lead
-already, and that metadata must have come first.
+The controller elects other leaders when a broker has been silent for the session timeout, counted
+from the arrival of its last heartbeat. So no other broker leads until that long after this one
+*sent* its last acknowledged heartbeat. After that this broker cannot know, because it gets no
+metadata if it is isolated. A session that ends is given up sooner, and the next controller may not
+know of a session with the previous one. If a response says that the broker was fenced, others
+already lead, so that metadata must be applied first.
 
-Records need no lease. A leader that was replaced gets nothing committed any more, and what was
-committed stays true. But a client that only reads state -- a committed offset, or whether it is
-still a member -- must not get an old answer for as long as the broker is cut off.
+Records need no lease: a replaced leader can commit nothing more, and committed records stay valid.
+But a client that only reads state, such as a committed offset or its group membership, must not get
+stale responses for as long as the broker is isolated.
 
-The lease is no proof. A leader that is replaced for another reason than its silence, by an
-administrator say, learns it from the metadata, a moment later.
+The lease is not a guarantee. A leader that is replaced for another reason than silence, for example
+by an administrator, learns that from the metadata a moment later.
 """
 
 from __future__ import annotations

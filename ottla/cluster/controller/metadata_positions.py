@@ -1,11 +1,11 @@
-"""How far each broker is in the metadata log, by its heartbeats.
+"""Tracks each broker's position in the metadata log from its heartbeats.
 
-Between two heartbeats the log goes on, and a broker that was in step most likely still is: so what
-counts is how far it was *behind* at its last heartbeat, not where it was. One that is fenced, or
-has missed a heartbeat, may have got nothing since: it stays where it was.
+The log grows between heartbeats, and a broker that was up to date most likely still is. So what
+counts is its *lag* at its last heartbeat, not its position. A broker that is fenced or has missed a
+heartbeat may have received nothing since, so its position stays unchanged.
 
-The controller sends all positions with its answers, so that every broker describes the quorum
-alike.
+The controller includes all positions in its responses, so that every broker describes the quorum
+the same way.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """Readmits voters whose data directories are copies.
 
-Such a voter may have forgotten what it voted for and acknowledged, so its peers refuse it
-(:mod:`ottla.cluster.raft.handshake`). The controller that they have elected without it readmits it
-with the directory that it has now. :mod:`ottla.controller.cluster` says why that is safe. A voter
-that lost its directory is another matter: an operator has to decide that it is gone for good.
+Such a voter may have lost votes and acknowledged entries, so its peers reject it
+(:mod:`ottla.cluster.raft.handshake`). The controller that they elect without it readmits it with
+its current directory; :mod:`ottla.controller.cluster` explains why that is safe. A voter that lost
+its directory is different: an operator must confirm that the directory is permanently gone.
 """
 
 from __future__ import annotations

@@ -1,12 +1,13 @@
-"""The topic of a coordinator, which the first client that needs one brings into being.
+"""A coordinator's internal topic, which is created when the first client needs it.
 
-``__consumer_offsets`` is for groups, and ``__transaction_state`` for transactions. Their records
-are compacted, and never deleted by age or size: a coordinator's record counts until it writes
-another. What was acknowledged is on the disks of the in-sync replicas, whatever the cluster's
-default for other topics is.
+``__consumer_offsets`` stores groups, and ``__transaction_state`` stores transactions. Both are
+compacted and never deleted by age or size, because a record is valid until it is overwritten.
+Acknowledged records are synced on the in-sync replicas, regardless of the cluster's default for
+other topics.
 
-As many replicas as there are brokers, up to the number that is set. A cluster that is just starting
-would have too few for ever, so a voter that has not registered yet is waited for.
+The replication factor is the number of brokers, up to the configured value. A cluster that is just
+starting would be left with too few replicas, so creation waits for voters that have not registered
+yet.
 """
 
 from __future__ import annotations

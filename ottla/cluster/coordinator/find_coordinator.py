@@ -1,4 +1,4 @@
-"""Which broker coordinates: the one that leads a partition of the coordinator's topic."""
+"""Finds the coordinator: the leader of a partition of the coordinator's topic."""
 
 from __future__ import annotations
 

@@ -1,11 +1,12 @@
 """The states and lags of the groups that this broker coordinates, for its metrics.
 
-A coordinator knows what its groups have committed. What lies after that it measures in its own
-replica if that is in sync; else it asks the leader. Where members subscribe and nothing was ever
-committed, all records count, as in ``ottla group lag``: a group may be stuck at its first record.
+A coordinator knows its groups' committed offsets. It measures the lag in its own replica if that is
+in sync, and otherwise asks the leader. If members subscribe to a partition without a committed
+offset, all its records count, as in ``ottla group lag``, because the group may be stuck at its
+first record.
 
-The numbers of groups and of lags are bounded. Groups with members come first; what is beyond the
-bounds, or cannot be measured, is counted.
+The numbers of groups and lags are bounded. Groups with members come first; those beyond the bounds,
+and lags that cannot be measured, are only counted.
 """
 
 from __future__ import annotations

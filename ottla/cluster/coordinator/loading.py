@@ -1,22 +1,22 @@
-"""Read a group log into a fresh machine, and rewrite it when it has become long.
+"""Loads a coordinator's log into a new state machine, and rewrites it when it grows long.
 
-Reading waits for the disk and decodes on a thread. Of each key only the last record counts, as if
-the log were compacted, so those are gathered first and the others are forgotten: a log may repeat
-itself many times, and a look at every record would be most of the work. Replaying happens on the
-event loop, some records a turn, so that a long log does not keep other tasks waiting.
+Reading and decoding run on a thread. Only the last record of each key matters, as in a compacted
+log, so those are collected first and the others dropped: a log may repeat keys many times, and
+replaying every record would be most of the work. Replay runs on the event loop in small steps, so
+that a long log does not delay other tasks.
 
-Compaction leaves the open segment as it is, which may hold a million records. So the coordinator
-also keeps its log short by itself::
+Compaction skips the active segment, which may hold a million records. So the coordinator also
+shortens its log itself::
 
     start                    first                     end
       | records, most of them  | every current record    |
       | out of date            | written again, and what |
       |                        | was new meanwhile       |
 
-Once everything up to the end is committed, what lies before *first* has nothing that is not
-repeated behind it, and is deleted. Current records are written in pieces, each in one turn of the
-event loop with the look at the machine, so that no change can come in between and be undone by an
-older value. A coordinator that dies half way leaves a log that says some things twice.
+Once everything up to the end is committed, all current state before *first* has been repeated after
+it, and that prefix is deleted. Current records are written in chunks, each read from the state
+machine and appended in one turn of the event loop, so that an older value cannot overwrite a
+concurrent change. A coordinator that dies partway only leaves some records twice.
 """
 
 from __future__ import annotations

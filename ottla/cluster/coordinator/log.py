@@ -1,11 +1,11 @@
-"""A partition of ``__consumer_offsets``, as the coordinator uses it that leads it in one epoch.
+"""A partition of ``__consumer_offsets``, as used by its coordinator in one leader epoch.
 
-It appends records, says up to where they are committed, reads them back, and deletes what it does
-not need any more. Nothing else is appended to the partition: clients are refused.
+It appends records, reports how far they are committed, reads them back, and deletes obsolete ones.
+Clients cannot append to the partition.
 
-The coordinator's right ends with the epoch. A partition that this broker leads again, in a later
-one, may have got records from another leader in between, of which a machine that was loaded before
-knows nothing. So every step looks whether the epoch is still the same.
+The coordinator's authority ends with the epoch. If this broker leads the partition again later,
+another leader may have appended records that the loaded state machine does not know. So every step
+checks that the epoch is unchanged.
 """
 
 from __future__ import annotations

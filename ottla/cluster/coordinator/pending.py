@@ -1,4 +1,4 @@
-"""What waits for a shard: for the answer to a request, or for a change of a member.
+"""Requests that wait for a shard: for a response, or for a change of a member.
 
 One :class:`WaitingRequests` bounds what waits in the whole broker. Each shard has its own
 :class:`Waiting`, which ends with its machine.

@@ -1,11 +1,11 @@
-"""Consumer groups, for both servers: who coordinates a group, and what it answers.
+"""The group service of both servers: finds a group's coordinator and serves its requests.
 
 A group is coordinated by the broker that leads the partition of ``__consumer_offsets`` that the
 group's id falls on; see :mod:`ottla.cluster.coordinator.group_partitions`. Groups of one partition
 share a machine; what happens to it is in :mod:`ottla.cluster.coordinator.shard`.
 
-Offsets are committed and deleted for partitions that exist; others do not reach the coordinator,
-and the other partitions of the request are none the worse for it.
+Offsets are committed and deleted only for partitions that exist. Others do not reach the
+coordinator, and do not affect the rest of the request.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""One shard of a coordinator on this broker: a machine, its log, and who waits for it.
+"""One shard of a coordinator on this broker: a state machine, its log, and waiting requests.
 
 Groups and transactions are coordinated the same way. What is asked of their machines differs, and
 is in :mod:`ottla.cluster.coordinator.group_shard` and :mod:`ottla.cluster.transactions.shard`.
@@ -9,21 +9,21 @@ The states of a shard, in the leader epoch in which this broker leads the partit
               ▼                                                             │
     read the log ──► wait until it takes records ──► lead: requests, ticks ─┘ ──► end
 
-Records that follow from a request are appended at once, so that the log has them in the order in
-which the machine decided. An answer that says something about the log goes when all that was
-appended by then is committed; a client that got a committed offset never gets an older one.
+A request's records are appended at once, so that the log has them in the order of the state
+machine's decisions. A response that depends on the log is sent when everything appended so far is
+committed, so a client that got a committed offset never gets an older one.
 
-A machine that has decided what its log did not take is ahead of the log. It is dropped, all waiting
-requests fail, and the log is read again. That must not happen again and again: no request is let in
-while the log can be seen not to take records, but for those that need none.
+If the log rejects a decision's records, the state machine is ahead of the log. It is dropped, all
+waiting requests fail, and the log is reloaded. To keep that from repeating, only requests that
+write nothing are admitted while the log is known not to be writable.
 
-A request that only reads needs no record, so a broker could answer it that was cut off from the
-others and replaced long ago. Therefore it is answered only with the lease
-(:mod:`ottla.cluster.controller.lease`). A commit says itself whether it was in time.
+A read-only request writes no record, so an isolated broker that was replaced long ago could still
+serve it. Such requests therefore need the lease (:mod:`ottla.cluster.controller.lease`). A write
+needs none, because its commit proves the leadership.
 
-A session must not end because heartbeats could not be received. If something was due while the log
-took no records, or without the lease, the log is read again afterwards, so that all timers start
-again. If the whole broker stood still, what is due waits a moment for requests that members sent
+A session must not expire because heartbeats could not be received. If a timer was due while the log
+was not writable or the lease was not held, the log is reloaded afterwards, which restarts all
+timers. If the whole broker was paused, due timers wait a moment for requests that members sent
 meanwhile.
 """
 

@@ -1,10 +1,9 @@
-"""The shards of a coordinator that are this broker's at the moment.
+"""The coordinator shards that this broker currently leads.
 
-The image of the cluster says which partitions of the coordinator's topic this broker leads, and in
-which epoch; by the time an image is published here, the partitions have their roles. For each there
-is a :class:`~ottla.cluster.coordinator.shard.HostedShard`, from the image in which this broker
-leads it to the first in which it does not. An epoch of its own makes a shard of its own: what was
-known in the last one may be old.
+The cluster image says which partitions of the coordinator's topic this broker leads, and in which
+epoch; by the time it is published, the partitions have their roles. Each has a
+:class:`~ottla.cluster.coordinator.shard.HostedShard` for as long as this broker leads it. A new
+epoch gets a new shard, because the state from the previous one may be stale.
 """
 
 from __future__ import annotations

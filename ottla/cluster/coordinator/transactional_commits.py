@@ -1,8 +1,7 @@
-"""Offsets that are committed in transactions: only while the group takes part in that.
+"""Transactional offset commits, which are accepted only if the group is part of the transaction.
 
-What holds for records of applications holds for the records of offsets, too: one that came after
-the marker of its transaction would be pending for ever. See
-:mod:`ottla.cluster.services.transaction_verification`.
+As with application records, an offset record that arrived after its transaction's marker would stay
+pending forever. See :mod:`ottla.cluster.services.transaction_verification`.
 """
 
 from __future__ import annotations

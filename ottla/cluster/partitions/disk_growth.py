@@ -1,6 +1,6 @@
-"""How fast a disk fills up, from what was free on it now and then during the last day.
+"""Estimates how fast a disk fills up, from samples of its free space over the last day.
 
-Over a whole day, since the log of a topic grows for hours and loses a segment at once.
+It takes a whole day, because a topic's log grows for hours and then loses a segment at once.
 """
 
 from __future__ import annotations

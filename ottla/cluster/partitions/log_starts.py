@@ -1,9 +1,9 @@
-"""Group commit for deletions: writes down where logs begin.
+"""Group commit for record deletions: checkpoints the log start offsets.
 
-Records that were deleted are hidden at once, but a crash would bring them back while the log start
-on disk is below them. One file has the log starts of all logs of a directory. A request that raises
-a log start asks for it to be kept, and goes on; requests that come while the disk works are for the
-next round. So one write is enough for any number of partitions.
+Deleted records are hidden at once, but a crash would bring them back until the new log start offset
+is on disk. One file has the offsets of all logs in a directory. A request that raises one asks for
+a checkpoint and continues; requests that arrive during a write share the next one. So one write
+serves any number of partitions.
 """
 
 from __future__ import annotations

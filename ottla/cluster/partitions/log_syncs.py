@@ -1,7 +1,8 @@
 """A thread that syncs the segments of logs while the event loop appends to them.
 
-For what does not go through the journal (:mod:`ottla.cluster.partitions.flusher`). While the disk
-works on one round, requests for the next gather, and that covers them all with one sync per log.
+This handles data that bypasses the journal (:mod:`ottla.cluster.partitions.flusher`). While the
+disk works on one round, requests for the next accumulate, and that round covers them all with one
+sync per log.
 
 Rules
 -----

@@ -1,4 +1,4 @@
-"""Logs what opening the logs at the start of a broker has found."""
+"""Writes what recovery found at startup to the broker's log."""
 
 from __future__ import annotations
 

@@ -1,10 +1,11 @@
-"""What leaders have written past the tail of a log, kept until their followers were sent it.
+"""Caches appends that bypassed a log's tail, until they have been sent to the followers.
 
-That is large batches, and all of a topic with write caching. Otherwise each follower's stream reads
-it back from the file, and checks it again. A follower that is behind does read the file.
+These are large batches, and all batches of a topic with write caching. Without the cache, each
+follower's stream would reread them from the file and verify them again. A lagging follower does
+read the file.
 
-Nothing can be stale: an append is kept under the leadership that made it, a leader never
-truncates, and it takes only what is in its active segment, which is not compacted.
+The cache cannot be stale: an append is kept under the leadership that made it, a leader never
+truncates, and only appends in the active segment, which is not compacted, are used.
 """
 
 from __future__ import annotations

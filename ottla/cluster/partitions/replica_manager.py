@@ -1,36 +1,35 @@
 """Which partitions this broker hosts, and in which role.
 
-The metadata log says it; this module applies it. Images of the cluster come in. From the difference
-between one and the next (:mod:`ottla.cluster.partitions.image_change`) follow logs to make, to
-delete and to reconfigure, and partitions to lead or to lead no more. Only when that is done does
-the rest of the broker see the image (:class:`~ottla.cluster.metadata_cache.MetadataCache`): a
-partition that it shows as led by this broker can be used at once.
+The metadata log decides that, and this module applies it. The difference between consecutive
+cluster images (:mod:`ottla.cluster.partitions.image_change`) gives the logs to create, delete and
+reconfigure, and the partitions to start or stop leading. Only then is the image published to the
+rest of the broker (:class:`~ottla.cluster.metadata_cache.MetadataCache`), so a partition that it
+shows as led by this broker is usable at once.
 
     Raft ──image──► what is new? ──logs to make──► thread ──► lead, resign ──► metadata cache
                         └──────────── nothing of ours ──────────────────────────►
 
-Images that arrive while one is being applied are skipped but for the newest: a difference over
-several images is a difference all the same.
+Of the images that arrive while one is being applied, only the newest is used, because a difference
+can span several images.
 
-Logs are made and deleted on the log thread, because that waits for the disk; everything else
-happens on the event loop. A partition whose log cannot be opened or made is *offline*: it is
-answered with the reason, and does not keep others from being served.
+Logs are created and deleted on the log thread, because that waits for the disk; everything else
+runs on the event loop. A partition whose log cannot be opened or created is *offline*: its requests
+fail with the reason, and other partitions are still served.
 
-Only what is known to be deleted is deleted: a partition hosted until now, or of a topic that the
-image before knew and this one does not. A directory of any other topic may be good data with a
-damaged ``partition.metadata``. It is set aside as a stray one. If a partition of its name belongs
-here and it has records, it stays where it is until others have those of the partition, which is
-offline meanwhile.
+Only data that is known to be deleted is removed: a partition that was hosted until now, or one
+whose topic was in the previous image and is not in this one. A directory of any other topic may be
+good data with a damaged ``partition.metadata``, so it is set aside as a stray. If it has records
+and a partition of that name belongs here, it stays in place until other replicas have the
+partition's records, and the partition is offline meanwhile.
 
 Damage
 ------
-A log that lacks what was durable is offline, and this broker reports that to the controller
-(:mod:`ottla.cluster.controller.log_reporter`). As soon as it is not needed any more and another
-broker leads, the log is set aside and the partition copied again; when the copy is in sync the
-damaged one goes. If an operator makes this broker lead with it all the same, what is sound of it is
-taken for the log.
+A log that lacks durable records is offline, and this broker reports that to the controller
+(:mod:`ottla.cluster.controller.log_reporter`). Once it is no longer needed and another broker
+leads, the log is set aside and the partition is replicated again; the damaged log is removed when
+the new one is in sync. If an operator elects this broker anyway, the intact part becomes the log.
 
-Damage that a reader comes upon in an open log is treated the same way, if others are in sync.
+Damage that a reader finds in an open log is treated the same way, if other replicas are in sync.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
-"""Cuts logs that have diverged from their leaders', off the event loop.
+"""Truncates logs that have diverged from their leaders', off the event loop.
 
-Cutting waits for the disk at every step. A log that is being cut must be left alone: its follower
-takes nothing meanwhile, and the flusher has released it, so that the journal cannot bring back what
-is cut. After an election that is due for many partitions at once, so those that wait go together.
+Truncation waits for the disk at every step, and nothing else may touch the log meanwhile: its
+follower appends nothing, and the flusher has released it, so that the journal cannot bring back
+truncated records. After an election many partitions need truncating at once, so waiting ones are
+batched.
 
 A leader that was elected without this replica's log may lack committed records. Then no other
 replica may have what is truncated here, so it is first copied to a directory that an operator can

@@ -1,10 +1,10 @@
-"""Reads closed segments in the background, to find out in time what a disk has lost.
+"""Reads closed segments in the background, to detect corruption early.
 
-A bit that flips in an old segment does no harm until it is read, and by then the other copies may
-have gone. So each closed segment is read once in ``log.verification.interval.ms``, no faster than
-``log.verification.max.bytes.per.second``, on the threads for slow reads. What is found is treated
-as what a reader comes upon (:meth:`~ottla.cluster.partitions.partition.Partition.damage_found`):
-where others are in sync, the copy is made again from them.
+A flipped bit in an old segment goes unnoticed until it is read, and by then the other replicas may
+be gone. So each closed segment is read once per ``log.verification.interval.ms``, at most at
+``log.verification.max.bytes.per.second``, on the threads for slow reads. Damage is handled as if a
+reader had found it (:meth:`~ottla.cluster.partitions.partition.Partition.damage_found`): if other
+replicas are in sync, this one is rebuilt from them.
 """
 
 from __future__ import annotations

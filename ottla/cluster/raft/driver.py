@@ -1,7 +1,7 @@
-"""Runs the consensus engine on a thread of its own, and lets the event loop talk to it.
+"""Runs the consensus engine on its own thread, and connects it to the event loop.
 
-The engine blocks: it syncs its journal before it speaks, and a snapshot of many megabytes takes
-its time. So it has a thread, and everything that the engine is or calls stays on that thread.
+The engine blocks: it syncs its journal before it sends, and a snapshot of many megabytes is slow.
+So it has its own thread, and everything that it is or calls stays on that thread.
 
     event loop                         Raft thread
     ----------                         -----------

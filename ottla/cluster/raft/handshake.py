@@ -1,21 +1,21 @@
 """What two nodes of the quorum must agree on before they exchange other messages.
 
-Each side sends a :class:`Hello` and checks the other's. They must mean each
-other, be of one cluster, count on the same voters; and a voter must have the data directory that
-the cluster knows it by. The cluster id is not compared while one side has none: a cluster that is
-being made has no id before its first leader has given it one.
+Each side sends a :class:`Hello` and checks the other's. Each must be the peer that the other
+expects, both must have the same cluster id and voters, and a voter must have the data directory
+that the cluster has on record. The cluster id is not compared while one side has none, because a
+new cluster gets its id from its first leader.
 
-The last of these guards the votes. A voter that has lost its data directory has forgotten its
-votes and which entries it acknowledged. If it voted again, a majority could elect a leader that
-lacks what another majority had committed. So it stays outside until an operator says that it may
-vote with a new directory (``ottla cluster readmit-voter``), which then is the known one. Neither
-side can know that of itself, so each says it of the other.
+The directory check protects the votes. A voter that lost its data directory has lost its votes and
+its acknowledged entries. If it voted again, a majority could elect a leader that lacks entries
+committed by another majority. So it is excluded until an operator lets it vote with its new
+directory (``ottla cluster readmit-voter``). A node cannot detect this loss itself, so each checks
+the other.
 
-A *copy* of its directory, such as a backup that was restored, may be older than what the voter has
-promised since. It is kept outside likewise, but needs no decision: the controller
-that the others elect readmits it (:mod:`ottla.cluster.controller.readmission`). Where a majority
-has copies, the whole cluster was restored or moved, and no voter knows better. So
-brokers that have started with copies accept each other.
+A *copy* of a directory, such as a restored backup, may lack the voter's later promises. It is
+excluded too, but needs no operator: the controller that the others elect readmits it
+(:mod:`ottla.cluster.controller.readmission`). If a majority has copies, the whole cluster was
+restored or moved and no voter has newer state, so brokers that started with copies accept each
+other.
 
 Source: the same loss in Kafka's quorum is KIP-853's reason for directory ids.
 """

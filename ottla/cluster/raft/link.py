@@ -1,17 +1,16 @@
 """One link of the quorum: frames in both directions until one of them ends.
 
-A link begins with a handshake, in which both sides do the same: say who they are, look at the other
-one, accept it or refuse it with a reason, and wait for its answer. So both know that the link is
-there, or both why it is not.
+A link begins with a symmetric handshake: each side identifies itself, checks the other, accepts it
+or rejects it with a reason, and waits for the other's verdict. So both know that the link is open,
+or why it is not.
 
     Hello          ──►  ◄──  Hello
     Accepted       ──►  ◄──  Accepted      or a Refusal, and the end
     VoteRequest... ──►  ◄──  ...
 
-After that a *reader* takes what comes and a *writer* sends what is queued. The writer may wait for
-the peer as long as it likes; the queue is bounded, and a peer for which too much has piled up loses
-the link. The first of the three to fail -- reader, writer, or the caller of :meth:`QuorumLink.end`
--- ends all of it.
+Then a *reader* receives frames and a *writer* sends queued ones. The writer may wait for the peer
+indefinitely, but the queue is bounded, and the link is closed if it overflows. A failure of the
+reader or the writer, or a call of :meth:`QuorumLink.end`, ends the whole link.
 """
 
 from __future__ import annotations

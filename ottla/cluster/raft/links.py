@@ -1,11 +1,10 @@
 """The links of this broker to the other nodes of the quorum: the engine's :class:`Transport`.
 
-Who calls
----------
-An observer calls every voter; of two voters, the one with the larger id calls. The caller keeps
-calling: a link that ends is made again after a short pause. The called node takes the newest link
-of
-each peer, because a peer that calls again knows better that the old one has ended.
+Who connects
+------------
+An observer connects to every voter; of two voters, the one with the larger id connects. A link that
+ends is reopened after a short pause. The accepting node uses the newest link of each peer, because
+a peer that reconnects knows that the old one has ended.
 
 Threads
 -------
@@ -17,15 +16,15 @@ Links live on the event loop, the engine on its thread::
             (one wake-up for all)   their writers write it
     inbox                      ◄──  connected(), receive(), disconnected()
 
-A message of the engine to a peer goes to the link that is there when the event loop gets to it. If
-the old one has ended meanwhile, that is the beginning of the new one: in order and once, after a
+A message from the engine goes to the link that is current when the event loop handles it. If the
+old link has ended, the message starts the new one: delivery is in order and at most once, with a
 gap.
 
-Refused peers
--------------
-See :mod:`ottla.cluster.raft.handshake`. Each change of what is wrong with a peer is logged
-once. A voter without memory is remembered in :attr:`QuorumLinks.refused`, with the
-directory that it has now, until it is readmitted.
+Rejected peers
+--------------
+See :mod:`ottla.cluster.raft.handshake`. Each new reason for rejecting a peer is logged once. A
+voter that lost its data is kept in :attr:`QuorumLinks.refused`, with its current directory id,
+until it is readmitted.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
-"""Whether this broker reaches enough voters for the cluster to decide anything.
+"""Whether this broker can reach a majority of the voters.
 
-A broker that stops transfers leadership first. Without a majority that cannot be decided, and
-waiting for it would be in vain. It is so whenever a whole cluster is stopped at once: the last two
-of three find themselves alone.
+A stopping broker first transfers its leaderships. Without a majority that cannot be committed, so
+waiting is pointless. This happens whenever a whole cluster is stopped at once.
 """
 
 from __future__ import annotations

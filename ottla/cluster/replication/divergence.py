@@ -1,4 +1,4 @@
-"""Where a follower's log and its leader's part, by the epochs that wrote them (KIP-320, KIP-279).
+"""Finds where a follower's log diverges from its leader's, by leader epoch (KIP-320, KIP-279).
 
 A follower sends its log end and the epoch of its last record. No two leaders
 have the same epoch, so if both logs have records of that epoch, they are the same up to the end of

@@ -1,4 +1,4 @@
-"""What passes on a ``Follow`` call in every round, without a protobuf message per partition.
+"""The packed messages of a ``Follow`` call, which avoid a protobuf message per partition.
 
 A response has the batches and offsets of all partitions in one field, ``packed``, and the request
 that answers it has all acknowledgements in one; ``replication.proto`` has their layout. Batches are

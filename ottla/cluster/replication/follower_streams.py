@@ -3,9 +3,9 @@
 Each follower has one stream here for all that it copies from this broker
 (:mod:`ottla.cluster.replication.follower_stream`).
 
-A follower must be what the metadata log has: a broker of this cluster, with its present
-broker epoch (KIP-380). What it acknowledged in an earlier epoch, it may have lost since. A
-broker that opens a second stream has given up the first, whatever that one still has under way.
+A follower must match the metadata log: a broker of this cluster with its current broker epoch
+(KIP-380), because it may have lost what it acknowledged in an earlier epoch. A broker that opens a
+second stream has abandoned the first, including anything still in flight on it.
 """
 
 from __future__ import annotations

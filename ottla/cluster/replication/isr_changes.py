@@ -1,7 +1,7 @@
-"""Carries to the controller what leaders propose as their in-sync sets, and brings back refusals.
+"""Sends leaders' ISR changes to the controller, and returns its rejections.
 
-Proposals gather while a request is under way; the next request has all of them (AlterPartition,
-KIP-497). What comes of a proposal:
+Proposals accumulate while a request is in flight, and the next request has all of them
+(AlterPartition, KIP-497). A proposal has one of these outcomes:
 
 =========================  ================================================================
 committed                  nothing to do: the leader sees it in the metadata log
@@ -11,19 +11,19 @@ refused                    the leader gets the refusal, waits a little and decid
 unknown                    proposed again, with the same content
 =========================  ================================================================
 
-When "refused" is the truth
----------------------------
-The leader counts proposed members as in sync until it gets an answer, so to say "refused" while a
-copy of the proposal may still be applied would lose records. Each copy is applied only on the
-partition epoch that it names, so the first one that is applied makes all others void. But a copy
-that is *refused*, because a member was fenced just then, changes no epoch: an earlier copy with an
-unknown outcome, a request that timed out, could still arrive when the member is back.
+When a rejection is final
+-------------------------
+The leader counts proposed members as in sync until it gets a result, so reporting a rejection while
+a duplicate of the proposal may still be applied would lose records. A proposal is applied only at
+the partition epoch that it names, so the first applied duplicate voids all others. But a *rejected*
+one, for example because a member was fenced just then, changes no epoch: an earlier duplicate that
+timed out could still arrive after the member is back.
 
-So a refusal is final if no other copy is *in doubt*. If one is, the same is proposed a few times
-more, for a member that is fenced is mostly on its way back. Then the proposal is *withdrawn*: the
-leader's committed set, less what was to leave it, is proposed on the same epoch. The controller
-gives the partition a new epoch for it even if the set stays as it is; all copies are void then, and
-the leader gets that epoch from the metadata log as it does every other.
+So a rejection is final only if no duplicate is *in doubt*. If one is, the proposal is retried a few
+times, because a fenced member usually returns soon. Then it is *withdrawn*: the leader's committed
+set, without the members that were to leave, is proposed at the same epoch. The controller gives the
+partition a new epoch even if the set is unchanged, which voids all duplicates, and the leader gets
+that epoch from the metadata log as usual.
 """
 
 from __future__ import annotations

@@ -5,9 +5,9 @@
     [ ............ | ... under way ... | ... to send ... ]
                    on the follower's disk
 
-A copy begins when the logs of both sides were compared and were found to agree. What the follower
-acknowledges becomes an input of the partition's leader, in the name of the follower; so does every
-heartbeat, with the last acknowledgement. What the leader refuses ends the copy.
+A copy begins once both logs have been compared and agree. The follower's acknowledgements, and its
+heartbeats with the last acknowledgement, become inputs of the partition's leader. If the leader
+rejects one, the copy ends.
 """
 
 from __future__ import annotations

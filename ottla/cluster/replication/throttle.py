@@ -1,8 +1,8 @@
-"""A limit of bytes a second: a bucket of bytes that fills steadily and is emptied in portions.
+"""A token bucket that limits bytes per second.
 
-What is spent may be more than there is, for batches are not divided; the debt is then waited off,
-so that the rate is kept in the long run. The bucket holds what flows in ``FILL_S`` and no more: a
-stream that was idle may not make up for it.
+Batches are not divided, so more may be spent than the bucket holds; the debt is then waited off,
+which keeps the long-term rate. The bucket holds at most ``FILL_S`` of the rate, so an idle stream
+cannot save up for a burst.
 
     rate ──► [ bucket ] ──► a portion, as soon as there are PORTION_BYTES (or the bucket is full)
 """

@@ -1,13 +1,13 @@
-"""Connections from this broker to others, one for each address, shared by all that calls them.
+"""This broker's gRPC channels to other brokers: one per address, shared by all callers.
 
-A channel connects when it is first used and again when it broke; calls on it fail at once then.
-Reconnecting is quick: brokers are few, and while one is not reached partitions may have no leader.
+A channel connects at first use and after it breaks; meanwhile its calls fail at once. Reconnecting
+is quick, because brokers are few, and partitions may be leaderless while one is unreachable.
 
-gRPC asks for the address of a name only while it is not connected. Containers that come back may
-have each other's addresses, and then a channel connects to the wrong broker and stays with it. So a
-caller that begins a long stream has the name looked up by :meth:`BrokerChannels.current`; if it
-stands for another machine than last time, there is a new channel. So it is after a certificate was
-renewed: a channel keeps the one that it was made with.
+gRPC resolves a name only while it is disconnected. Restarted containers may swap addresses, and a
+channel would then stay connected to the wrong broker. So a caller that starts a long stream
+resolves the name with :meth:`BrokerChannels.current`, which opens a new channel if the address has
+changed. It also does so after a certificate renewal, because a channel keeps its original
+certificate.
 """
 
 from __future__ import annotations

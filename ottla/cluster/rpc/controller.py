@@ -1,8 +1,8 @@
 """The controllers of other brokers, over gRPC; see ``proto/ottla/v1/controller.proto``.
 
-gRPC does not distinguish a call that was never sent from one whose answer was lost: both are
-``UNAVAILABLE``. What may not be done twice depends on the difference, so the caller connects first,
-and sends on a connection that stands; what fails after that may have been done.
+gRPC reports ``UNAVAILABLE`` both for a call that was never sent and for one whose response was
+lost. Non-idempotent requests depend on that difference, so the caller connects first and sends on
+an established connection; any later failure may have taken effect.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
-"""``ottla.v1.Controller``: what other brokers ask of this broker's controller.
+"""``ottla.v1.Controller``: serves other brokers' requests to this broker's controller.
 
-Served before the gate opens, for a broker is no part of the cluster until it has asked. A refusal
-is part of the answer, not a status: so every other end of a call means the same, that it is not
-known whether the request was served.
+It is served before the gate opens, because a broker needs it to join the cluster. A rejection is
+part of the response, not a status, so any other end of a call means that the outcome is unknown.
 
 Only brokers get here (:mod:`ottla.cluster.rpc.guard`). With mutual TLS each is served only as
 itself: its requests and its session must come with its own certificate.

@@ -1,4 +1,4 @@
-"""``ottla.v1.Lags``, both ends: a coordinator asks for lags in partitions that it does not have."""
+"""``ottla.v1.Lags``, both ends: a coordinator requests lags in partitions that it does not host."""
 
 from __future__ import annotations
 

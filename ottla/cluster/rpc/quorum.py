@@ -1,7 +1,7 @@
 """The two ends of a ``Quorum.Link`` call as :class:`~ottla.cluster.raft.link.Frames`.
 
-gRPC reports the end of a call in many ways; here they become three: the end of what the peer has to
-say, an invalid frame, and a network that failed.
+gRPC reports the end of a call in many ways, which are reduced to three here: the peer's end of
+stream, an invalid frame, and a network failure.
 """
 
 from __future__ import annotations

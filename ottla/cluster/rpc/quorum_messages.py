@@ -1,8 +1,8 @@
 """Frames of the quorum's links to protobuf and back, field by field.
 
-What arrives comes from a broker, and may be damaged or of another version all the same: what
-contradicts itself, has a negative number, or is of a kind that this version does not know raises
-:exc:`InvalidRequestError`, and the link ends. Nothing that arrives is executed or unpickled.
+A frame comes from a broker, but may still be damaged or of another version. One that is
+inconsistent, has a negative number, or has an unknown type raises :exc:`InvalidRequestError`, and
+the link ends. Nothing that arrives is executed or unpickled.
 """
 
 from __future__ import annotations

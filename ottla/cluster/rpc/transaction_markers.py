@@ -1,8 +1,8 @@
-"""What a broker asks of others for transactions; see ``proto/ottla/v1/transaction_markers.proto``.
+"""Calls to other brokers for transactions; see ``proto/ottla/v1/transaction_markers.proto``.
 
-A coordinator has leaders write markers; leaders ask coordinators whether partitions take part.
-Requests for markers are numbered (:mod:`ottla.cluster.rpc.transaction_markers_servicer`), so that a
-coordinator must have one under way to each leader at a time.
+A coordinator has leaders write markers, and leaders ask coordinators whether partitions are part of
+a transaction. Marker requests are numbered (:mod:`ottla.cluster.rpc.transaction_markers_servicer`),
+so a coordinator must have at most one in flight to each leader.
 """
 
 from __future__ import annotations

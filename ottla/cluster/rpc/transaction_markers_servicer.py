@@ -1,4 +1,4 @@
-"""``ottla.v1.TransactionMarkers``: what coordinators and leaders of other brokers ask of this one.
+"""``ottla.v1.TransactionMarkers``: serves the coordinators and leaders on other brokers.
 
 A coordinator that got no response in time writes its markers again. The first request may still be
 on its way, and arrive when the producer has begun its next transaction: it would end that. So

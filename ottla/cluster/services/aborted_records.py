@@ -1,9 +1,9 @@
-"""Records of aborted transactions: readers of committed records must not see them.
+"""Filters out the records of aborted transactions for read_committed consumers.
 
-Kafka's clients get the list of aborted transactions, and leave their records out themselves. For
-clients of the gRPC API the broker does it, batch by batch and without a look at any record: a batch
-is of one producer, so it is aborted as a whole or not at all. Markers stay, so that a reader mostly
-learns how far it has come though it sees no record.
+Kafka clients get the list of aborted transactions and filter the records themselves. For gRPC
+clients the broker filters whole batches without decoding them: a batch has one producer, so it is
+aborted entirely or not at all. Markers are kept, so that a consumer usually advances even if it
+sees no record.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Changes of who serves what: moves of partitions, elections, brokers that come and go.
+"""Administration of the cluster: reassignments, elections, and adding or removing brokers.
 
-Every change is one request to the controller, wherever it is; :mod:`ottla.controller.requests`
-documents all requests and their results. Here one only gets a deadline and an answer.
+Every change is one request to the controller; :mod:`ottla.controller.requests` documents the
+requests and their results. This service only adds a deadline and returns the result.
 
 The metadata quorum is described from this broker's own place in it: its links, its term. Two
 brokers may say different things, and that is often what an operator wants to know.

@@ -1,4 +1,4 @@
-"""The record of who changed rules, users and quotas: an event of the broker's log for each change.
+"""The audit log of changes to ACLs, users and quotas: one event per change.
 
 What a caller was allowed to do with topics, groups and settings is recorded where that is decided
 (:mod:`ottla.cluster.access.authorizer`).

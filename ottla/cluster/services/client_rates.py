@@ -1,8 +1,8 @@
-"""How much clients have had of something lately, and for how long they are throttled for it.
+"""Tracks clients' recent usage of a quota, and computes their throttle time.
 
-Mostly that is bytes of records; the same holds for a broker's time, and for connections. A quota is
-a rate, so what it allows is measured in time: each byte takes ``1 / rate`` seconds. Of
-all who share a quota one number is kept, the time by which every byte so far has got through::
+The resource is usually bytes of records, but also broker time or connections. A quota is a rate, so
+usage is measured in time: each byte takes ``1 / rate`` seconds. For all clients that share a quota,
+one number is kept: the time at which all bytes so far are paid for::
 
           back              now                  ahead
     ├─────────────────────────┼─────────────────────────┤
@@ -10,13 +10,12 @@ all who share a quota one number is kept, the time by which every byte so far ha
                  ▲                          ▲
         may go on at once         waits until then
 
-A client that was idle may make up for so many windows and no more. One that got more through than
-that waits; and what would make it wait longer than for all windows is forgiven, or one request that
-is large beside its quota would keep its client away for hours. In the long run the rate is kept,
-unless single requests carry more than all windows allow.
+An idle client may save up that many windows and no more. A client that exceeds them waits. Debt
+beyond all windows is forgiven, or one request that is large relative to its quota would block its
+client for hours. The long-term rate is kept unless single requests exceed what all windows allow.
 
 Kafka measures a rate over the same windows (``quota.window.num``, ``quota.window.size.seconds``)
-and waits for as long as brings it down to the quota, which comes to the same without the samples.
+and waits until it falls to the quota. This has the same result without the samples.
 
 This state machine does no I/O: time comes from its caller.
 """

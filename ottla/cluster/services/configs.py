@@ -1,6 +1,7 @@
 """Settings of topics and of brokers: described here, changed by the controller.
 
-A setting has its value from the nearest of these places, and the description names it:
+A setting takes its value from the first of these sources that has one, and the description names
+the source:
 
 1. the topic itself;
 2. this broker, changed while it ran;
@@ -8,10 +9,10 @@ A setting has its value from the nearest of these places, and the description na
 4. this broker's file, environment and flags;
 5. the default.
 
-A consumer group may have a few settings in place of the brokers'. A topic is described as it is on
-this broker, and brokers may differ. A broker describes itself, because no other knows its file. The
-default of all brokers is described by what is set there alone. The advertised addresses are
-described as clients get them, even if that is not set.
+A consumer group may override a few broker settings. A topic is described as it is on this broker,
+and brokers may differ. A broker describes only itself, because no other knows its file. The
+cluster-wide defaults include only values that are set. Advertised addresses are described as
+clients get them, even if they are not configured.
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
-"""What lets Kafka clients find a new leader as soon as there is one.
+"""Helps Kafka clients find a new leader as soon as there is one.
 
 librdkafka (2.16) loses up to a second in each of two ways, because it looks again only that often:
 
-* It asks for metadata the moment that its connection breaks, before the controller has elected
-  another leader. So the answer waits for the election if our own link to that leader is broken.
-* If one answer names the new leader and leaves out the old broker, it forgets the new leader along
+* It requests metadata the moment that its connection breaks, before the controller has elected
+  another leader. So the response waits for the election if our own link to that leader is broken.
+* If one response names the new leader and omits the old broker, it forgets the new leader along
   with that broker. So a broker that was just fenced is still listed.
 """
 

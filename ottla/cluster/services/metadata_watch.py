@@ -1,18 +1,17 @@
-"""Sends the watchers of the cluster what has changed, soon and not too often.
+"""Sends metadata changes to watching clients, promptly but rate-limited.
 
-Everything is driven by the images that the metadata cache publishes; while none comes, nothing
-runs. A *round* compares the newest image with the one of the round before, once for all who watch,
-and notes for each of them which of its topics changed. The first image after a quiet time is a
-round at once, so that a new leader is known as soon as it is elected; those that follow closely are
-one round together.
+It is driven by the images that the metadata cache publishes, and is idle without them. A *round*
+compares the newest image with the previous round's, once for all watches, and notes each watch's
+changed topics. The first image after a quiet period starts a round at once, so that a new leader is
+known as soon as it is elected; images that follow closely share one round.
 
 ::
 
     image ─► round ─► watch of client 1: topics a, c      (taken when the client can take more)
                   └─► watch of client 2: nothing of interest, not woken
 
-What a watch holds is a set of names, never an image, so that one whose client reads slowly costs no
-more than its topics, and the client gets the last state only.
+A watch holds a set of names, never an image. So a slow client costs no more than its topic names,
+and gets only the latest state.
 """
 
 from __future__ import annotations

@@ -1,13 +1,13 @@
-"""Offsets: find positions in partitions, and delete what lies before one.
+"""Offsets: looks up positions in partitions, and deletes the records before one.
 
-Clients see what is committed and nothing else, so every answer lies between the log start and the
-high watermark; ``latest`` *is* the high watermark. A look-up by time may have to read indexes and
-one batch from the disk, so it runs on a worker thread, beside appends; the end it may look at is
-fixed before.
+Clients see only committed records, so every result is between the log start offset and the high
+watermark; ``latest`` *is* the high watermark. A lookup by time may read indexes and one batch from
+disk, so it runs on a worker thread, concurrently with appends, up to an end offset that is fixed
+beforehand.
 
-Deleting a prefix raises the log start at once and hides what is below. It is answered when no crash
-can bring the records back: when the new start is on the disks of this broker and of all replicas
-that are in sync. Whole segments below it go from the disk later, off the event loop.
+Deleting a prefix raises the log start offset at once, which hides the records. The response is sent
+when no crash can bring them back: when the new offset is on the disks of this broker and all
+in-sync replicas. Whole segments below it are removed later, off the event loop.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Producer ids: taken from the controller by the block, given away one by one.
+"""Producer ids: reserved from the controller in blocks, and issued one by one.
 
-Asking the controller for each id would put a round of consensus in front of every producer that
-starts. So a broker takes a block of ids and gives them away from memory. What is left of a block
-when the broker stops is never given away; ids are plentiful.
+Asking the controller for each id would cost every starting producer a round of consensus. So a
+broker reserves a block of ids and issues them from memory. The rest of a block is discarded when
+the broker stops; ids are plentiful.
 
 An epoch is raised without the controller (KIP-360): the id is the caller's own, and the partitions
 refuse the older epoch from the first batch with the new one. Epochs are 16 bits; a producer that

@@ -1,4 +1,4 @@
-"""Which quotas count for a client: those of the nearest entity that has any of the kind.
+"""Selects the quotas that apply to a client: those of the most specific matching entity.
 
 Kafka's order of precedence (KIP-55). The first entity that has a quota of a key gives it, so the
 two rates of one client may come from different entities:
@@ -12,12 +12,12 @@ two rates of one client may come from different entities:
 7. this client id, for any user;
 8. any other client id, for any user.
 
-What is named where a quota is set decides who shares its rate. By 3 and 6, all clients of one user
-do; by 7 and 8, all clients of one id, for all users; otherwise those of one id and one user. A
-default gives each of those that it stands for a rate of its own.
+The entity of a quota determines who shares its rate. With 3 and 6, all clients of one user share
+it; with 7 and 8, all clients with one id, across users; otherwise the clients with one id and one
+user. A default gives each entity that it covers its own rate.
 
-Topics with a prefix have a rate that all clients share, beside their own: of several prefixes the
-longest counts.
+A topic prefix has a rate that all clients share, in addition to their own. If several prefixes
+match, the longest applies.
 """
 
 from __future__ import annotations

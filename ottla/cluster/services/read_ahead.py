@@ -1,12 +1,12 @@
-"""Reads what a consumer that is behind will ask for next, while it takes in what it was sent.
+"""Reads ahead for a lagging consumer while it processes its previous response.
 
-A consumer has one fetch under way. Without this, the broker reads and checks batches while the
-consumer waits, and then waits for the consumer. The page cache is read on the event loop, one
-partition in each turn: threads cost as much as they gain.
+A consumer has one fetch in flight. Without reading ahead, the consumer waits while the broker reads
+and verifies batches, and then the broker waits for the consumer. The page cache is read on the
+event loop, one partition per turn, because threads cost as much as they gain.
 
-A consumer that had to wait for the disk stays with the threads until it has caught up. Its next
-records are mostly in the cache, for the kernel reads ahead, too; but whoever reads them also finds
-pages for those after them, which would hold up every producer for milliseconds.
+A consumer that had to wait for the disk stays on the threads until it has caught up. Its next
+records are usually cached, because the kernel reads ahead too; but reading them also allocates
+pages for later ones, which would delay every producer by milliseconds.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""One read of one partition for a consumer: committed batches, from wherever they are.
+"""One read of one partition's committed batches for a consumer, from memory or disk.
 
 What is in the page cache is read on the event loop, which takes microseconds. What is not would
 stall all clients for as long as the disk takes, so the log says "would wait" and the same read is

@@ -1,8 +1,8 @@
-"""What changed in the cluster lately, for those who ask what happened.
+"""Records recent changes in the cluster, for operators.
 
-Each broker compares the images that its metadata cache publishes, once a second or when it is
-asked, and keeps what differs in words of an operator: a broker that went, new leaders, a setting.
-Nothing runs while nothing changes. The history begins with the broker and is kept in memory.
+Each broker compares the images that its metadata cache publishes, once per second or on request,
+and keeps the differences in an operator's terms: a broker went down, new leaders, a changed
+setting. Nothing runs while nothing changes. The history is kept in memory, from the broker's start.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What this broker hosts, for those who describe and measure it. Nothing here waits."""
+"""Describes this broker's replicas, for descriptions and metrics. Nothing here waits."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Produce and Fetch at the rates that quotas allow, for clients that only know how to wait.
+"""Enforces produce and fetch quotas for gRPC clients, by delaying responses.
 
-Kafka's protocol says how long a client is throttled. gRPC has no such thing, and needs none:
-acknowledgements and records that come later hold the client back by themselves. So a request is
-served at once, and its answer waits for as long as the client has been too fast.
+Kafka's protocol tells a client its throttle time. gRPC needs no such field: delayed
+acknowledgements and records slow the client down by themselves. So a request is served at once, and
+its response waits until the client is back within its quota.
 """
 
 from __future__ import annotations

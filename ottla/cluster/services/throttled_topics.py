@@ -1,7 +1,7 @@
-"""Topics created and deleted at the rate that quotas allow, for both protocols.
+"""Enforces the quota on creating and deleting partitions, for both protocols.
 
-Each partition costs the controller and a broker work that all others wait for (KIP-599). Over the
-quota nothing is done, and the error says for how long.
+Each partition costs the controller and a broker work that delays other requests (KIP-599). Over the
+quota nothing is done, and the error says how long to wait.
 """
 
 from __future__ import annotations

@@ -1,10 +1,9 @@
 """Topics: the controller changes them, this service waits until the change can be used.
 
-A topic that was just created is known to the controller before it can be written to: the brokers
-have to apply it, make logs and begin to lead. A client that creates a topic, or adds partitions,
-wants to use them, so the answer comes when this broker knows a leader of every partition. A topic
-that takes longer than the caller will wait exists nevertheless; its answer is
-``REQUEST_TIMED_OUT``.
+The controller knows a new topic before it is writable: the brokers must apply it, create logs and
+start leading. A client that creates a topic or adds partitions wants to use them, so the response
+is sent when this broker knows a leader for every partition. A topic that takes longer than the
+caller's timeout still exists, but its result is ``REQUEST_TIMED_OUT``.
 
 The controller decides which changes are allowed, and how large: nothing of that is checked here.
 

@@ -1,9 +1,8 @@
 """Transaction markers, from a coordinator into the partitions that this broker leads.
 
-A marker is a control batch after the records of the transaction, appended as a producer's batch is
-and committed when all in-sync replicas have it. What it changes is a function of the log
-(:mod:`ottla.storage.log.producer_state`), so it holds wherever the log is: after a restart, and on
-the next leader.
+A marker is a control batch after the transaction's records. It is appended like a producer's batch,
+and committed when all in-sync replicas have it. Its effect is derived from the log
+(:mod:`ottla.storage.log.producer_state`), so it survives restarts and leader changes.
 
 A producer of the first transaction protocol keeps its epoch, so a late copy of a marker would end
 its *next* transaction. Each way in which a copy can be late has a fence:
@@ -18,8 +17,8 @@ was sent to an earlier leadership      the leadership that it names: the repetit
 was sent to this leadership, given up  the number of its request, which the repetition has passed
 =====================================  ============================================================
 
-The log of a partition of ``__consumer_offsets`` is written to by the coordinator of its groups
-alone, which also has to learn what became of the offsets. So it is handed those markers.
+Only the group coordinator writes to a partition of ``__consumer_offsets``, and it must learn the
+outcome of transactional offset commits. So it is handed those markers.
 """
 
 from __future__ import annotations

@@ -1,13 +1,13 @@
-"""Verification: a partition takes no record of a transaction in which it does not take part.
+"""Verifies that a partition is part of a transaction before it accepts that transaction's records.
 
-When a transaction ends, its coordinator has a marker written to the partitions that take part. A
-record that came to another partition, or after the marker, would hold readers of committed records
-back for ever: its transaction would never end. So before the first record of a transaction is
-appended, the leader asks the coordinator whether the partition takes part (KIP-890). With newer
-requests of producers it asks to let it take part.
+When a transaction ends, its coordinator has a marker written to its partitions. A record in another
+partition, or after the marker, would block read_committed consumers forever, because its
+transaction would never end. So before appending a transaction's first record, the leader asks the
+coordinator whether the partition is part of it (KIP-890). With newer produce requests, it asks the
+coordinator to add the partition.
 
-The coordinator may have a marker written between its answer and the append. Then the answer counts
-no more, and the record is refused::
+The coordinator may have a marker written between its response and the append. The verification is
+then void, and the record is rejected::
 
     leader ──── does web-0 take part? ───► coordinator
            ◄─── yes ──────────────────────

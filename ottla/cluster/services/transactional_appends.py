@@ -1,4 +1,4 @@
-"""Which records of transactions a leader appends.
+"""Decides which transactional batches a leader appends.
 
 ==============================================  ==================================================
 a batch of a transaction                        is
@@ -9,9 +9,9 @@ that begins one here                            appended if the coordinator says
                                                 takes part (:mod:`~.transaction_verification`)
 ==============================================  ==================================================
 
-A producer that writes in every transaction at a new epoch begins each with sequence 0. If the first
-batch that a partition sees of it has another one, then an earlier batch was lost on the way, and
-will be sent again: appended in this order they would be out of order.
+A producer that uses a new epoch for every transaction starts each at sequence 0. If the first batch
+that a partition sees has another sequence, an earlier batch was lost in transit and will be resent,
+so appending this one would reorder them.
 """
 
 from __future__ import annotations

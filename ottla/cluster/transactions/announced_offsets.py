@@ -1,8 +1,9 @@
 """Whether the offsets that a producer has announced for its transaction have reached their group.
 
-A producer first tells the transaction's coordinator of the group, and then sends the offsets to the
-group's coordinator. That one asks the first whether the group takes part, which is how this knows.
-It asks once a transaction, so later offsets count as arrived while the group has the same leader.
+A producer first tells the transaction coordinator about the group, and then sends the offsets to
+the group coordinator. The group coordinator asks the transaction coordinator whether the group is
+part of the transaction, which is how this module knows. It asks once per transaction, so later
+offsets count as arrived while the group has the same leader.
 
 Nothing is stored, and nothing is kept longer than somebody can ask.
 """

@@ -1,7 +1,7 @@
-"""A shard of the coordinator of transactions: what is asked of it, and its markers.
+"""A shard of the transaction coordinator: its requests and its markers.
 
-While the machine leads, whatever it has prepared is written to the partitions, and then completed.
-That ends with the machine; the next machine begins it again.
+While the state machine leads, each prepared transaction has its markers written and is then
+completed. That work ends with the state machine, and its successor starts it again.
 """
 
 from __future__ import annotations

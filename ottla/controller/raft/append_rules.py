@@ -3,14 +3,14 @@
 The rules are those of figure 2 of the Raft paper, AppendEntries receiver, 2 to 5, with what
 the paper leaves to the reader spelled out:
 
-* Only a *conflict* takes entries back. An append that is late, repeated, or shorter than the
-  log is not a conflict: what follows it stays, for it may have been acknowledged.
-* What is committed is never taken back. If the leader wants that, one of the two is broken,
-  and the node stops.
-* What the log no longer reaches back to is in a snapshot, hence committed, hence equal.
-* A refusal names where to go on, in one step: after our last entry if that entry is of the
-  leader's own term (then the leader made it, and everything before it is equal), otherwise
-  after what is committed, which every leader has.
+* Only a *conflict* truncates entries. An append that is late, repeated or shorter than the log is
+  not a conflict: later entries stay, because they may have been acknowledged.
+* Committed entries are never truncated. If the leader requires that, one of the two nodes is
+  broken, and this node stops.
+* Entries before the start of the log are in a snapshot, hence committed, hence equal.
+* A rejection says where to continue, in one step: after our last entry if that entry is from the
+  leader's own term (then the leader wrote it, and everything before it is equal), and otherwise
+  after the committed entries, which every leader has.
 
 ::
 

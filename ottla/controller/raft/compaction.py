@@ -1,9 +1,9 @@
 """When a snapshot replaces the beginning of the log.
 
-The log is in memory and on the disk, and a restart replays it; so once what is applied has
-grown past a number of entries or bytes, the state machine is asked for its state, which is
-written in the background. Only when that is durable is the log cut, and not quite up to the
-snapshot: a few entries stay, so that a peer a moment behind need not be sent the whole state::
+The log is in memory and on disk, and a restart replays it. So once the applied part exceeds a
+number of entries or bytes, a snapshot of the state machine is written in the background. The log is
+truncated only when that is durable, and a few entries are kept, so that a slightly lagging peer
+does not need the whole snapshot::
 
     base                         snapshot            applied        end
      |------------------------------|-------------------|------------|

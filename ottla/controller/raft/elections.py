@@ -1,4 +1,4 @@
-"""Who may lead: votes, votes asked for on trial, and leaving a living leader alone.
+"""Raft elections: votes, pre-votes and leader stickiness.
 
 pysyncobj runs the candidate's side: its timer runs out, the term rises, the vote goes to
 itself. Around it stand three rules of ours:

@@ -1,9 +1,8 @@
-"""What a node does when going on could break a promise: it stops.
+"""Stops a node when continuing could violate Raft's guarantees.
 
-A failed write or sync, a state machine that raised, two leaders in one term: none of these
-can be answered or tried again. The engine is handed a function that does not return: it
-ends the process, or raises what ends the thread that runs the engine, which is of no use
-any more.
+A failed write or sync, a state machine that raised, two leaders in one term: none of these can be
+reported to a caller or retried. The engine is given a function that does not return: it ends the
+process, or raises an exception that ends the engine's thread.
 """
 
 from __future__ import annotations

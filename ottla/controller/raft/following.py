@@ -1,14 +1,15 @@
 """The follower's side: entries and snapshots from the leader.
 
-The node that sends entries or a snapshot in the present term *is* its leader; a second one would
-break every promise, so it stops the node. A sender of an earlier term gets the present one.
+The node that sends entries or a snapshot in the current term *is* its leader; a second one would
+violate Raft's guarantees, so it stops the node. A sender with an earlier term is told the current
+one.
 
 Nothing here moves the commit index past what is known to agree with the leader: the end of
 an accepted append, or the entry of an installed snapshot. In particular a part of a
 snapshot says nothing about this node's own entries.
 
-A snapshot is installed only if it brings something. If the log holds its last entry already,
-the log stays as it is, with everything that follows.
+A snapshot is installed only if it adds something. If the log already has the snapshot's last entry,
+the log stays unchanged, including later entries.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The journal: everything a node of the quorum must not forget, in one append-only file.
+"""The journal: all persistent state of a quorum node, in one append-only file.
 
 It holds the entries of the log that no snapshot contains yet, the term, the vote, and (at
 leisure) the commit index. All of it is in memory too; the file is read once, when it is opened.

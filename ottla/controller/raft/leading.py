@@ -8,10 +8,10 @@ of unacknowledged bytes, so that a slow peer fills neither its link's queue nor 
       equal       known or hoped    under way         to be sent
                   to be equal       (bounded)
 
-Acknowledgements move the window forward and never the next index back; only a refusal does, to
-where the peer says that it stands. On a new link a peer is hoped to have everything, and refuses
-if it does not. So nothing here relies on an answer that may have been lost: the next heartbeat
-is answered as well.
+Acknowledgements advance the window and never move the next index back; only a rejection does, to
+the position that the peer reports. On a new link, a peer is assumed to have everything, and rejects
+the append if it does not. So nothing depends on a response that may have been lost: the next
+heartbeat gets one too.
 
 A peer that needs what the log no longer has is sent the latest snapshot, one part at a
 time, and entries from there on. A part without data stands in for the heartbeat meanwhile.

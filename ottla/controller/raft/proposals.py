@@ -1,9 +1,9 @@
 """Proposals that wait for their outcome, and outcomes that wait to be reported.
 
-Every proposal is answered exactly once, and only while the engine is at rest: a callback may
-propose again, or close the engine, and finds nothing half done. Each answer is taken out of the
-queue before it is reported. If a callback raises, the exception goes to the caller of the engine --
-it is a bug, and loud -- while nothing else is affected: the rest is reported at the next call.
+Every proposal gets exactly one outcome, and only while the engine is idle, so a callback may
+propose again or close the engine without finding half-done work. Each outcome is dequeued before it
+is reported. If a callback raises, which is a bug, the exception goes to the engine's caller, and
+the remaining outcomes are reported at the next call.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The numbers of one node of the quorum: what an operator may change, and what tests make small."""
+"""The settings of one quorum node: those for operators, and those that tests make small."""
 
 from __future__ import annotations
 

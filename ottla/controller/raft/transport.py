@@ -1,4 +1,4 @@
-"""How nodes of the quorum reach each other: the port, and its end for a quorum of one.
+"""The transport interface between quorum nodes, and its implementation for a quorum of one.
 
 A *link* joins two nodes and carries messages both ways. Its implementation -- over gRPC, or in a
 simulation -- promises:

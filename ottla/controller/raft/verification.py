@@ -1,4 +1,4 @@
-"""Checking the files of a metadata log by hand: the journal and the snapshots.
+"""Verifies the files of a metadata log for an operator: the journal and the snapshots.
 
 Nothing is changed, and the node may be running: the journal is replaced as a whole or grows by
 groups, of which the last may be half written; a snapshot gets its name when it is complete.

@@ -1,4 +1,4 @@
-"""A classic group: members join, one of them assigns, and all get their share; again and again.
+"""A classic group: members join, the leader assigns partitions, and each member gets its share.
 
 ::
 
@@ -12,26 +12,26 @@
                       goes, is silent or  |                        v
                       changes its mind    +--------------------- Stable
 
-*Joining.* Who joins waits. When all members wait, or the longest rebalance timeout among them is
-over, a *generation* begins: dynamic members that did not come back are out (static ones, KIP-345,
-have some time more), the leader gets the list of members, and all wait again, for the leader's
-assignments. An empty group waits a moment for more members first, and again when some came, for a
-group of a hundred starts one by one. A member comes in two steps: the first gives it an id
-(KIP-394), so that one whose answer gets lost is not counted twice.
+*Joining.* A joining member waits. When all members are waiting, or the longest of their rebalance
+timeouts has passed, a *generation* begins: dynamic members that did not rejoin are removed (static
+ones, KIP-345, get more time), the leader gets the member list, and all wait for its assignments. An
+empty group first waits briefly for more members, and again if some arrived, because a large group
+starts one member at a time. Joining takes two steps: the first gives the member an id (KIP-394), so
+that one whose response is lost is not counted twice.
 
-*Syncing.* The leader's assignments are written to the log with the whole group, then all members
-get theirs. Until then nothing of a generation is in the log: a coordinator that takes over knows
-the one before, and a member that names a later one has to join again. Who does not ask for its
-assignment within the rebalance timeout is out.
+*Syncing.* The leader's assignments are written to the log with the whole group, and then all
+members get theirs. Until then the generation is not in the log: a new coordinator knows only the
+previous one, and a member with a later one must rejoin. A member that does not request its
+assignment within the rebalance timeout is removed.
 
-*Sessions.* A member that is silent for its session timeout is out, unless it waits for an answer of
-ours: then it cannot speak. A member whose connection goes away while it waits is silent from then
-on; one that has not even got its id is out at once. (Kafka keeps it for five minutes: it does not
-see the connection go.)
+*Sessions.* A member without a heartbeat for its session timeout is removed, unless it is waiting
+for our response and so cannot send one. If its connection closes while it waits, its session
+timeout starts; a member that has no id yet is removed at once. (Kafka keeps it for five minutes,
+because it does not see the connection close.)
 
-Here is how a group goes from one state to the next; :mod:`~ottla.coordinator.classic.joining` and
-:mod:`~ottla.coordinator.classic.requests` have what members may ask for in each. All of it is exact
-about Kafka's error codes, which are what clients act upon.
+This module has the state transitions; :mod:`~ottla.coordinator.classic.joining` and
+:mod:`~ottla.coordinator.classic.requests` handle the requests in each state. All use exactly
+Kafka's error codes, because clients act on them.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A classic group as its record in the log has it, and back."""
+"""Converts a classic group to and from its record in the log."""
 
 from __future__ import annotations
 

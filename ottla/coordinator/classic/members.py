@@ -1,4 +1,4 @@
-"""Who is in a classic group, who leads, who waits, and what they have in common.
+"""The members of a classic group, its leader, and their common protocols.
 
 The members in the order in which they came. The first is the leader; if it goes, or is not there
 when a generation begins, the first of those that are there takes over. Static members are found

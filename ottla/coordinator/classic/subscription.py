@@ -1,4 +1,4 @@
-"""What consumers of a classic group subscribe to, as far as the coordinator looks at it.
+"""Parses the subscriptions of a classic group's consumers, as far as the coordinator needs them.
 
 To the coordinator the metadata of a member is opaque; its only interest is which topics a group of
 protocol type ``consumer`` reads, for their offsets neither expire nor can be deleted. The format

@@ -1,4 +1,4 @@
-"""Sets of partitions by topic, as everything about consumer groups hands them around.
+"""Sets of partitions by topic, as used throughout consumer groups.
 
 A set of partitions is a mapping of topic ids to what is there of each; a topic of which nothing is
 there is not in it. Ids of topics are hashed slowly (:class:`uuid.UUID` does so in Python), so that

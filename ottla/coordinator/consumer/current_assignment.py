@@ -1,4 +1,4 @@
-"""How one member of a consumer group gets from what it has to what it shall have (KIP-848).
+"""Reconciles one member's current assignment with its target assignment (KIP-848).
 
 The *target* is the assignment of every member, as of an epoch. A member gets there by itself, in
 its own time, and the only rule that couples it to others is that a partition is given to it after
@@ -15,9 +15,9 @@ its former owner has given it back. Three states::
                |                                            with others     v
                +---------------------------------------- UNRELEASED_PARTITIONS
 
-While it has partitions to give back, a member stays in its epoch, and gets an assignment without
-them. Once its heartbeat does not own them any more, it enters the epoch of the target and is
-given what is free; it waits for the rest, and is given each as it becomes free.
+While a member has partitions to revoke, it stays in its epoch and gets an assignment without them.
+Once its heartbeat no longer owns them, it enters the target's epoch and gets the partitions that
+are free; it gets each of the others when that is released.
 """
 
 from __future__ import annotations

@@ -1,12 +1,12 @@
-"""A consumer group: the coordinator divides the partitions, and members follow (KIP-848).
+"""A consumer group: the coordinator assigns the partitions, and members reconcile (KIP-848).
 
-Three epochs show how far all members are. The *group epoch* rises when a reason appears to divide
-again: members come, go or subscribe to something else, or their topics change. The *assignment
-epoch* is the group epoch that the members' *targets* are made for; it follows at once, or a moment
-later if there was a division just before. And each member has its *member epoch*, which becomes the
-assignment epoch once it has given back what it shall not have any more
-(:mod:`~ottla.coordinator.consumer.current_assignment`). No member waits for the slowest: that is
-the point.
+Three epochs show the group's progress. The *group epoch* rises when a new assignment is needed:
+members join, leave or change their subscriptions, or their topics change. The *assignment epoch* is
+the group epoch for which the members' *targets* were computed; it follows at once, or shortly after
+if there was a recent assignment. Each member has a *member epoch*, which becomes the assignment
+epoch once it has revoked the partitions that it must give up
+(:mod:`~ottla.coordinator.consumer.current_assignment`). No member waits for the slowest, which is
+the purpose of this protocol.
 
 ::
 
@@ -16,15 +16,15 @@ the point.
       |  the last one goes       +----------------------------------------------------+
                                             there is a reason to divide again
 
-Members send heartbeats only. One has what is new about the member and what it owns, and
-is answered with the member's epoch, and with its assignment if that has changed. A member that is
-silent for its session is out; so is one that does not give back within its rebalance timeout what
-it has to, because another member waits for it. A static member (KIP-345) that stops for a while
-keeps what it has until its session ends: its successor, with the same group instance id, takes its
-place without any division.
+Members send only heartbeats. A heartbeat carries the member's changes and its owned partitions, and
+the response has its epoch, and its assignment if that has changed. A member is removed if its
+session expires, or if it does not revoke partitions within its rebalance timeout, because another
+member is waiting for them. A static member (KIP-345) that leaves temporarily keeps its partitions
+until its session expires; a successor with the same group instance id takes over without a new
+assignment.
 
-The state of the group is in its records, so that a coordinator which takes over goes on with
-the very epochs that members have, and no partition moves. Only the deadlines start again.
+The group's state is in its records, so a new coordinator continues with the members' current
+epochs, and no partition moves. Only the timeouts restart.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The members of a consumer group, and who has which partition.
+"""The members of a consumer group, and the owner of each partition.
 
 A partition is *owned* by a member that was given it and has not given back since:
 that is what it has and what it is to revoke. No partition is owned by two.

@@ -1,4 +1,4 @@
-"""The records of a consumer group: our words for them, and Kafka's bytes.
+"""Converts the records of a consumer group to and from Kafka's format.
 
 A group has one record for its epoch and one for the epoch of its target; each member has one for
 its profile, one for its present and one for its target assignment; and each regular

@@ -1,4 +1,4 @@
-"""What a consumer group is made of, and the steps by which it changes.
+"""The state of a consumer group, and the steps that change it.
 
 Each step changes the state and adds the records of the change. The rules for changes
 are in :mod:`~ottla.coordinator.consumer.group`.

@@ -1,10 +1,10 @@
-"""What the members of a consumer group subscribe to, as topics that exist.
+"""Resolves the subscriptions of a consumer group's members to existing topics.
 
-A member subscribes by names, by a regular expression, or by both: then to all that either gives.
-Expressions are RE2's, which match in linear time, and must match a name as a whole. Topics that
-the cluster keeps for itself match one only if it spells out the two underscores with which their
-names begin: who subscribes to ``.*`` would read the commits of that very group, for ever.
-For each member, an expression matches only topics that the member may describe.
+A member subscribes by names, by a regular expression, or to the union of both. Expressions use
+RE2's syntax, match in linear time, and must match a whole name. Internal topics match only if the
+expression spells out their two leading underscores; otherwise a subscriber to ``.*`` would read its
+own group's commits forever. For each member, an expression matches only topics that the member may
+describe.
 
 Everything here is as of one image of the cluster, until :meth:`Subscriptions.move_to` changes to a
 later one. Expressions are then compared with the names that are new. A hash of the topics that the

@@ -1,4 +1,4 @@
-"""What every member of a consumer group shall have: the assignors, and what they are given."""
+"""Computes the target assignment of a consumer group with its assignor."""
 
 from __future__ import annotations
 

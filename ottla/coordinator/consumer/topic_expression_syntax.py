@@ -1,8 +1,8 @@
-"""How regular expressions for names are written: RE2's language, read into a tree.
+"""Parses RE2's regular expression syntax into a tree.
 
-Names of topics have letters, digits, ``.``, ``_`` and ``-``; others have an alphabet of their own.
-Sets of characters are cut down to it where they are read, groups are not numbered, and flags that
-concern lines or greed change nothing. What RE2 refuses is refused here, for the same reason.
+Topic names have letters, digits, ``.``, ``_`` and ``-``; other names have their own alphabet.
+Character sets are reduced to the alphabet while parsing, groups are not numbered, and flags for
+lines or greediness have no effect. Whatever RE2 rejects is rejected here, for the same reason.
 """
 
 from __future__ import annotations

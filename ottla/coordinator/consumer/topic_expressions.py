@@ -5,14 +5,14 @@ alphabet is small: a name has letters, digits, ``.``, ``_`` and ``-``, and an ex
 all of it. So this is no general engine, and it keeps no groups. Transactional ids are matched, too,
 with the characters that they have.
 
-An expression is parsed into a tree of nodes. Every set of characters in it is a *position*, with
-a number; which positions may follow which is a bit mask each (Glushkov's automaton). Matching keeps
-the set of positions that a name may have come to as one integer, and remembers what became of each
-set with each character, so that names that are alike cost a look-up a character. There is no going
-back, and so no expression that takes for ever.
+An expression is parsed into a tree. Every character set in it is a numbered *position*, and a bit
+mask for each says which positions may follow it (Glushkov's automaton). Matching keeps the set of
+active positions as one integer and caches its transitions, so similar names cost one lookup per
+character. There is no backtracking, so no expression can take exponential time.
 
-What looks around -- ``^``, ``$``, ``\b`` -- depends on the characters before and behind it. So
-masks are kept for each pair of them, as far as it matters: is there one, and is it part of a word.
+Zero-width assertions (``^``, ``$``, ``\b``) depend on the characters before and after them. So
+masks are kept for each relevant pair: whether there is a character, and whether it is a word
+character.
 """
 
 from __future__ import annotations

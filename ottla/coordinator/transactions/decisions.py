@@ -1,4 +1,4 @@
-"""What follows from a request for a transactional id, as the metadata that the log is to say.
+"""Decides requests for a transactional id, and returns the new metadata for the log.
 
 A decision that changes nothing returns what was there. One that needs an unused producer id,
 and was given none, returns ``None``.

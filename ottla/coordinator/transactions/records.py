@@ -1,4 +1,4 @@
-"""The records of transactional ids: our words for them, and Kafka's bytes.
+"""Converts the records of transactional ids to and from Kafka's format.
 
 :mod:`ottla.wire.transaction_records` has the formats.
 """

@@ -1,8 +1,8 @@
-"""What a coordinator of transactions can be asked, and what it answers.
+"""The transaction coordinator's requests and responses.
 
-Each request names its transactional id and says, by its type, what it is answered with. A request
-that is refused as a whole is answered with an :exc:`~ottla.model.errors.OttlaError`. Two requests
-may need a free producer id, which the machine cannot get: those are answered with ``None``, change
+Each request names its transactional id, and its type determines the response's. A request that is
+rejected as a whole results in an :exc:`~ottla.model.errors.OttlaError`. Two requests may need an
+unused producer id, which the state machine cannot obtain: they then return ``None``, change
 nothing, and are sent again with one.
 """
 

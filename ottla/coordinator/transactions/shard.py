@@ -12,9 +12,9 @@ takes the prepared transactions from it, and reports when one is complete::
 A new coordinator counts from 0 again and yields what is prepared then, so that every marker is
 written at least once, whichever broker fails.
 
-A broker that was cut off, or stood still, may still answer as the coordinator when another is there
-already. What it takes into its log gets no commit. A refusal that ends a producer for good needs no
-record, so it gets one: what is known of the id is written again, and the refusal waits for that.
+A broker that was isolated or paused may still act as the coordinator after it has been replaced.
+Its writes are never committed. But a fatal error for a producer would need no write, so one is
+forced: the id's metadata is written again, and the error waits for that commit.
 
 A transaction that is open for longer than its producer allowed is aborted at the next epoch.
 Ids that were not used for ``transactional.id.expiration.ms`` are forgotten.

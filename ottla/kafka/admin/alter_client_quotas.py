@@ -1,4 +1,4 @@
-"""``AlterClientQuotas``: what clients may send and be sent (KIP-546)."""
+"""``AlterClientQuotas``: sets and removes client quotas (KIP-546)."""
 
 from __future__ import annotations
 

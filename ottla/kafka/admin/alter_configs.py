@@ -1,8 +1,8 @@
 """``AlterConfigs`` and ``IncrementalAlterConfigs``: change settings (KIP-339).
 
-After the first, a resource has the settings of the request and no others. The second changes some
-settings, leaves the others, and edits lists; clients use it since it exists. Both make all changes
-of a resource, or none of them.
+``AlterConfigs`` replaces all of a resource's settings with those in the request.
+``IncrementalAlterConfigs``, which current clients use, changes only the given settings and can edit
+lists. Both are atomic for each resource.
 """
 
 from __future__ import annotations

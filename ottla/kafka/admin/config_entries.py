@@ -1,7 +1,7 @@
-"""Settings as Kafka's requests have them: resources by type and name, values as text.
+"""Settings in Kafka's requests: resources by type and name, and values as text.
 
-Kafka has settings of more things than this broker. Of those that it has none of, the answer is
-that nothing is set; of types that do not exist, it is an error.
+Kafka has settings for more resource types than Ottla. For those, the response says that nothing is
+set; a type that does not exist is an error.
 """
 
 from __future__ import annotations

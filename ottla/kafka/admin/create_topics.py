@@ -1,7 +1,7 @@
-"""``CreateTopics``: each topic of a request is created, or refused, for itself.
+"""``CreateTopics``: each topic of a request succeeds or fails on its own.
 
--1 stands for a number that the client leaves to the broker. From version 5 on the answer has what
-the topic is like: its numbers and all its settings, whether they were given or not.
+-1 means the broker's default. From version 5 on, the response describes the new topic: its
+partition count, its replication factor and all its settings, including defaults.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""``DescribeClientQuotas``: the quotas of entities that a filter lets through (KIP-546).
+"""``DescribeClientQuotas``: the quotas of the entities that match a filter (KIP-546).
 
-A filter has a component for each type of name that it is about: this name, the default, or any.
-Strictly, an entity has names of these types and of no other.
+A filter has one component per entity type, which matches a name, the default, or any. In strict
+mode, a matching entity has these types and no others.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""``DescribeConfigs``: the settings of topics and of the broker asked, with where they come from.
+"""``DescribeConfigs``: the settings of topics and of this broker, with their sources.
 
 A broker's log is described as one logger, ``root``, whose level is that of ``diagnostics.level``.
 """

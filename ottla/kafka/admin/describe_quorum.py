@@ -1,7 +1,7 @@
-"""``DescribeQuorum``: who keeps the metadata of the cluster, as this broker sees it (KIP-595).
+"""``DescribeQuorum``: the metadata quorum, as this broker sees it (KIP-595).
 
-Kafka keeps its metadata in a partition of this name; ours is a log of another kind, and is
-described as if it were that partition. The controller sends the position of each broker to all.
+Kafka keeps its metadata in a partition. Ottla's metadata log has another format, but is described
+as if it were that partition. The controller sends each broker's position to all brokers.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""``DescribeLogDirs`` and ``AlterReplicaLogDirs``: the directory of the broker asked.
+"""``DescribeLogDirs`` and ``AlterReplicaLogDirs``: this broker's data directory.
 
-A broker has one directory, so nothing can be moved between directories: a replica that is here is
-where it is asked to be, and whatever else is asked for is refused, as Kafka refuses it.
+A broker has one directory, so replicas cannot move between directories. A request for the directory
+that a replica is already in succeeds; any other is rejected, as in Kafka.
 """
 
 from __future__ import annotations

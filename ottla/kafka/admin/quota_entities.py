@@ -1,4 +1,4 @@
-"""Whose quotas, as Kafka's requests have it: pairs of a type and a name; null is the default."""
+"""Quota entities in Kafka's requests: pairs of a type and a name, where null is the default."""
 
 from __future__ import annotations
 

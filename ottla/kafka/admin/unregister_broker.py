@@ -1,4 +1,4 @@
-"""``UnregisterBroker``: a broker that is gone for good is not part of the cluster any more."""
+"""``UnregisterBroker``: removes a permanently lost broker from the cluster."""
 
 from __future__ import annotations
 

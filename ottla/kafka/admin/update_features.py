@@ -1,7 +1,7 @@
 """``UpdateFeatures``: raise the level of a feature of the cluster (KIP-584).
 
-Levels only rise: what a higher one has written, a lower one could not read. The answer has the
-first error, if any, for all of them, and up to version 1 a result for each feature besides.
+Levels can only be raised, because a lower level could not read what a higher one has written. The
+response has the first error, if any, and up to version 1 also a result per feature.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""The present leaders, which a response names beside its errors (KIP-951).
+"""The current leaders, which a response includes with its errors (KIP-951).
 
-A client that asks the wrong broker learns of the right one from the refusal itself, with an address
-for the listener that it uses, and is spared asking for metadata.
+A client that calls the wrong broker learns the right one, with its address for the client's
+listener, from the error itself, and needs no metadata request.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""``DeleteRecords``: let partitions begin later."""
+"""``DeleteRecords``: advances the log start offsets of partitions."""
 
 from __future__ import annotations
 

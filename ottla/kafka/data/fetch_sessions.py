@@ -6,17 +6,17 @@
     request   session 17, epoch 1, what has moved     ->  session 17, what has changed
     request   session 17, epoch 2, ...
 
-The broker keeps what the reader requested and what it was last sent. A partition has changed if
-there are records or an error, or if its high watermark or log start differs from what was sent.
-The service reads only the partitions that may have changed, so a request costs nothing for others.
+The broker keeps what the consumer requested and what it was last sent. A partition has changed if
+it has records or an error, or if its high watermark or log start offset differs from what was sent.
+The service reads only partitions that may have changed, so idle ones cost nothing.
 
-A session belongs to the principal that began it, and serves one request at a time. It ends when its
-reader ends it (epoch -1, or a full fetch that names it), when nothing is left in it, when it grows
-beyond the limit of all sessions, or when another needs its place and it was not used for a while.
-A reader whose session is gone gets an error and begins another, so losing one costs a round trip
-and nothing else; that is also what happens after a restart.
+A session belongs to the principal that started it, and serves one request at a time. It ends when
+its consumer closes it (epoch -1, or a full fetch with its id), when it becomes empty, when it
+exceeds the limit for all sessions, or when it has been idle for a while and is evicted for another.
+A consumer whose session is gone, as after a restart, gets an error and starts a new one, which
+costs only a round trip.
 
-This machine touches nothing: time and the numbers of sessions come from its user.
+This state machine does no I/O: the caller supplies the time and the session ids.
 """
 
 from __future__ import annotations

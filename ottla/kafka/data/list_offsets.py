@@ -1,8 +1,7 @@
-"""``ListOffsets``: positions by name or by time.
+"""``ListOffsets``: looks up offsets by timestamp or special position.
 
-Kafka writes names as negative timestamps, more of them with every few versions. Three of them
-distinguish what is on a broker's disk from what was moved to slower storage; nothing is ever moved
-here.
+Kafka encodes special positions as negative timestamps, and adds more every few versions. Three of
+them distinguish local from tiered storage, which Ottla does not have.
 """
 
 from __future__ import annotations

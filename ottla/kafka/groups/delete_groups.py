@@ -1,4 +1,4 @@
-"""``DeleteGroups``: forget groups with their offsets."""
+"""``DeleteGroups``: deletes groups and their offsets."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """``JoinGroup``: become a member, and wait until all the others have joined too.
 
-Meanwhile the client's next requests on the connection wait, as they do in Kafka: clients have a
-connection of its own to the coordinator.
+Meanwhile the connection's later requests wait, as in Kafka; clients use a separate connection to
+the coordinator.
 """
 
 from __future__ import annotations

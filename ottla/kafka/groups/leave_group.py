@@ -1,4 +1,4 @@
-"""``LeaveGroup``: members leave, or are taken out by an administrator."""
+"""``LeaveGroup``: members leave, or an administrator removes them."""
 
 from __future__ import annotations
 

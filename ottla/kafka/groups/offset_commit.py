@@ -1,7 +1,6 @@
-"""``OffsetCommit``: how far a group has come.
+"""``OffsetCommit``: commits a group's offsets.
 
-Versions before 5 may set how long an offset is to be kept; otherwise the setting
-``offsets.retention.minutes`` counts.
+Versions before 5 may set an offset's retention; otherwise ``offsets.retention.minutes`` applies.
 """
 
 from __future__ import annotations

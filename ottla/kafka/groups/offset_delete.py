@@ -1,4 +1,4 @@
-"""``OffsetDelete``: forget what a group committed for some partitions."""
+"""``OffsetDelete``: deletes a group's committed offsets for some partitions."""
 
 from __future__ import annotations
 

@@ -1,12 +1,11 @@
-"""``OffsetFetch``: how far groups have come.
+"""``OffsetFetch``: returns the committed offsets of groups.
 
-An unknown group has committed nothing, and that is no error. Three generations of the
-request are answered: of one group (versions 1 to 7), of several (8 and 9), and of several with
-topics named by their ids (10).
+An unknown group has no offsets, which is not an error. The request has three forms: one group
+(versions 1 to 7), several groups (8 and 9), and several groups with topic ids (10).
 
-A client that gets the offset of a deleted record finds that out when it fetches, and goes by
-its own policy then, by default to the end of the log: it would skip what is still there. So it
-gets the first offset that there is, as far as this broker has a copy of the partition to know it.
+A client that gets the offset of a deleted record would apply its reset policy, by default to the
+end of the log, and skip the remaining records. So it gets the log start offset instead, if this
+broker has a replica of the partition and therefore knows it.
 
 librdkafka does not repeat the request after ``NOT_COORDINATOR``, and its consumer then never starts
 (https://github.com/confluentinc/librdkafka/issues/5586). It does repeat it, at the coordinator that

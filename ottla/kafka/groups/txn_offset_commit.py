@@ -1,4 +1,4 @@
-"""``TxnOffsetCommit``: how far a group has come, once a transaction is committed.
+"""``TxnOffsetCommit``: commits a group's offsets as part of a transaction.
 
 Version 3 and later name the member of the group for which the producer commits. Version 5 and later
 let the group take part in the transaction; before, the producer asks for that by

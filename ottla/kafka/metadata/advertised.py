@@ -1,12 +1,12 @@
-"""The addresses of brokers that a client gets: those of the listener through which it came.
+"""The broker addresses that are advertised to a client: those of the listener that it uses.
 
-A broker registers where each of its listeners is reached (``advertised.listeners``). If it listens
-on every address of its machine and that is not set, no address is better than another; then a
-client that has reached this machine gets the address by which it did, for all brokers there.
+A broker registers the address of each listener (``advertised.listeners``). If that is not set and
+the broker listens on a wildcard address, a client gets the address at which it reached this
+machine, for all brokers on the machine.
 
-The trap in this is as old as Kafka: a client connects, asks where the brokers are, gets
-``127.0.0.1``, and from then on connects to itself. Its log says "connection refused" and no more.
-:class:`AddressAdvice` logs the cause at the broker.
+The classic mistake: a client connects, requests metadata, gets ``127.0.0.1``, and from then on
+connects to itself. Its log says only "connection refused". :class:`AddressAdvice` logs the cause at
+the broker.
 """
 
 from __future__ import annotations

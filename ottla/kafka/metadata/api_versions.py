@@ -1,11 +1,11 @@
-"""ApiVersions: what a client may ask for, which every client asks first.
+"""``ApiVersions``: the supported requests and versions, which every client asks for first.
 
-The answer must reach a client that is newer than the broker: whatever version it asks in, there is
-an answer in version 0 with the error UNSUPPORTED_VERSION and the whole table, from which the
-client sees with which version to retry (KIP-511). A request may name the broker and the cluster
-that it means; if this is another, the client must start again with its bootstrap servers
-(KIP-1242): addresses are given to other machines. The response also has features, of which clients
-use one only, ``transaction.version``: whether each transaction has an epoch of its own.
+The response must be readable by a client that is newer than the broker. An unsupported version gets
+a version 0 response with UNSUPPORTED_VERSION and the whole table, so that the client can retry with
+a supported one (KIP-511). A request may name the broker and cluster that it expects; if they
+differ, as when addresses are reused, the client must bootstrap again (KIP-1242). The response also
+lists features. Clients use only ``transaction.version``, which says whether each transaction has
+its own epoch.
 """
 
 from __future__ import annotations

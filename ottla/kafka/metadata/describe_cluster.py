@@ -1,4 +1,4 @@
-"""``DescribeCluster``: the brokers and who controls them, without topics (KIP-700).
+"""``DescribeCluster``: the brokers and the controller, without topics (KIP-700).
 
 Fenced brokers are listed on request (version 2), with the addresses that they registered.
 """

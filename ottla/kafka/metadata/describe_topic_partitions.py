@@ -1,7 +1,7 @@
 """``DescribeTopicPartitions``: topics in the order of their names, a page at a time (KIP-966).
 
-A page has a bounded number of partitions; if there are more, its cursor has the partition with
-which of which topic the next page begins.
+A page has a bounded number of partitions. If there are more, its cursor gives the topic and
+partition at which the next page begins.
 """
 
 from __future__ import annotations

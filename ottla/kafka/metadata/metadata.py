@@ -1,8 +1,8 @@
-"""``Metadata``: the brokers, and the topics with their leaders, of which every client asks first.
+"""``Metadata``: the brokers, and the topics with their leaders.
 
-A topic that does not exist is created before the answer if the client and the broker allow it, so
-that the answer can name its leaders; Kafka lets the client ask again. What hinders that for a while
-is answered as a leader that is not there yet, which every client takes for a reason to ask again.
+If the client and the broker allow it, a missing topic is created before the response, so that the
+response can name its leaders; Kafka makes the client retry instead. A transient obstacle is
+reported as an unavailable leader, which every client retries.
 """
 
 from __future__ import annotations

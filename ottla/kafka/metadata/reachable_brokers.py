@@ -1,8 +1,7 @@
-"""The brokers of the cluster as one client can use them.
+"""The brokers that one client can reach.
 
-A client sees the brokers that serve and have a listener of the name through which it came. To it,
-the others are not there: what they lead has no leader, and what they replicate is an offline
-replica.
+A client sees the brokers that are serving and have a listener with the name that it uses. The
+others do not exist for it: their partitions have no leader, and their replicas are offline.
 """
 
 from __future__ import annotations

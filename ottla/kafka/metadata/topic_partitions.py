@@ -1,8 +1,8 @@
-"""The partitions of topics as ``Metadata`` returns them, made once for as long as nothing changes.
+"""Caches the partitions of topics in the form that ``Metadata`` returns.
 
-Every client asks for metadata every few minutes, and all of them do when a leader fails. What they
-get of a partition depends on the partition, on the brokers that serve, and on the listener through
-which they came, so it is kept until one of these changes.
+Every client requests metadata every few minutes, and all do when a leader fails. A partition's
+entry depends on the partition, the serving brokers and the client's listener, so it is cached until
+one of these changes.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""How many connections each user has, and which are too many."""
+"""Counts Kafka connections per user, and enforces their limit."""
 
 from __future__ import annotations
 

@@ -1,14 +1,13 @@
-"""From bytes as they arrive to whole requests, without a socket.
+"""Assembles received bytes into complete requests, without a socket.
 
-Requests that are small are received, several at a time, into a buffer that all connections share,
-and each is copied out of it once. A request that is larger gets a buffer of its own as soon as its
-first bytes are there, and the rest is received right into that; the records of a Produce are
-handled as views of it. Its buffer is never used again, because views of it may still be in use.
+Small requests are received, several at a time, into a buffer that all connections share, and each
+is copied out once. A larger request gets its own buffer when its first bytes arrive, and the rest
+is received directly into it; the records of a Produce are views of that buffer. It is never reused,
+because such views may still exist.
 
-No size is trusted. The first eight bytes of a request say how large it is, which kind and which
-version; with these the size is refused or accepted before anything is allocated, and even then the
-buffer grows only as bytes come. Only a connection that has sent large requests before gets the
-memory for the next one at once.
+No size is trusted. The first eight bytes of a request give its size, type and version, so the size
+is validated before anything is allocated, and the buffer then grows only as bytes arrive. Only a
+connection that has sent large requests before gets the whole buffer at once.
 
 During a login by ``SaslHandshake`` version 0, frames are bare tokens: a size and the bytes.
 """

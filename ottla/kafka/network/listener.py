@@ -1,11 +1,11 @@
-"""One listener of Kafka's protocol: sockets that listen, and what is accepted there.
+"""One Kafka listener: its listening sockets, and the connections that they accept.
 
-The address is taken early in the start of the broker, so that one which is taken already is
-reported at once, and nothing listens before the broker serves: a client that connects meanwhile is
-refused by the kernel and goes to another broker, instead of waiting here.
+The address is bound early in the broker's start, so that a port in use is reported at once. But
+nothing listens until the broker serves: the kernel refuses earlier clients, which then try another
+broker instead of waiting.
 
-Connections are accepted by hand and not by an :class:`asyncio.Server`, so that there is a decision
-between accepting a connection and giving it anything, above all a TLS handshake.
+Connections are accepted manually, not by an :class:`asyncio.Server`, so that a connection can be
+rejected before it costs anything, above all a TLS handshake.
 """
 
 from __future__ import annotations

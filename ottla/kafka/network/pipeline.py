@@ -1,4 +1,4 @@
-"""The requests of one connection: begun in order, and answered in order.
+"""Starts the requests of one connection in order, and sends their responses in order.
 
 ::
 
@@ -11,13 +11,13 @@ the request stands in line, the next one is begun, and a callback sends the resp
 is done. So an ordinary Produce needs no task. Anything else that a handler returns is awaited by a
 task, the worker, before the next request is begun.
 
-What may pile up is bounded: requests that wait, by not reading from the connection
-(:attr:`Pipeline.is_full`); those begun, and responses that the client does not take, by beginning
-no more.
+Queues are bounded. Too many waiting requests pause reading from the connection
+(:attr:`Pipeline.is_full`). Too many requests in progress or unread responses pause starting new
+requests.
 
-A handler that raises has found that the connection must be closed (``DisconnectError``), bytes that
-are no request, or a bug. The owner gets the reason; but first what was begun before is
-answered, unless it is a bug.
+A handler raises if the connection must be closed (``DisconnectError``), if the request is
+malformed, or because of a bug. The owner gets the reason; except after a bug, earlier requests get
+their responses first.
 """
 
 from __future__ import annotations

@@ -4,8 +4,8 @@
 
     bind ──► (addresses are registered) ──► serve ──► run ──► stop
 
-What a connection may cost others is counted here: how many there are, in all and from one address,
-and the memory that their requests and responses take together.
+This module accounts for shared resources: connections, in total and per address, and the memory of
+all their requests and responses.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""Requests about who a client is and what it may do."""
+"""Kafka's requests for authentication and authorization."""

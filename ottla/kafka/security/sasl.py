@@ -1,4 +1,4 @@
-"""``SaslHandshake`` and ``SaslAuthenticate``: a client proves who it is, and again later.
+"""``SaslHandshake`` and ``SaslAuthenticate``: authentication and re-authentication.
 
 The state of a connection is in its :class:`~ottla.security.session.SaslSession`. Before the client
 is known nothing else is served but ``ApiVersions``: see :func:`check_session`.

@@ -1,6 +1,6 @@
 """``DescribeUserScramCredentials`` and ``AlterUserScramCredentials``: users with passwords.
 
-Tools that show a user's quotas ask for these, too, and give up without an answer.
+Tools that show a user's quotas also send these requests, and fail if they are not supported.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Which batches belong to aborted transactions: their records count for nothing."""
+"""Finds the batches of aborted transactions, whose records compaction removes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which records of a batch stay.
+"""Decides which records of a batch compaction keeps.
 
 ==============================  ==================================================================
 of a batch                      stays

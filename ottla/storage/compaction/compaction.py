@@ -4,10 +4,10 @@
     2. for each group, oldest first:
        read its batches, write what stays  -> new segment, beside the old ones
 
-All of it waits for the disk and keeps a processor busy, so it runs in a process of its own
-(:mod:`ottla.cluster.compaction`). After each group the broker puts the new segment in the place of
-the old ones (:mod:`ottla.storage.log.swapping`). Oldest first matters: a deletion must not go while
-an older value of its key is still there.
+This waits for the disk and is CPU-bound, so it runs in its own process
+(:mod:`ottla.cluster.compaction`). After each group, the broker swaps the new segment for the old
+ones (:mod:`ottla.storage.log.swapping`). The oldest must go first, so that a tombstone is not
+removed while an older value of its key remains.
 """
 
 from __future__ import annotations

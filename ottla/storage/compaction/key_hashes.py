@@ -1,4 +1,4 @@
-"""Hashes of the keys in what was compacted before, so that a key is read once and not each time.
+"""Hashes of the keys in the compacted part of a log, so that each key is read only once.
 
 A compaction looks in the old part of a log for records whose keys have come again. If it read all
 of the keys there, it would take as long as the log is, however little is new. So it leaves a file
@@ -9,9 +9,9 @@ order::
     | uint8 whether one is a tombstone | uint32 CRC-32C of all else in the entry
     | for each record: uint32 CRC-32 of its key
 
-An entry counts for the batch that has this offset and this checksum, so whatever became of the log
-meanwhile does no harm: segments deleted, truncated, or not exchanged. A batch without an entry has
-its keys read. Different keys may have the same hash; then, too, the keys are read.
+An entry applies only to the batch with its offset and checksum, so it is harmless if segments have
+since been deleted, truncated or not swapped. The keys of a batch without an entry are read, and so
+are those whose hash matches, because different keys may share a hash.
 """
 
 from __future__ import annotations

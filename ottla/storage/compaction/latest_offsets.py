@@ -1,4 +1,4 @@
-"""Where the last record of each key is, in the part of a log that was not compacted yet.
+"""The offset of each key's last record in the uncompacted part of a log.
 
 This table is what compaction needs memory for, so it has a bound. Where a log has more keys than
 fit, the table ends before the batch that would be too much, and the log is compacted up to there;

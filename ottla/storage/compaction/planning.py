@@ -1,4 +1,4 @@
-"""Whether a log is due for compaction, and which of its segments become one.
+"""Decides whether a log is due for compaction, and which of its segments are merged.
 
     compacted before                        new
     [ seg 0 ][ seg 40 ][ seg 80 ]           [ seg 120 ][ seg 200 ]      [ seg 310 .. active

@@ -1,4 +1,4 @@
-"""What one compaction of one log goes by, as values that another process can be sent."""
+"""The parameters of one compaction of one log, as values that can be sent to another process."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Writes what compaction leaves of some segments into one, beside them.
+"""Writes the compacted contents of several segments into one new segment next to them.
 
 The new segment begins where the first of them does and ends where the last does. Batches that stay
 as they are go from file to file as bytes; as long as nothing has changed in a single segment,
@@ -7,8 +7,8 @@ nothing is written at all. Offsets that have no batch any more get a gap
 epochs, too. A gap with a removal mark ends with the last batch that had one: a replica whose log
 ends after that has missed nothing, and must not be rebuilt.
 
-Everything is synced when :meth:`SegmentWriter.finish` returns. The names end in ``.cleaned``: a
-crash leaves rubbish, and :mod:`ottla.storage.log.swapping` makes a part of the log of it.
+Everything is synced when :meth:`SegmentWriter.finish` returns. The names end in ``.cleaned``, so a
+crash leaves only garbage; :mod:`ottla.storage.log.swapping` makes the segment part of the log.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Taking a data directory, for one broker of one cluster alone.
+"""Claims a data directory for exactly one broker of one cluster.
 
 Two brokers that write to one directory destroy each other's logs; a broker that serves the
 directory of another cluster, or of another node of its own, serves records that were never sent to

@@ -1,4 +1,4 @@
-"""Whether a data directory is the one that its broker wrote to last, or a copy of it.
+"""Detects whether a data directory is the one that its broker last wrote to, or a copy of it.
 
 A copy may be older than what the others know: a backup that was restored, or what a tool had copied
 when the power went. Its files are sound, and nothing in them shows what came after. But a copied
@@ -8,9 +8,9 @@ and ``meta.properties`` says which file that is::
     original.file=1442-1766300000123456789     its number, and when it was made
     copied.from=q83vEjRWeJCrze8SNFZ4kA         the directory that this one was copied from
 
-A copy gets a directory id of its own, for what the former directory promised -- votes, records that
-it acknowledged -- it may have forgotten. It counts as a copy until the broker has opened its logs
-and noted in each that it may lack its end.
+A copy gets its own directory id, because it may lack the votes and acknowledged records of the
+original. It counts as a copy until the broker has opened its logs and marked each as possibly
+incomplete.
 
 Copies of the disk below the files cannot be distinguished from the original.
 """

@@ -1,4 +1,4 @@
-"""The journal at the start of a broker: each log gets its parts, and none is dropped unseen.
+"""Replays the journal into the logs at startup, without dropping any part unnoticed.
 
 The parts of a log that cannot be opened may be acknowledged records that its segments lack, and the
 journal will be reused. So they are *held* in a file of their own, ``journal.held/<key>``, until the

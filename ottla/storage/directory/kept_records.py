@@ -1,12 +1,13 @@
-"""Keeps records that a log is about to lose, in a directory beside it.
+"""Saves records that are about to be truncated, in a directory next to their log.
 
     web-0.0f8fad5bd9cb469fa16570867728950e-truncated/
         00000000000000000080.log                          whole batches, as they were in the log
         00000000000000524288.log                          more of them
 
-A follower truncates what its leader lacks. If the leader was elected while this replica was away,
-that may have been acknowledged, and no other replica has it. So an operator decides what becomes of
-it: ``ottla log dump --records`` shows it. Nothing here is ever read or removed by a broker.
+A follower truncates what its leader lacks. If the leader was elected while this replica was
+unavailable, those records may have been acknowledged, and no other replica has them. So an operator
+decides what to do with them; ``ottla log dump --records`` shows them. A broker never reads or
+removes these files.
 """
 
 from __future__ import annotations

@@ -1,12 +1,12 @@
-"""Making the directories of new partitions, many at a time.
+"""Creates the directories of new partitions, many at a time.
 
-What is made must survive a crash before the broker answers, and must not be taken for damage if the
-crash comes first. So each directory gets its ``partition.metadata`` in three steps, written beside,
-synced, renamed, and its own name is synced last, in the data directory.
+A new directory must survive a crash before the broker responds, and must not look damaged if the
+crash comes first. So its ``partition.metadata`` is written under a temporary name, synced and
+renamed, and the directory's own name is synced last.
 
-Each step is done for all partitions before the next is begun. A file system with a journal writes
-down at the first sync what was done to all of them, so that most of the others find nothing
-left to do; and the data directory is synced once.
+Each step is done for all partitions before the next begins. A journaling file system persists the
+changes of all of them at the first sync, so most later syncs have nothing to do, and the data
+directory is synced once.
 """
 
 from __future__ import annotations

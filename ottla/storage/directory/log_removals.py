@@ -1,4 +1,4 @@
-"""Files that wait for their removal, so that readers who are at them may finish.
+"""Delays the removal of files, so that reads in progress can finish.
 
 Removing a large file takes a file system a while, so it is done off the event loop, and some
 time after the file stopped being part of a log (``file.delete.delay.ms``).

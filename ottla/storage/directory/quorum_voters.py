@@ -1,11 +1,10 @@
-"""Which brokers keep the metadata of the cluster that a data directory belongs to.
+"""Records the quorum voters of the cluster that a data directory belongs to.
 
-A cluster's metadata is what a majority of its voters has on disk. With other voters in its
-configuration, a broker may find a majority that never saw that metadata: three brokers of which one
-brings a cluster along would agree on being a new cluster, and everything in the old one's logs
-would be lost. So the voters that a directory began with stand in it, and a broker with others in
-its configuration does not start. Their addresses may change; a broker that does not vote remembers
-them as well.
+A cluster's metadata is what a majority of its voters has on disk. With different voters in its
+configuration, a broker could find a majority that never saw that metadata: three brokers, of which
+one has an existing cluster, would form a new cluster, and all the old logs would be lost. So a
+directory records its original voters, and a broker that is configured with others does not start.
+Their addresses may change. Non-voting brokers record them too.
 
 A directory from before this file was written was a cluster of its own: its broker alone voted.
 """

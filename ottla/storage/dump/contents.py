@@ -1,4 +1,4 @@
-"""Looking into the files of a log: what is in them, and whether it is sound.
+"""Dumps the files of a log, and reports whether they are intact.
 
 :func:`dump` yields what a file holds, entry by entry and in its order, mixed with findings: what
 is wrong, and where. Nothing is trusted and nothing is changed. A batch that is not sound is

@@ -1,9 +1,8 @@
-"""Checking a directory of logs by hand: every batch, every index, every checkpoint.
+"""Verifies a directory of logs for an operator: every batch, index and checkpoint.
 
-Nothing is changed, and a broker may be using the directory meanwhile. It appends, rolls and removes
-while we read. So what is wrong with a segment that has changed under our eyes is looked at
-again: a batch that was half written is whole then, a file that was removed is gone. What is still
-wrong after some attempts is a finding.
+Nothing is changed, and a broker may be appending, rolling and removing while we read. So a problem
+in a segment that has changed meanwhile is checked again: a half-written batch is then complete, and
+a removed file is gone. A problem that persists after several attempts is a finding.
 
 Checkpoints are read before the logs that they speak of, because logs grow. They are compared as a
 start would: a log must go at least as far as its recovery point, and begin where the log does.

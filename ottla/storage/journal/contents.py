@@ -1,4 +1,4 @@
-"""What a journal holds after a crash, and whether all of it is there.
+"""Reads a journal after a crash, and checks that it is complete.
 
     needed entries        7  8  9  10            sound
     the last is torn      7  8  9  ?? mark 11    it was never acknowledged, and is dropped

@@ -1,4 +1,4 @@
-"""Opening a log that may not be opened, because an operator accepts what it lacks."""
+"""Opens a damaged log after an operator has accepted its data loss."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Adding batches to the end of a log: the one way, for leaders and followers.
+"""Appends batches to a log: the one path for both leaders and followers.
 
-What may reject an append comes first and changes nothing. What follows the one call of the file
-happens in memory and cannot fail. So an append is done as a whole or not at all.
+All checks that can reject an append come first and change nothing. Everything after the single file
+write happens in memory and cannot fail. So an append is atomic.
 """
 
 from __future__ import annotations

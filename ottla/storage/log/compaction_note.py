@@ -1,4 +1,4 @@
-"""A note beside a log with the offset up to which it has been compacted.
+"""A file next to a log with the offset up to which it has been compacted.
 
     400 -1 1690000000000               each key has at most one record below 400, and no tombstones
                                        wait there; so it has been since the last of the times

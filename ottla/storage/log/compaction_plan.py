@@ -1,4 +1,4 @@
-"""Compaction of a log that is in use: what has to be known of it before it begins.
+"""Plans the compaction of a log that is in use.
 
 Finding out reads from the disk and happens off the thread that appends; what is known of producers
 and transactions is asked there, just before the work begins.

@@ -1,9 +1,9 @@
-"""How much of a log survives a crash, and the work that makes it more.
+"""Tracks how much of a log survives a crash, and syncs the rest.
 
-One thread appends (and truncates), another syncs, and neither waits for the other. The end that is
+One thread appends and truncates, another syncs, and neither waits for the other. The end that is
 about to become durable is therefore noted before the first sync and published after the last. A
-truncation in between makes that end wrong, so a durable end belongs to an :class:`LogGeneration`,
-the time between two truncations: what a sync publishes for an era that is over is ignored.
+truncation in between would invalidate it, so a durable end belongs to a :class:`LogGeneration`, the
+time between two truncations, and a sync's result for an earlier generation is ignored.
 
 One sync covers, in this order, so that the end is never ahead of what it stands for:
 

@@ -1,9 +1,8 @@
 """Where each leader epoch begins in one partition's log.
 
-A replica that comes back must discard what a deposed leader wrote and nothing else.
-Truncating to the high watermark can lose committed records (KIP-101), so replicas compare
-*epochs* instead: the leader says where an epoch ended in its log, and the follower cuts its
-own log there.
+A returning replica must discard what a deposed leader wrote, and nothing else. Truncating to the
+high watermark can lose committed records (KIP-101), so replicas compare *epochs* instead: the
+leader says where an epoch ended in its log, and the follower truncates its own log there.
 
 Epochs and start offsets both rise strictly; an epoch ends where its successor begins. An
 epoch under which nothing was written leaves no entry.

@@ -1,4 +1,4 @@
-"""What files are in a partition's directory, and which of them are leftovers.
+"""Lists the files in a partition's directory, and finds leftovers.
 
 Leftovers are files that a crash interrupted in the making (``.tmp``, ``.cleaned``) and indexes
 whose log is gone. They are removed before the log is opened, and reported. What is not ours stays

@@ -1,16 +1,16 @@
-"""A note that a log may lack records that were durable, kept until it has been filled up again.
+"""Marks a log that may lack durable records, until it has been refilled.
 
-Recovery cuts a torn tail off, and the log looks sound afterwards, also at the next start. If it was
-no torn write but damage, that must not be forgotten meanwhile: the log would count as much as
-those that have all records. So before anything suspicious is cut, the log itself writes down
+Recovery truncates a torn tail, and the log then looks intact, even at the next start. If that was
+damage and not a torn write, this must be remembered, or the log would be trusted like a complete
+one. So before anything suspicious is truncated, the log records
 
     50 100    what was in [50, 100) may have been lost
 
 Where it is not known how far the log went, the range is that of one record, the next one.
 
-The file lies in the partition's directory, in the format of Kafka's checkpoints; Kafka ignores it.
-Who goes on writing to the log, or copying into it, does so from a leader that was chosen since. So
-the note is void when the log reaches up to the second number, or when the replica is in sync.
+The file is in the partition's directory, in the format of Kafka's checkpoints; Kafka ignores it.
+Any further records come from a leader that was elected since. So the mark is void once the log
+reaches the second number, or the replica is in sync.
 """
 
 from __future__ import annotations

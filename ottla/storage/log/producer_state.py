@@ -1,4 +1,4 @@
-"""What a partition remembers of its producers, so that a retry is not a second record.
+"""A partition's producer state, which detects retried batches.
 
 An idempotent producer (KIP-98) numbers its records for each partition. Of each producer
 the partition keeps the epoch and the last five batches -- a client has no more in flight --

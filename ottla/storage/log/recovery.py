@@ -1,13 +1,13 @@
-"""Opening a log: after a clean stop, and after any other.
+"""Opens a log after a clean shutdown, or recovers it after a crash.
 
-After a clean stop everything is as it was left. The names of the files give the segments; of the
-last one the end is read; the producers come from the snapshot taken at the stop. Of closed segments
-only names, sizes, aborted transactions and a few leader epochs are looked at, so opening costs the
-same however much is in them; whether each goes as far as the next one is seen when it is read.
+After a clean shutdown, everything is as it was left. The file names give the segments, the end of
+the last one is read, and the producers come from the snapshot taken at shutdown. For closed
+segments, only names, sizes, aborted transactions and a few leader epochs are examined, so opening
+costs the same however large they are. Whether each reaches the next one is checked when it is read.
 
-That it *is* as it was left is seen by its end: the checkpoint of a clean stop says where that was.
-A log that ends before has lost records, however sound the rest is. One that goes on beyond is not
-of that stop, and is recovered.
+The log's end verifies that it *is* unchanged: the checkpoint of a clean shutdown records it. A log
+that ends earlier has lost records, even if the rest is intact. One that ends later is not from that
+shutdown, and is recovered.
 
 After any other stop, the checkpoint names a *recovery point*, below which everything had been
 synced. The segments that end there or later are scanned: every batch, with its checksum, from
@@ -17,17 +17,17 @@ the restart point on if there is one (:mod:`ottla.storage.log.restart_point`).
     [ segment 0 ][ segment 40 ......... ][ segment 80 ..... x??????? ]
       trusted      scanned                 scanned up to x
 
-From the scan come the indexes of these segments, the leader epochs and the producers. Bytes that
-are not sound at ``x`` were torn by the crash, if ``x`` is not below the recovery point: the log is
-cut there, and the cut reported (:class:`TailTruncation`). The checkpoint may be a minute old, so
-what was cut may have been synced since. If sound batches followed, which hints at damage rather
-than a torn write, the log is *suspect*, and remembers it (:mod:`ottla.storage.log.loss_mark`).
+The scan rebuilds these segments' indexes, the leader epochs and the producers. Invalid bytes at
+``x`` were torn by the crash if ``x`` is not below the recovery point: the log is truncated there,
+and that is reported (:class:`TailTruncation`). The checkpoint may be a minute old, so the truncated
+data may have been synced since. If intact batches followed, which suggests damage and not a torn
+write, the log is marked as *suspect* (:mod:`ottla.storage.log.loss_mark`).
 
 Then the journal's batches that continue the log are appended to it, and scanned likewise
 (:mod:`ottla.storage.journal.replay`).
 
-If ``x`` is below the recovery point, records are lost that were safe once. Then nothing is
-changed, and :exc:`~ottla.storage.segment.damage.DamagedLogError` says where.
+If ``x`` is below the recovery point, durable records were lost. Then nothing is changed, and
+:exc:`~ottla.storage.segment.damage.DamagedLogError` says where.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A place in the active segment from which recovery may scan, instead of from its beginning.
+"""A position in the active segment from which recovery can scan, instead of from its start.
 
 Recovery derives indexes and producers from the batches that it scans, so without more it has to
 read up to ``segment.bytes`` of every log. At a *restart point* the log writes down all of that, as

@@ -1,14 +1,14 @@
-"""Which segments of a log may go.
+"""Decides which segments of a log retention may delete.
 
-Records leave a log from its old end, a segment at a time; the active segment never goes. A
-closed segment may go for one of three reasons:
+Records are deleted from the old end of a log, a segment at a time, and never from the active
+segment. A closed segment may be deleted for one of three reasons:
 
 * *start*: all of its records lie before the log start offset, so they are not readable;
 * *time*: its newest record is older than ``retention.ms``;
 * *size*: the log without it is still no smaller than ``retention.bytes``.
 
-Segments go in order: the first that has no reason to go keeps all after it. None goes that
-reaches beyond the high watermark, because what is not yet committed may be truncated, and a
+Segments are deleted in order: the first one that must stay keeps all later ones. No segment that
+reaches beyond the high watermark is deleted, because uncommitted records may be truncated, and a
 log cannot be truncated to before its start.
 
     segments       [0 .. 99][100 .. 199][200 .. 299][300 .. active

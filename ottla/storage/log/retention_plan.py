@@ -1,7 +1,7 @@
-"""Retention of a log that is in use: first found out, then done.
+"""Plans and then applies retention for a log that is in use.
 
-Finding out may read an index from the disk, so it happens off the thread that appends. Doing it
-belongs on that thread, and does not wait. What has changed in between is looked at again.
+Planning may read an index from disk, so it runs off the thread that appends. Applying runs on that
+thread and does not wait. Anything that has changed in between is checked again.
 """
 
 from __future__ import annotations

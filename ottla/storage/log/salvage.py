@@ -1,4 +1,4 @@
-"""Keeping what is sound of a damaged log, because a person decided that there is no better copy.
+"""Salvages the intact part of a damaged log, after an operator found no better replica.
 
 Batches that are not sound go, and all others stay where they are, also those behind the damage.
 A *gap* takes the place of what is gone, as after compaction (:mod:`ottla.record.rewriting`).

@@ -1,4 +1,4 @@
-"""What a log consists of: the values that appending, reading and cutting have in common.
+"""The state of a log that appending, reading and truncating share.
 
 The thread that appends changes them, one attribute at a time; others read. ``end_offset`` is
 changed last when the log grows, and first when it is cut.

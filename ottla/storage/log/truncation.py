@@ -1,13 +1,13 @@
-"""Taking parts of a log away: its end, its beginning, or all of it.
+"""Truncates a log's end, deletes its beginning, or empties it.
 
     truncate to 60        [0 .. 39][40 .. 59 | 60 .. 79][80 .. 99]      the end is 60
     delete before 45      [0 .. 39][40 .. 44 | 45 .. 79][80 .. 99]      segment 0 goes, 40..44 hide
     start at 500          [0 .. 39][40 .......... 79][80 .. 99]         all go; empty at 500
 
-A log is cut at its end when it has diverged from its leader's. What was cut must not come back
-after a crash and be taken for part of what was written in its place; so cutting the end waits for
-the disk, at every step. The beginning is cut by age and size, and on request; that waits
-for nothing, because coming back does it no harm.
+A log's end is truncated when it has diverged from its leader's. Truncated records must not reappear
+after a crash and be mistaken for their replacements, so truncation waits for the disk at every
+step. The beginning is deleted by age, by size and on request; that waits for nothing, because it is
+harmless if those records reappear.
 """
 
 from __future__ import annotations

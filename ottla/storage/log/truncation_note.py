@@ -1,10 +1,10 @@
 """A note that a log was truncated below the broker's checkpoints.
 
-Recovery trusts whatever lies below the recovery point, which the broker writes down once in a
-while for all its logs. If a log is cut to offset 50 while the checkpoint says 100, and new records
-take the place of the old ones, a crash must not find 100 and trust records that were never
-synced. So before anything is cut, the log itself writes down how far the checkpoints may be
-trusted. The second line is for a log that starts again before its old start:
+Recovery trusts everything below the recovery point, which the broker checkpoints periodically for
+all its logs. If a log is truncated to offset 50 while the checkpoint says 100, and new records
+replace the old ones, recovery must not find 100 and trust records that were never synced. So before
+anything is truncated, the log records how far the checkpoints may be trusted. The second line is
+for a log that restarts before its old start:
 
     50 100    the recovery point counts as 50, until everything below 100 is durable again
     20 30     the log start counts as 20 at most, unless the checkpoint has one above 30

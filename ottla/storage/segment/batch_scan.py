@@ -1,4 +1,4 @@
-"""Two ways through the batches of a segment file: trusting, and not.
+"""Two ways to iterate over a segment file's batches: trusting it, or verifying it.
 
 :func:`walk_headers` reads headers only. It is for finding a place in a log that is known to be
 sound, and raises where that proves wrong.

@@ -1,7 +1,7 @@
-"""Damage: bytes that were there and sound once, and are not any more.
+"""Damage: bytes that were once intact on disk and no longer are.
 
-A torn tail is not damage: it was never acknowledged, and recovery cuts it off. Everything else
-that is wrong with a log is, and nothing in this package steps over it.
+A torn tail is not damage: it was never acknowledged, and recovery truncates it. Every other defect
+of a log is damage, and nothing in this package skips over it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A file of entries of one size, in order: what every index is made of.
+"""A sorted file of fixed-size entries: the basis of every index.
 
 Entries are written at the end and searched by bisection *in the file*. An index is not held in
 memory: a partition has two for each segment, together easily larger than the machine. A search

@@ -1,4 +1,4 @@
-"""Finding sound batches behind bytes that are none.
+"""Finds intact batches after damaged bytes.
 
 A batch has its length, so the next one is easily found, unless that very number is damaged.
 Then it has to be looked for. Every batch begins with its base offset in eight bytes, whose first

@@ -1,4 +1,4 @@
-"""Where in a segment a batch is, roughly: ``.index``.
+"""The offset index, ``.index``: the approximate position of a batch in a segment.
 
 Every ``index.interval.bytes`` of log, the batch that begins there gets an entry: (offset of its
 *last* record - base offset, position of its first byte). To find an offset, take the last entry

@@ -1,4 +1,4 @@
-"""Which part of a segment holds records at or after a time: ``.timeindex``.
+"""The time index, ``.timeindex``: where a segment has records at or after a time.
 
 An entry (timestamp, offset - base offset) says: up to and including the batch that ends at this
 offset, no record is later than the timestamp, and that batch has a record with it. Entries are

@@ -1,1 +1,1 @@
-"""Ways of dividing partitions among the members of a consumer group, by the coordinator."""
+"""The coordinator's assignors, which distribute partitions among a consumer group's members."""

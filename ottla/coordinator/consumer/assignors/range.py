@@ -1,4 +1,4 @@
-"""The range assignor: of each topic, every subscriber gets one run of neighbours.
+"""The range assignor: each subscriber gets a contiguous range of each topic's partitions.
 
 The subscribers of a topic stand in a fixed order, static members by their instance ids first, and
 get runs of as equal length as possible, the longer ones first. Topics with the same number of

@@ -1,4 +1,4 @@
-"""The uniform assignor: all members get as many partitions, and keeps its own.
+"""The uniform assignor: members get equal numbers of partitions, and keep theirs where possible.
 
 Topics with the same subscribers are one *pool*. A group whose members all subscribe to the same has
 one pool, and then the result is exact: each member has the same number of partitions, or one more,
