@@ -1,1 +1,1 @@
-"""Shared values: identifiers, errors, limits and the cluster image. No behaviour beyond arithmetic."""
+"""Shared values: ids, errors, limits and the cluster image. No behaviour beyond arithmetic."""

@@ -1,4 +1,4 @@
-"""The brokers' addresses and the client's credentials, found as the ``ottla`` command finds them."""
+"""The brokers' addresses and the client's credentials, found as ``ottla`` finds them."""
 
 from __future__ import annotations
 

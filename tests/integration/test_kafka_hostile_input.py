@@ -261,7 +261,7 @@ def test_tls_on_the_plain_port_is_hung_up_on_and_told_of(broker: BrokerProcess) 
     deadline = time.monotonic() + 10
 
     # Of many events of a kind in one second, not all are logged.
-    while "looks like TLS, and this listener speaks plain text" not in broker.stderr():
+    while "looks like TLS, but this listener is plaintext" not in broker.stderr():
         assert time.monotonic() < deadline
         with Talk(broker) as talk, pytest.raises((ssl.SSLError, ConnectionError)):
             context.wrap_socket(talk.socket)

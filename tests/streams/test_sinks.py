@@ -213,7 +213,9 @@ def test_a_record_that_a_webhook_refuses_ends_the_application_or_goes_elsewhere(
     with Service(lambda path, body: (status, {})) as service:
         sink = WebhookSink(service.url)
         add(sink, 1)
-        with pytest.raises(RejectedError, match=rf"record t-0-1: it answers {status} .*on_refused"):
+        with pytest.raises(
+            RejectedError, match=rf"record t-0-1: it responded with {status} .*on_refused"
+        ):
             sink.flush()
         refused = []
         sink = WebhookSink(service.url, on_refused=lambda record, reason: refused.append(record.id))
