@@ -61,7 +61,7 @@ async def abort_transaction(page: Page) -> Response:
 async def _opened(
     admin: Admin, listed: list[TransactionListing]
 ) -> dict[str, TransactionDescription]:
-    """Return the transactions that are open, by their ids, as far as coordinators answer."""
+    """Return the transactions that are open, by their ids, if their coordinators respond."""
     places = asyncio.Semaphore(DESCRIBED_AT_ONCE)
     names = [each.transactional_id for each in listed if each.state in OPEN_STATES]
 

@@ -1,4 +1,4 @@
-"""Checks of what brokers do together: replicas, leaders, the quorum, settings, versions."""
+"""Checks of the cluster as a whole: replicas, leaders, the quorum, settings, versions."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ LEADERS_BEYOND_SHARE_MIN: Final = 3
 
 
 def check_brokers(facts: Facts) -> Iterator[Finding]:
-    """Find brokers that do not serve, or do not answer."""
+    """Find brokers that are not serving or do not respond."""
     remedy = "Check its log and restart it; if it is permanently lost, remove it."
     for broker in facts.cluster.brokers:
         if broker.broker_id in facts.answers or broker.broker_id in facts.hidden_brokers:
@@ -159,7 +159,7 @@ def check_kept_records(facts: Facts) -> Iterator[Finding]:
 
 
 def check_replication(facts: Facts) -> Iterator[Finding]:
-    """Find topics that one broker takes away with it, or keeps from being written."""
+    """Find topics that the loss of one broker would destroy or make read-only."""
     if len(facts.cluster.brokers) < 2:  # noqa: PLR2004 -- a single one is what there is
         return
     single = [
@@ -197,7 +197,7 @@ def check_replication(facts: Facts) -> Iterator[Finding]:
 
 
 def check_retention(facts: Facts) -> Iterator[Finding]:
-    """Find topics that keep records for longer than they say, for their segments are long."""
+    """Find topics that keep records longer than retention.ms because of a long segment.ms."""
     late: list[tuple[str, int, int]] = []
     for name, settings in facts.topic_settings.items():
         retention_ms, segment_ms = (number(settings, k) for k in ("retention.ms", "segment.ms"))

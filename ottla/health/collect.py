@@ -115,7 +115,7 @@ class Collector:
         )
 
     async def _seen(self, what: str, answer: Awaitable[T]) -> T | None:
-        """Return the answer; ``None`` and a line in ``unseen`` if there is none in time."""
+        """Return the response, or ``None`` with a line in ``unseen`` if it fails or is late."""
         try:
             async with asyncio.timeout(ANSWER_TIMEOUT_S):
                 return await answer

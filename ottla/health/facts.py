@@ -18,7 +18,7 @@ from ottla.model.ids import TopicPartition
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Answered:
-    """What a broker said of itself, and when that was by the clock of this machine."""
+    """A broker's description, and when it was requested and received by this machine's clock."""
 
     broker: BrokerDescription
     asked_at_ms: int
@@ -70,7 +70,7 @@ class Facts:
     topics: tuple[TopicDescription, ...] = ()
     quorum: QuorumDescription | None = None
     answers: Mapping[int, Answered] = field(default_factory=dict)
-    """By broker id; a broker that did not answer is not here."""
+    """By broker id; a broker that did not respond is left out."""
     hidden_brokers: frozenset[int] = frozenset()
     """Brokers that responded, but that this user may not describe."""
     endpoints: tuple[Endpoint, ...] = ()

@@ -37,7 +37,7 @@ _NETWORKED: Final = frozenset(("nfs", "nfs4", "cifs", "smb3", "smbfs", "9p", "fu
 
 
 def check_clocks(facts: Facts) -> Iterator[Finding]:
-    """Compare the clocks of brokers with this machine's, less what the way may have taken."""
+    """Compare the clocks of brokers with this machine's, allowing for the round trip."""
     ahead: dict[int, float] = {}
     for broker_id, answer in facts.answers.items():
         machine = answer.broker.machine
@@ -117,7 +117,7 @@ def disk_growth(broker: BrokerDescription) -> int | None:
 
 
 def check_disks(facts: Facts) -> Iterator[Finding]:
-    """Look at failures, room and growth of each broker's disk."""
+    """Look at failures, free space and growth of each broker's disk."""
     for broker_id, answer in sorted(facts.answers.items()):
         growth = disk_growth(answer.broker)
         for directory in answer.broker.log_directories:
@@ -170,7 +170,7 @@ def _shorten_largest(directory: LogDirectory) -> str:
 
 
 def check_file_systems(facts: Facts) -> Iterator[Finding]:
-    """Find data that a restart takes away, and disks behind a network."""
+    """Find data that a restart would lose, and network file systems."""
     for broker_id, answer in sorted(facts.answers.items()):
         kind = "" if answer.broker.machine is None else answer.broker.machine.file_system
         if kind in _VOLATILE:
@@ -210,7 +210,7 @@ def check_shared_disks(facts: Facts) -> Iterator[Finding]:
 
 
 def check_memory(facts: Facts) -> Iterator[Finding]:
-    """Look at free memory, and what was moved to disk."""
+    """Look at free memory, and swap."""
     seen = set()
     for broker_id, answer in sorted(facts.answers.items()):
         machine = answer.broker.machine

@@ -29,7 +29,7 @@ ALIKE: Final = (
     "super.users",
     "unclean.leader.election.enable",
 )
-"""Where these differ, what becomes of a request depends on which broker happens to lead."""
+"""Where these differ, the outcome of a request depends on which broker is the leader."""
 
 
 def check_differences(facts: Facts) -> Iterator[Finding]:
@@ -96,7 +96,7 @@ def check_record_sizes(facts: Facts) -> Iterator[Finding]:
 
 
 def check_retained_sizes(facts: Facts) -> Iterator[Finding]:
-    """Find topics that keep more than they say, for their segments are large."""
+    """Find topics that exceed retention.bytes because of a large segment.bytes."""
     topics = {
         name: kept
         for name, settings in facts.topic_settings.items()

@@ -250,8 +250,8 @@ def seen(found: ClusterStatus) -> str:
 def test_person_sees_who_leads_and_that_all_is_well() -> None:
     text = seen(status(partition(0), partition(1)))
 
-    assert "quorum      broker 1 leads, term 4, 3 of 3 voters linked\n" in text
-    assert "partitions  2, all well\n" in text
+    assert "quorum      broker 1 leads, term 4, 3 of 3 voters connected\n" in text
+    assert "partitions  2, all healthy\n" in text
     assert "b:7093" in text
 
 

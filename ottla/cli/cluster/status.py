@@ -1,13 +1,11 @@
-"""How a cluster is, in figures to be taken in at a glance: the output of ``ottla cluster status``.
+"""The figures that ``ottla cluster status`` prints.
 
-Made of several answers of the brokers, which need not be of one moment: the cluster, its topics,
-its metadata quorum, and what each broker says of its directory. The broker asked answers with what
-it knows; one that is cut off knows an old state.
+They come from several responses, which may be from slightly different moments. A broker that is
+disconnected from the quorum reports an old state.
 
-A partition is *offline* while it has no leader: it can be neither written nor read. What its
-replicas have is listed, for if no complete one comes back an operator must decide which is to lead.
-A partition is *under-replicated* while some replica is not in sync; those that a reassignment is
-only bringing do not count yet.
+A partition is *offline* while it has no leader. The logs of its replicas are listed, because an
+operator must choose a leader if no complete replica returns. *Under-replicated* is defined in
+:mod:`ottla.model.replica_health`.
 """
 
 from __future__ import annotations
@@ -145,7 +143,7 @@ class ClusterStatus:
     copies: tuple[CopyStatus, ...]
     """Of the partitions that are offline, as far as their brokers are there."""
     kept_truncations: tuple[KeptStatus, ...]
-    """On the brokers that answered."""
+    """On the brokers that responded."""
     quorum: QuorumStatus
     metadata_level: int
     latest_metadata_level: int
@@ -171,7 +169,7 @@ def cluster_status(
     copies: Sequence[ReportedLog] = (),
     described: Sequence[BrokerDescription] = (),
 ) -> ClusterStatus:
-    """Put the brokers' answers together; ``copies`` are of partitions without a leader."""
+    """Combine the brokers' responses; ``copies`` are of partitions without a leader."""
     partitions = [(topic.name, each) for topic in topics for each in topic.partitions]
     offline = tuple(_status(*each) for each in partitions if each[1].leader == NO_BROKER)
     under_replicated = tuple(

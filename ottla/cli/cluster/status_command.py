@@ -1,4 +1,4 @@
-"""The work of ``ottla cluster``: asking the brokers and printing."""
+"""``ottla cluster status``: queries the brokers and prints the result."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ async def _read_status(admin: Admin) -> ClusterStatus:
 async def _describe_brokers(
     admin: Admin, cluster: ClusterDescription
 ) -> Sequence[BrokerDescription]:
-    """Return what the brokers that answer at once say of themselves."""
+    """Describe the brokers that respond promptly."""
 
     async def describe(broker: BrokerAddress) -> BrokerDescription | None:
         if broker.is_fenced:

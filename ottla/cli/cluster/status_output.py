@@ -1,4 +1,4 @@
-"""A cluster's status as a person reads it, and as programs do.
+"""Prints a cluster's status, for a terminal or for programs.
 
 At a terminal: facts, a table of the brokers, a table of the partitions that need attention. In a
 pipe, one line for each of these, its kind first, tabs between the cells::
@@ -14,8 +14,7 @@ pipe, one line for each of these, its kind first, tabs between the cells::
     kept                partition  broker  first offset  bytes  directory   (truncated records)
     certificate         id of a broker  the day on which its certificate ends; from 30 days before
 
-A cluster can have more partitions in trouble than a person reads: :data:`LISTED_MAX` of each kind
-are listed for a person; programs get all.
+A terminal gets at most :data:`LISTED_MAX` partitions of each kind; programs get all.
 """
 
 from __future__ import annotations
@@ -61,7 +60,7 @@ def print_status(status: ClusterStatus) -> None:
     for disk in status.disks:
         print(f"Broker {disk.broker_id} takes no records: {disk.reason}.")
     for broker_id, day in _certificates(status):
-        print(f"The certificate of broker {broker_id} ends on {day}: renew it (ottla certs renew).")
+        print(f"The certificate of broker {broker_id} expires on {day}: run ottla certs renew.")
     for kind, partitions in _troubles(status):
         if partitions:
             print(f"{len(partitions):,} {kind}")
@@ -69,7 +68,7 @@ def print_status(status: ClusterStatus) -> None:
             if (more := len(partitions) - LISTED_MAX) > 0:
                 print(f"and {more:,} more\n")
     if status.copies:
-        print("what there is of it; `ottla cluster elect-leaders --unclean` lets the best lead")
+        print("replicas; `ottla cluster elect-leaders --unclean` elects the most complete one")
         print_table(_COPY_COLUMNS, [*map(_copy_row, status.copies[:LISTED_MAX])])
     if status.kept_truncations:
         print(_WHAT_TO_DO_WITH_KEPT)
@@ -83,9 +82,9 @@ def print_status_json(status: ClusterStatus) -> None:
 
 def _facts(status: ClusterStatus) -> dict[str, object]:
     quorum = status.quorum
-    linked = f"{len(quorum.linked)} of {len(quorum.voters)} voters linked"
+    linked = f"{len(quorum.linked)} of {len(quorum.voters)} voters connected"
     if not quorum.has_majority:
-        linked += ": no majority, what follows may be old"
+        linked += ": no majority, so this status may be outdated"
     leader = f"broker {quorum.leader_id} leads" if quorum.leader_id != NO_BROKER else "no leader"
     facts = {
         "cluster": status.cluster_id,
@@ -96,7 +95,7 @@ def _facts(status: ClusterStatus) -> dict[str, object]:
     }
     if _is_being_upgraded(status):
         facts["upgrade"] = (
-            f"{_versions(status)}; 'ottla cluster finish-upgrade' when no broker is to go back"
+            f"{_versions(status)}; run 'ottla cluster finish-upgrade' once you rule out a downgrade"
         )
     return facts
 
@@ -118,9 +117,9 @@ def _in_trouble(status: ClusterStatus) -> str:
         "offline": status.offline_partitions,
         "under-replicated": len(status.under_replicated),
     }
-    troubles = [f"{count:,} {kind}" for kind, count in counts.items() if count] or ["all well"]
+    troubles = [f"{count:,} {kind}" for kind, count in counts.items() if count] or ["all healthy"]
     if status.moving:
-        troubles.append(f"{status.moving:,} on the move")
+        troubles.append(f"{status.moving:,} being reassigned")
     return ", ".join(troubles)
 
 

@@ -1,4 +1,4 @@
-"""``ottla doctor``: what it takes; ``ottla.cli.doctor.run`` does the work."""
+"""The options of ``ottla doctor``; :mod:`ottla.cli.doctor.run` does the work."""
 
 from __future__ import annotations
 

@@ -20,7 +20,7 @@ from ottla.model.wording import counted
 
 
 class CouldNotLookError(CommandError):
-    """No broker answered, or what they said cannot be kept."""
+    """No broker responded, or the bundle cannot be written."""
 
     exit_code = 2
 

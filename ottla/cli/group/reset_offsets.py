@@ -76,7 +76,7 @@ def reset(
     offsets = {TopicPartition(each.topic, each.partition): each.new for each in changes}
     with_admin(connection, lambda admin: admin.alter_group_offsets(name, offsets))
     if not as_json:
-        print(f"group {name} goes on at these offsets")
+        print(f"reset the offsets of group {name}")
 
 
 async def plan(admin: Admin, name: str, topics: Sequence[str], goal: Goal) -> ResetPlan:

@@ -1,4 +1,4 @@
-"""The states and lags of the groups that this broker coordinates, for its metrics.
+"""The states and lags of the groups that this broker coordinates, for its metrics and history.
 
 A coordinator knows its groups' committed offsets. It measures the lag in its own replica if that is
 in sync, and otherwise asks the leader. If members subscribe to a partition without a committed
