@@ -149,17 +149,7 @@ def consume(
     last printed record, which includes earlier records that a filter skipped. It cannot tell how
     much the reader of a pipe has processed, so use --max instead of 'head'.
     """
-    starts = [
-        start
-        for start in (
-            Beginning() if from_beginning else None,
-            None if offset is None else AtOffset(offset),
-            from_timestamp,
-        )
-        if start is not None
-    ]
-    if len(starts) > 1:
-        raise click.UsageError("--from-beginning, --offset and --from-timestamp cannot be combined")
+    starts = _starts(Beginning() if from_beginning else None, offset, from_timestamp)
     if offset is not None and offset >= 0 and partition is None:
         raise click.UsageError(
             "--offset needs --partition, because each partition has its own offsets"
@@ -196,3 +186,14 @@ def consume(
         ),
     )
     return run_reading(reading, connection)
+
+
+def _starts(
+    beginning: Beginning | None, offset: int | None, at: AtTime | None
+) -> list[StartingPoint]:
+    """Return the starting point that was specified, if any; raise if there are several."""
+    given = (beginning, None if offset is None else AtOffset(offset), at)
+    starts: list[StartingPoint] = [each for each in given if each is not None]
+    if len(starts) > 1:
+        raise click.UsageError("--from-beginning, --offset and --from-timestamp cannot be combined")
+    return starts
