@@ -214,7 +214,9 @@ class Invariants:
         self, broker: BrokerId, topic_partition: TopicPartition, log: PartitionLog
     ) -> None:
         """See what a log that was cut ends with."""
-        self.ledger(topic_partition).opened(broker, log)
+        ledger = self.ledger(topic_partition)
+        ledger.opened(broker, log)
+        self._held(ledger, broker, log.log_end_offset)  # later, if it starts at the leader's start
 
     def durable(self, broker: BrokerId, topic_partition: TopicPartition, log: PartitionLog) -> None:
         """Know what is safe."""
