@@ -400,7 +400,7 @@ class MetadataCache:
         ended = (each for each in found if each.has_ended(now_ms))
         return "".join(
             f"; the certificate in {each.file} expired on {day(each.ends_ms)}: get a new one "
-            "(ottla certs renew)"
+            "(ottla certs renew --out DIR)"
             for each in ended
         )
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from typing import Final
@@ -154,7 +155,7 @@ def check_kept_records(facts: Facts) -> Iterator[Finding]:
                 f"{named(sorted({each.partition for each in kept}))} that the leaders do not have.",
                 remedy="Inspect them on that broker, produce them again if they matter, and remove "
                 "the directory.",
-                command=f"ottla log dump {kept[0].path}",
+                command=f"ottla log dump --records {shlex.quote(str(kept[0].path))}",
             )
 
 
@@ -235,7 +236,7 @@ def check_certificates(facts: Facts) -> Iterator[Finding]:
             if left_ms <= 0
             else f"The certificate of broker {broker.broker_id} expires in {duration(left_ms)}.",
             remedy="Renew it on the machine with the CA key; the broker reloads it.",
-            command="ottla certs renew",
+            command="ottla certs renew --out DIR",
         )
 
 
@@ -287,6 +288,9 @@ def _more_replicas(facts: Facts, name: str) -> str:
     topic = next(each for each in facts.topics if each.name == name)
     partition = next(each for each in topic.partitions if len(each.replicas) == 1)
     (there,) = partition.replicas
-    others = [b.broker_id for b in facts.cluster.brokers if b.broker_id != there][:2]
+    usable = [b.broker_id for b in facts.cluster.brokers if not (b.is_fenced or b.is_draining)]
+    others = [broker_id for broker_id in usable if broker_id != there][:2]
+    if not others or there not in usable:
+        return ""  # the reassignment could not finish
     replicas = ",".join(map(str, (there, *others)))
     return f"ottla topic reassign {name} --partition {partition.partition} --replicas {replicas}"

@@ -7,7 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from typing import Final
 
-from ottla.health.facts import Endpoint, Facts
+from ottla.health.facts import Endpoint, Facts, number
 from ottla.health.finding import Finding, Severity
 from ottla.model.administration import BrokerDescription, LogDirectory
 from ottla.model.limits import DISK_GROWTH_MEASURED_MIN_MS
@@ -22,6 +22,7 @@ OPEN_FILES_SHARE_HIGH: Final = 0.4
 OPEN_FILES_FEW: Final = 4_096
 """Connections get half of them, logs a quarter."""
 
+RETENTION_ADVISED_MS: Final = 86_400_000
 DISK_LEFT_SHARE_MIN: Final = 0.1
 DISK_FULL_SOON_HOURS: Final = 7 * 24
 DISK_FULL_NOW_HOURS: Final = 24
@@ -156,17 +157,25 @@ def check_disks(facts: Facts) -> Iterator[Finding]:
                 if directory.is_full
                 else f"{where} has {left}{when}.",
                 remedy="Enlarge the disk, or shorten the retention of its largest topic.",
-                command=_shorten_largest(directory),
+                command=_shorten_largest(facts, directory),
             )
 
 
-def _shorten_largest(directory: LogDirectory) -> str:
+def _shorten_largest(facts: Facts, directory: LogDirectory) -> str:
+    """Return a command that shortens the retention of the largest topic that has one."""
     sizes: Counter[str] = Counter()
     for partition in directory.partitions:
         if partition.topic_partition.topic not in INTERNAL_TOPICS:
             sizes[partition.topic_partition.topic] += partition.size_bytes
-    largest = next((name for name, _ in sizes.most_common(1)), None)
-    return f"ottla topic alter {largest} --config retention.ms=86400000" if largest else ""
+    for name, _ in sizes.most_common():
+        settings = facts.topic_settings.get(name, {})
+        if "delete" in settings.get("cleanup.policy", "delete"):
+            now_ms = number(settings, "retention.ms") or -1
+            shorter_ms = (
+                RETENTION_ADVISED_MS if now_ms < 0 else min(RETENTION_ADVISED_MS, now_ms // 2)
+            )
+            return f"ottla topic alter {name} --config retention.ms={shorter_ms}"
+    return ""
 
 
 def check_file_systems(facts: Facts) -> Iterator[Finding]:

@@ -28,7 +28,7 @@ _REASONS: Final = {
     "SSLV3_ALERT_BAD_CERTIFICATE": "the client does not accept this broker's certificate",
     "SSLV3_ALERT_CERTIFICATE_UNKNOWN": "the client does not accept this broker's certificate",
     "SSLV3_ALERT_CERTIFICATE_EXPIRED": "the client reports that this broker's certificate has "
-    "expired; check both clocks, or run ottla certs renew",
+    "expired; check both clocks, or run 'ottla certs renew --out DIR'",
 }
 
 

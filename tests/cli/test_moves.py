@@ -185,8 +185,8 @@ def test_interrupted_command_says_what_continues_and_how_to_resume() -> None:
     assert text == (
         "interrupted: 1 of 3 partitions have moved; web-1 will finish in the background; "
         "1 did not start\n"
-        "continue with 'ottla cluster drain 1', or cancel the started moves with "
-        "'ottla cluster rebalance --cancel'"
+        "run 'ottla cluster drain 1' to continue or see the progress, or cancel all started "
+        "moves with 'ottla cluster rebalance --cancel'"
     )
 
 

@@ -331,6 +331,13 @@ def test_text_of_windows_has_keys_and_values_without_marks(shell: Shell) -> None
     assert shown == b"alice=login.\nbob=login.\nalice=logout.\n"
 
 
+def test_letter_case_of_a_search_is_ignored_on_request(shell: Shell) -> None:
+    shell.output("produce", "names", stdin=b"Ann\nBob\n")
+    search = ("consume", "names", "--from-beginning", "--containing", "ann")
+
+    assert (shell.output(*search), shell.output(*search, "--ignore-case")) == (b"", b"Ann\n")
+
+
 def test_raw_lines_keep_every_byte(shell: Shell) -> None:
     shell.output("produce", "raw", "--raw", stdin=b"\xef\xbb\xbfa\r\n")
 

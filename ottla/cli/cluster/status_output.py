@@ -60,7 +60,10 @@ def print_status(status: ClusterStatus) -> None:
     for disk in status.disks:
         print(f"Broker {disk.broker_id} takes no records: {disk.reason}.")
     for broker_id, day in _certificates(status):
-        print(f"The certificate of broker {broker_id} expires on {day}: run ottla certs renew.")
+        print(
+            f"The certificate of broker {broker_id} expires on {day}; renew it with 'ottla certs "
+            "renew --out DIR'."
+        )
     for kind, partitions in _troubles(status):
         if partitions:
             print(f"{len(partitions):,} {kind}")
@@ -68,7 +71,10 @@ def print_status(status: ClusterStatus) -> None:
             if (more := len(partitions) - LISTED_MAX) > 0:
                 print(f"and {more:,} more\n")
     if status.copies:
-        print("replicas; `ottla cluster elect-leaders --unclean` elects the most complete one")
+        print(
+            "Available replicas; 'ottla cluster elect-leaders --unclean' elects the most "
+            "complete one, and loses the records that it lacks."
+        )
         print_table(_COPY_COLUMNS, [*map(_copy_row, status.copies[:LISTED_MAX])])
     if status.kept_truncations:
         print(_WHAT_TO_DO_WITH_KEPT)
@@ -95,7 +101,7 @@ def _facts(status: ClusterStatus) -> dict[str, object]:
     }
     if _is_being_upgraded(status):
         facts["upgrade"] = (
-            f"{_versions(status)}; run 'ottla cluster finish-upgrade' once you rule out a downgrade"
+            f"{_versions(status)}; run 'ottla cluster finish-upgrade' once no downgrade is needed"
         )
     return facts
 

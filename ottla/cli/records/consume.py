@@ -82,7 +82,7 @@ def _parse_format(
     "--containing",
     metavar="TEXT",
     default="",
-    help="Print only records with this text in the key, the value or a header (case-sensitive).",
+    help="Print only records with this text in the key, the value or a header.",
 )
 @click.option(
     "--header",

@@ -121,7 +121,7 @@ def renew_certificates(out: Path, *, days: int) -> None:
     if not (certificate.exists() and key.exists()):
         raise CommandError(
             f"{certificate} and {key} are needed to renew the certificates; restore them, or "
-            "create new certificates with 'ottla certs create'"
+            "create new certificates with 'ottla certs create --out NEW_DIR'"
         )
     others = sorted(
         file.stem

@@ -80,7 +80,7 @@ def static_member_advice(group: str, members: Sequence[GroupMemberDescription]) 
         return ""
     return (
         ". A static member stays in the group until its session expires; once it has stopped, "
-        f"remove it with 'ottla group remove-members {shlex.join([group, *static])}'"
+        f"remove it with: ottla group remove-members {shlex.quote(group)} {shlex.join(static)}"
     )
 
 

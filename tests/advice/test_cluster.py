@@ -1,0 +1,182 @@
+"""Advice on replicas, leaders, voters and reassignments works in a cluster of real brokers."""
+
+import shutil
+import signal
+
+import pytest
+
+from ottla.client import TopicPartition
+from ottla.client.blocking import Admin, Producer
+from ottla.testing.cluster_processes import ClusterProcesses
+from tests.advice.user import eventually, page, read_until, running
+from tests.integration.cluster_requests import QUICK
+
+pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(180)]
+
+SPARE = 3
+"""The broker that is not a voter."""
+
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory):
+    settings = {**QUICK, "auto.leader.rebalance.enable": "false", "min.insync.replicas": "1"}
+    directory = tmp_path_factory.mktemp("advice")
+    with ClusterProcesses(size=4, data_directory=directory, settings=settings) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def cluster(user, shared):
+    """All brokers run, and there are no topics."""
+    shared.start()
+    user.connect_to(shared.bootstrap)
+    with Admin(shared.bootstrap) as admin:
+        eventually(lambda: not any(each.is_fenced for each in admin.describe_cluster().brokers))
+        if topics := admin.list_topics():
+            admin.delete_topics(topics)
+    return shared
+
+
+def place(user, *replicas):
+    """Create the topic ``web`` with one partition on these brokers."""
+    user.run("topic", "create", "web", "--partitions", "1", "--replication-factor", len(replicas))
+    user.run(
+        "topic", "reassign", "web", "--partition", 0, "--replicas", ",".join(map(str, replicas))
+    )
+
+
+def partition(cluster):
+    with Admin(cluster.bootstrap) as admin:
+        return admin.describe_topics(["web"])[0].partitions[0]
+
+
+def stop(user, cluster, broker_id):
+    cluster.brokers[broker_id].stop()
+    return eventually(lambda: user.finding("is not serving"))
+
+
+def test_single_replica_gets_more_on_brokers_that_run(user, cluster):
+    place(user, 0)
+    down = stop(user, cluster, 1)
+    assert "fenced" in user.follow("health/cluster_checks.py", "cluster status", down)
+
+    user.follow(
+        "health/cluster_checks.py",
+        "topic reassign --partition --replicas",
+        user.finding("with one replica"),
+    )
+
+    assert sorted(partition(cluster).in_sync_replicas) == [0, 2, SPARE]
+    user.run("topic", "alter", "web", "--config", "min.insync.replicas=3")
+    user.follow("health/cluster_checks.py", "topic alter --config", user.finding("min.insync"))
+    eventually(lambda: user.finding("min.insync") is None)
+
+
+def test_uneven_leaders_are_elected_and_spread(user, cluster):
+    user.run("topic", "create", "web", "--partitions", "12")
+    with Admin(cluster.bootstrap) as admin:
+        admin.reassign({TopicPartition("web", number): [0, 1, 2] for number in range(12)})
+    eventually(lambda: "+" not in user.run("topic", "describe", "web"))
+
+    elsewhere = eventually(lambda: user.finding("not led by their preferred"))
+    user.follow("health/cluster_checks.py", "cluster elect-leaders", elsewhere)
+    eventually(lambda: user.finding("not led by their preferred") is None)
+    user.follow("health/cluster_checks.py", "cluster rebalance", user.finding("its share"), "--yes")
+
+    assert user.finding("its share") is None
+
+
+def interrupt(*arguments):
+    with running(*arguments) as command:
+        read_until(command, f"waiting because broker {SPARE} is down")
+        command.send_signal(signal.SIGINT)
+        return command.stdout.read()
+
+
+def test_stuck_reassignment_is_shown_cancelled_and_continued(user, cluster):
+    place(user, 0)
+    stop(user, cluster, SPARE)
+    move = ("topic", "reassign", "web", "--partition", 0, "--replicas", SPARE)
+    assert f"broker {SPARE} is down" in user.run(*move, status=1)
+    assert partition(cluster).replicas == (0,)
+    started = user.run(*move, "--no-wait")
+    eventually(lambda: "+3" in user.follow("cli/topic/reassign.py", "topic describe", started))
+
+    drain = interrupt("cluster", "drain", "0", "--yes")
+    user.follow("cli/cluster/reassignment_run.py", "cluster rebalance --cancel", drain)
+    eventually(lambda: partition(cluster).replicas == (0,))
+    drained = user.follow("cli/cluster/rebalance.py", "cluster drain", drain, "--yes")
+
+    assert 0 not in partition(cluster).replicas
+    assert "cluster remove" not in drained  # a voter cannot be removed
+    user.run("cluster", "undrain", "0")
+
+
+def test_broker_that_cannot_be_drained_is_undrained(user, cluster):
+    place(user, 0, 1, 2, SPARE)
+    stuck = user.run("cluster", "drain", SPARE, "--yes", status=1)
+
+    undrained = user.follow("cli/cluster/rebalance.py", "cluster undrain", stuck)
+    user.follow("cli/cluster/rebalance.py", "cluster rebalance", undrained, "--yes")
+
+    assert "draining" not in user.run("cluster", "status")
+
+
+def test_offline_partition_gets_a_leader_and_lost_records_are_dumped(user, cluster):
+    place(user, SPARE, 0)
+    stop(user, cluster, 0)
+    watch = user.copy(
+        "health/cluster_checks.py", "cluster status --watch", user.finding("under-replicated")
+    )
+    with running(*watch) as status:
+        read_until(status, "web-0")
+    with Producer(cluster.bootstrap) as producer:
+        producer.send_and_wait("web", b"only on one broker")
+    cluster.brokers[SPARE].stop()
+    cluster.brokers[0].start()
+    eventually(lambda: "copy\t" in user.run("cluster", "status", status=None))
+    waiting = user.run("cluster", "elect-leaders", status=1)
+    assert "web-0" in user.follow("controller/leaders.py", "cluster status", waiting, status=1)
+
+    shown = user.at_terminal("cluster", "status")
+    user.follow("cli/cluster/status_output.py", "cluster elect-leaders --unclean", shown, "--yes")
+    eventually(lambda: partition(cluster).leader == 0)
+
+    cluster.brokers[SPARE].start()
+    kept = eventually(lambda: user.finding("keeps records"))
+    assert "only on one" in user.follow("health/cluster_checks.py", "log dump --records", kept)
+    (directory,) = cluster.directory_of(SPARE).glob("web-0.*-truncated")
+    shown = user.at_terminal("cluster", "status")
+    dumped = user.follow(
+        "cli/cluster/status_output.py", "log dump --records", shown, DIRECTORY=directory
+    )
+    assert "only on one" in dumped
+
+
+def test_voter_that_lost_its_directory_is_readmitted(user, cluster):
+    wiped = cluster.brokers[2]
+    wiped.kill()
+    shutil.rmtree(cluster.directory_of(2))
+    wiped.launch()
+
+    found = eventually(lambda: user.finding("lost its data"))
+    command = user.copy("health/cluster_checks.py", "cluster readmit-voter", found)
+    brokers = eventually(
+        lambda: "readmit" in (text := page(cluster.brokers[0], "/brokers")) and text
+    )
+    assert command == user.copy("console/templates/brokers.html", "cluster readmit-voter", brokers)
+    logs = "\n".join(broker.stderr() for broker in cluster.brokers)
+    assert command == user.copy("cluster/raft/handshake.py", "cluster readmit-voter", logs)
+    user.run(*command, "--yes")
+
+    wiped.wait_ready()
+
+
+def test_drained_broker_is_removed(user, cluster):
+    place(user, SPARE)
+    drained = user.run("cluster", "drain", SPARE, "--yes")
+    stop(user, cluster, SPARE)
+
+    user.follow("cli/cluster/rebalance.py", "cluster remove", drained)
+
+    eventually(lambda: user.finding("is not serving") is None)

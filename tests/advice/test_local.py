@@ -1,0 +1,273 @@
+"""Advice on settings, certificates, starting brokers and connectors works."""
+
+import hashlib
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from ottla.connect.jars import LOCK, InstalledJars
+from ottla.connect.plugin import PACKAGE, plugin_directory
+from ottla.connect.postgres import DEBEZIUM_CLASS
+from ottla.model.errors import InvalidConfigError
+from ottla.security.certificates import Authority
+from ottla.testing.broker_process import BrokerDidNotStartError, BrokerProcess, free_port
+from tests.advice.user import eventually, page, read_until, running
+from tests.cli.test_certs_renew import days_left, write
+from tests.connect.fake_worker import FakeWorker
+from tests.integration.test_connect_up import JAVA
+
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(180)]
+
+ANY_PORTS = ("--ephemeral", "--grpc-port", "0", "--kafka-port", "0", "--http-port", "0")
+DATABASE = "postgres://ann@127.0.0.1/store"
+
+
+def test_unknown_settings_lead_to_the_list(user):
+    searched = user.run("settings", "zzz", status=1)
+    configured = user.run("broker", "--set", "zzz=1", status=1)
+
+    assert "retention.ms" in user.follow("cli/settings.py", "settings", searched)
+    assert "node.id" in user.follow("config/settings.py", "settings", configured)
+
+
+def test_failed_seed_is_repeated(user):
+    unknown = user.run("simulate", "--fault", "zzz", status=1)
+    faults = user.follow("cli/tools/simulate_run.py", "simulate --fault", unknown)
+    assert "early-acknowledgement" in faults
+    with running("simulate", "--seeds", "1-3", "--fault", "early-acknowledgement") as first:
+        failed = read_until(first, "ottla simulate")
+        first.stdout.read()
+
+    with running(*user.copy("cli/tools/simulate_run.py", "simulate --seeds", failed)) as again:
+        assert failed.splitlines()[-2] in again.stdout.read()
+
+
+# --- Starting brokers -----------------------------------------------------------------
+
+
+def test_what_up_suggests_reaches_its_brokers(user):
+    with running("up", "--brokers", "1", *ANY_PORTS) as up:
+        summary = read_until(up, "Stop")
+        assert "created" in user.follow("cli/server/run_broker.py", "topic create", summary)
+    with running("up", *ANY_PORTS) as up:
+        summary = read_until(up, "Stop")
+        assert "created" in user.follow("cli/server/local_cluster.py", "topic create", summary)
+
+
+def test_up_starts_the_missing_broker(user):
+    port = free_port()
+    user.connect_to(f"127.0.0.1:{port}")
+    up = user.copy("client/metadata.py", "up", user.run("topic", "list", status=1))
+
+    with BrokerProcess(subcommand=(*up, "--brokers", "1"), grpc_port=port):
+        user.run("topic", "list")
+
+
+def test_broker_accepts_the_setting_that_up_rejects(user, tmp_path):
+    rejected = user.run("up", "--set", "node.id=7", status=1)
+    command = user.copy("cli/server/local_cluster_plan.py", "broker", rejected)
+
+    with BrokerProcess(
+        subcommand=command, arguments=("--set", "node.id=7"), data_directory=tmp_path
+    ) as broker:
+        assert broker.ready_line["node_id"] == 7
+
+
+def test_unreachable_advertised_address_is_replaced(user, tmp_path):
+    wrong = ("--set", f"advertised.listeners=PLAINTEXT://127.0.0.1:{free_port()}")
+    with BrokerProcess(subcommand=("broker",), arguments=wrong, data_directory=tmp_path) as broker:
+        user.connect_to(broker.grpc_address)
+        advice = user.finding("cannot reach")
+        *command, setting = user.copy("health/machine_checks.py", "broker --set", advice)
+        broker.stop()
+
+        broker.subcommand = (*command, setting.partition("HOST")[0] + broker.kafka_address)
+        broker.arguments = ()
+        broker.start()
+
+        assert user.finding("cannot reach") is None
+
+
+# --- Certificates ---------------------------------------------------------------------
+
+
+def test_new_certificates_start_a_cluster_and_are_renewed(user, tmp_path):
+    out = tmp_path / "certificates"
+    created = user.run("certs", "create", "--out", out, "--brokers", "1", "--days", "2")
+    up = user.copy("cli/tools/certs_create.py", "up --brokers --certs", created)
+
+    with BrokerProcess(subcommand=up, kafka_name="SSL") as broker:
+        user.connect_to(broker.grpc_address)
+        assert user.follow("cli/tools/certs_create.py", "topic list", created) == ""
+        user.set_variable("OTTLA_CERTS", str(out))
+        found = user.finding("certificate of broker 0")
+
+        user.follow("health/cluster_checks.py", "certs renew --out", found, DIR=out)
+
+        eventually(lambda: user.finding("certificate of broker 0") is None)
+
+
+def expired_days_ago(days):
+    return lambda: datetime.now(UTC) - timedelta(days=365 + days)
+
+
+def test_expiring_broker_certificate_in_the_status_is_renewed(user, tmp_path):
+    write(tmp_path, Authority.create("authority", days=3650, now=expired_days_ago(-3)))
+    kept = user.run("certs", "create", "--out", tmp_path, "--brokers", "1", "--client", "client")
+    logged = user.copy("security/expiry.py", "certs renew --out", kept, DIR=tmp_path)
+    past = Authority.create("authority", days=3650, now=expired_days_ago(-3))
+    out = tmp_path / "served"
+    out.mkdir()
+    for name, credential in (
+        ("ca", past.credential),
+        ("broker-0", past.issue("broker-0", hosts=["127.0.0.1", "localhost"], days=365)),
+        ("client", past.issue("client", days=365)),
+    ):
+        (out / f"{name}.pem").write_bytes(credential.certificate)
+        (out / f"{name}-key.pem").write_bytes(credential.key)
+    with BrokerProcess(arguments=("--certs", str(out)), kafka_name="SSL") as broker:
+        user.connect_to(broker.grpc_address)
+        shown = user.at_terminal("cluster", "status", "--certs", str(out))
+
+    user.run(*logged)
+    user.follow("cli/cluster/status_output.py", "certs renew --out", shown, DIR=out)
+
+    assert days_left(tmp_path, "broker-0") == days_left(out, "broker-0") == 365
+
+
+def test_expired_authority_is_renewed(user, tmp_path):
+    past = Authority.create("authority", days=365, now=expired_days_ago(1))
+    write(tmp_path, past)
+    with pytest.raises(InvalidConfigError) as unsigned:
+        Authority.load(past.credential).issue("client", days=1)
+    files = [f"--ssl-{what}-location={tmp_path}/{name}.pem" for what, name in (
+        ("ca", "ca"), ("certificate", "broker-0"), ("key", "broker-0-key")
+    )]  # fmt: skip
+    user.connect_to(f"127.0.0.1:{free_port()}")
+    unconnected = user.run("topic", "list", *files, status=1)
+    uncreated = user.run("certs", "create", "--out", tmp_path, status=1)
+
+    command = user.copy("cli/tools/certs_create.py", "certs renew --out", uncreated)
+    others = (
+        user.copy(
+            "security/certificates.py", "certs renew --out", str(unsigned.value), DIR=tmp_path
+        ),
+        user.copy("client/metadata.py", "certs renew --out", unconnected, DIR=tmp_path),
+    )
+    assert others == (command, command)
+    user.run(*command)
+
+    user.run("certs", "create", "--out", tmp_path)
+    assert days_left(tmp_path, "broker-0") == 365
+
+
+def test_certificates_without_their_authority_are_created_anew(user, tmp_path):
+    user.run("certs", "create", "--out", tmp_path)
+    (tmp_path / "ca-key.pem").unlink()
+    rejected = user.run("certs", "renew", "--out", tmp_path, status=1)
+
+    user.follow(
+        "cli/tools/certs_create.py", "certs create --out", rejected, NEW_DIR=tmp_path / "new"
+    )
+
+    assert days_left(tmp_path / "new", "broker-0") == 365
+
+
+def test_open_broker_gets_certificates_and_then_its_host(user, tmp_path):
+    port = free_port()
+    with BrokerProcess(arguments=("--set", f"listeners=PLAINTEXT://0.0.0.0:{port}")) as broker:
+        warning = broker.stderr()
+    user.follow("cli/server/run_broker.py", "certs create", warning, "--out", tmp_path)
+    advertised = ("--set", f"advertised.listeners=SSL://127.0.0.2:{port}")
+    broker = BrokerProcess(arguments=("--certs", str(tmp_path), *advertised), kafka_name="SSL")
+    with pytest.raises(BrokerDidNotStartError) as rejected:
+        broker.start()
+
+    user.follow(
+        "security/certificate_checks.py",
+        "certs create --out --host --replace",
+        str(rejected.value),
+        DIR=tmp_path,
+    )
+
+    with broker:
+        assert broker.ready_line["status"] == "ready"
+
+
+# --- Connectors -----------------------------------------------------------------------
+
+
+def test_connector_is_listed_resumed_replaced_and_removed(user):
+    with FakeWorker() as worker:
+        user.set_variable("OTTLA_CONNECT_WORKER", worker.url)
+        worker.configs["shop"] = {
+            "connector.class": DEBEZIUM_CLASS,
+            "message.prefix.exclude.list": "ottla",
+        }
+        worker.states["shop"] = "RUNNING"
+        unknown = user.run("connect", "describe", "shpo", status=1)
+        listed = user.follow("connect/worker_client.py", "connect list", unknown)
+        user.follow(
+            "connect/reports.py", "connect add", listed, "shop", "--from", DATABASE, "--replace"
+        )
+        assert "0.2.0" not in user.run("connect", "list")
+
+        user.follow("cli/connect/run.py", "connect resume", user.run("connect", "pause", "shop"))
+        assert worker.states["shop"] == "RUNNING"
+
+        exists = user.run("connect", "add", "shop", "--from", DATABASE, status=1)
+        user.follow("cli/connect/run.py", "connect remove", exists)
+        assert worker.configs == {}
+
+
+@pytest.fixture
+def fake_java(user, tmp_path):
+    java = tmp_path / "java" / "bin" / "java"
+    java.parent.mkdir(parents=True)
+    java.write_text(JAVA)
+    java.chmod(0o755)
+    jars = hashlib.sha256(LOCK.read_bytes()).hexdigest()[:16]
+    installed = InstalledJars(tmp_path / "cache" / "ottla" / "connect" / jars)
+    installed.directory.mkdir(parents=True)
+    plugin_directory(installed).mkdir()
+    user.set_variable("JAVA_HOME", str(tmp_path / "java"))
+    user.set_variable("XDG_CACHE_HOME", str(tmp_path / "cache"))
+
+
+def test_missing_broker_and_worker_are_started(user, fake_java):
+    kafka_port, port = free_port(), free_port()
+    url, where = f"http://127.0.0.1:{port}", ("--kafka", f"127.0.0.1:{kafka_port}", "--port", port)
+    up = user.copy("cli/connect/up.py", "up", user.run("connect", "up", *where, status=1))
+    no_worker = user.run("connect", "list", "--worker", url, status=1)
+    add = ("connect", "add", "old", "--from", DATABASE, "--worker")
+    with BrokerProcess(
+        subcommand=(*up, "--brokers", "1"),
+        kafka_port=kafka_port,
+        arguments=("--set", f"http.console.connect.worker={url}"),
+    ) as broker:
+        with FakeWorker(port) as old:
+            empty = page(broker, "/connectors")
+            example = {"NAME": "first", "postgres://USER@HOST/DATABASE": DATABASE}
+            user.follow(
+                "console/templates/connectors.html",
+                "connect add --from",
+                empty,
+                "--worker",
+                url,
+                **example,
+            )
+            old.invalid = f"no class whose name matches {PACKAGE}.Source"
+            no_plugin = user.run(*add, url, status=1)
+        command = user.copy("connect/worker_client.py", "connect up", no_worker)
+        assert command == user.copy("cli/connect/run.py", "connect up", no_plugin)
+        assert command == user.copy(
+            "console/templates/connectors.html", "connect up", page(broker, "/connectors")
+        )
+
+        with running(*command, *where) as worker:
+            summary = read_until(worker, "Stop")
+            added = user.follow(
+                "cli/connect/up.py", "connect add --from", summary, **example, shop="new"
+            )
+
+    assert "new is running" in added

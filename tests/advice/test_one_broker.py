@@ -1,0 +1,247 @@
+"""Advice on topics, groups, transactions, access control and the empty console works."""
+
+import asyncio
+import subprocess
+import time
+from contextlib import suppress
+
+import pytest
+
+from ottla.client import Admin as AsyncAdmin
+from ottla.client.blocking import Admin, Consumer, Producer
+from ottla.health.checks import examine
+from ottla.health.collect import Collector
+from ottla.model.errors import ProducerFencedError
+from ottla.model.replacing import replace
+from ottla.testing.broker_process import BrokerProcess
+from tests.advice.user import OTTLA, eventually, page
+
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(120)]
+
+SETTINGS = (
+    "authorizer.enable=true",
+    "allow.everyone.if.no.acl.found=true",
+    "offsets.topic.num.partitions=1",
+    "transaction.state.log.num.partitions=1",
+)
+
+
+def new_broker():
+    return BrokerProcess(arguments=[word for each in SETTINGS for word in ("--set", each)])
+
+
+@pytest.fixture(scope="module")
+def shared():
+    with new_broker() as broker:
+        yield broker
+
+
+@pytest.fixture
+def address(user, shared):
+    user.connect_to(shared.grpc_address)
+    return shared.grpc_address
+
+
+def advice_if(address, words, change):
+    """Return the advice of the doctor for real facts, of which ``change`` alters one.
+
+    For situations that take minutes or a full disk to arise.
+    """
+
+    async def collect():
+        async with AsyncAdmin(address) as admin:
+            return await Collector(admin).collect()
+
+    findings = examine(change(asyncio.run(collect())))
+    return next(each.command for each in findings if words in each.problem)
+
+
+def test_empty_console_is_filled_by_its_suggestions(user):
+    with new_broker() as broker:
+        user.connect_to(broker.grpc_address)
+        overview = eventually(lambda: "checks of" in (text := page(broker, "/")) and text)
+        user.follow("console/templates/overview.html", "doctor", overview, status=None)
+        user.follow(
+            "console/templates/topics.html", "topic create", page(broker, "/topics"), NAME="web"
+        )
+        records = page(broker, "/topics/web/records")
+        for produce in (
+            user.copy("console/templates/overview.html", "produce", overview),
+            user.copy("console/templates/records.html", "produce", records),
+        ):
+            subprocess.run([*OTTLA, *produce], input=b"hello\n", check=True, timeout=60)
+        assert "hello" in page(broker, "/topics/web/records")
+
+        once = ("--from-beginning", "--max", "1")
+        groups, readers = page(broker, "/groups"), page(broker, "/topics/web/groups")
+        user.follow(
+            "console/templates/groups.html",
+            "consume --group",
+            groups,
+            *once,
+            TOPIC="greetings",
+            NAME="a",
+        )
+        user.follow(
+            "console/templates/topic_groups.html", "consume --group", readers, *once, NAME="readers"
+        )
+        assert "readers" in page(broker, "/topics/web/groups")
+
+        user.set_variable("OTTLA_NEW_PASSWORD", "secret")
+        access = page(broker, "/access")
+        user.follow("console/templates/access.html", "user add", access, NAME="carol")
+        user.follow(
+            "console/templates/access.html", "acl add --topic", access, USER="carol", NAME="web"
+        )
+        user.run("acl", "test", "carol", "read", "--topic", "web")
+        user.follow(
+            "console/templates/quotas.html", "quota set", page(broker, "/quotas"), USER="carol"
+        )
+        assert "carol" in page(broker, "/quotas")
+
+
+def test_unknown_names_lead_to_the_lists(user, address):
+    user.run("topic", "create", "known")
+    consume = user.run("consume", "known", "--group", "readers", "--offset", "-1", status=2)
+    reset = ("readers", "--topic", "known", "--to-earliest", "--yes")
+    user.follow("cli/records/consume.py", "group reset-offsets", consume, *reset)
+
+    topic = user.run("topic", "describe", "knwon", status=1)
+    group = user.run("group", "describe", "raeders", status=1)
+    setting = user.run("cluster", "config", "set", "zzz=1", status=1)
+
+    assert "known" in user.follow("cluster/services/topics.py", "topic list", topic)
+    assert "readers" in user.follow("coordinator/group_table.py", "group list", group)
+    assert "log.retention.ms" in user.follow("controller/configs.py", "settings", setting)
+
+
+def test_topic_is_altered_until_it_accepts_a_file(user, address, tmp_path):
+    file = tmp_path / "records"
+    file.write_text(f'{{"partition": 2, "value": "{"x" * 2_000_000}"}}')
+    produce = ("produce", "large", file, "--json")
+
+    user.follow(
+        "cli/records/input_topic.py", "topic alter --partitions", user.run(*produce, status=1)
+    )
+    user.follow("cli/records/input_topic.py", "topic alter --config", user.run(*produce, status=1))
+
+    assert "acknowledged: 1 record" in user.run(*produce)
+
+
+def test_segments_are_shortened_to_fit_the_retention(user, address):
+    user.run("topic", "create", "short", "--config", "retention.ms=3600000")
+    user.run("topic", "create", "small", "--config", "retention.bytes=10000000")
+
+    user.follow("health/cluster_checks.py", "topic alter --config", user.finding("(segment.ms)"))
+    user.follow(
+        "health/settings_checks.py", "topic alter --config", user.finding("(segment.bytes)")
+    )
+
+    assert user.finding("(segment.") is None
+
+
+def test_full_disk_shortens_a_retention_that_frees_space(user, address):
+    def fill_disk(facts):
+        broker = facts.answers[0].broker
+        directories = tuple(replace(each, usable_bytes=1) for each in broker.log_directories)
+        full = replace(facts.answers[0], broker=replace(broker, log_directories=directories))
+        return replace(facts, answers={0: full})
+
+    user.run("topic", "create", "table", "--config", "cleanup.policy=compact")
+    user.run(
+        "topic",
+        "create",
+        "hour",
+        "--config",
+        "retention.ms=3600000",
+        "--config",
+        "segment.ms=60000",
+    )
+    with Producer(address) as producer:
+        for topic, count in (("table", 8), ("hour", 4)):
+            for _ in range(count):
+                producer.send_and_wait(topic, b"x" * 900_000, key=b"k")
+
+    user.follow(
+        "health/machine_checks.py", "topic alter --config", advice_if(address, "free", fill_disk)
+    )
+
+    assert "retention.ms\t1800000" in user.run("topic", "describe", "hour")
+
+
+def test_stopped_static_member_is_removed(user, address):
+    with Consumer(
+        "jobs", bootstrap_servers=address, group_id="my jobs", group_instance_id="a"
+    ) as one:
+        eventually(one.assignment)
+    reset = ("group", "reset-offsets", "my jobs", "--topic", "jobs", "--to-earliest", "--yes")
+    blocked = user.run(*reset, status=1)
+    command = user.copy("client/admin/resets.py", "group remove-members", blocked)
+    undeleted = user.run("group", "delete", "my jobs", status=1)
+    assert command == user.copy("client/admin/resets.py", "group remove-members", undeleted)
+
+    user.run(*command)
+
+    user.run(*reset)
+    user.run("group", "delete", "my jobs")
+
+
+def test_groups_that_the_doctor_names_are_shown(user, address):
+    with Producer(address) as producer:
+        producer.send_and_wait("old", b"x", timestamp_ms=int(time.time() - 3600) * 1000)
+    user.run("group", "reset-offsets", "late", "--topic", "old", "--to-earliest", "--yes")
+    lag = user.follow("health/client_checks.py", "group lag", user.finding("without members"))
+    assert "old" in lag
+    user.run("group", "delete", "late")
+
+    with (
+        Consumer("narrow", bootstrap_servers=address, group_id="crowd"),
+        Consumer("narrow", bootstrap_servers=address, group_id="crowd"),
+    ):
+        idle = eventually(lambda: user.finding("no partition to read"))
+        assert "nothing" in user.follow("health/client_checks.py", "group describe", idle)
+
+
+def test_hanging_transaction_is_aborted(user, address):
+    producer = Producer(address, transactional_id="pay")
+    with suppress(ProducerFencedError), producer, Admin(address) as admin:  # raised when it stops
+        producer.begin_transaction()
+        producer.send_and_wait("payments", b"x")
+        advice = advice_if(address, "pay", lambda now: replace(now, now_ms=now.now_ms + 600_000))
+
+        user.follow("health/client_checks.py", "transaction abort", advice)
+
+        eventually(lambda: admin.describe_transaction("pay").state != "Ongoing")
+
+
+def test_denied_access_is_allowed(user, address):
+    with Consumer("private", bootstrap_servers=address, group_id="team") as consumer:
+        eventually(consumer.assignment)
+        noted = user.run("acl", "add", "bob", "read", "--topic", "private")
+        hidden = user.run("group", "describe", "team", status=1)
+        rule = ("ANONYMOUS", "read", "--topic", "private")
+        user.follow("cluster/access/coordination.py", "acl add", hidden, *rule)
+        user.run("group", "describe", "team")
+
+    denied = user.run("topic", "delete", "private", status=1)
+    rule = ("ANONYMOUS", "delete", "--topic", "private")
+    user.follow("cluster/access/authorizer.py", "acl add", denied, *rule)
+    user.run("topic", "delete", "private")
+
+    user.set_variable("OTTLA_NEW_PASSWORD", "secret")
+    user.follow("model/unmatchable.py", "user add", noted, "bob")
+    assert "note" not in user.run("acl", "add", "bob", "write", "--topic", "private")
+
+
+def test_rules_and_quotas_that_cannot_match_are_listed(user, address):
+    user.run("acl", "add", "ann*", "read", "--topic", "unused", "--force")
+    user.run("quota", "set", "ann*", "producer_byte_rate=1000", "--force")
+    missing = user.run("acl", "remove", "nobody", status=1)
+
+    assert "ann*" in user.follow("cli/access/run.py", "acl list", missing)
+    assert "cannot match" in user.follow(
+        "health/access_checks.py", "acl list", user.finding("rule")
+    )
+    assert "cannot match" in user.follow(
+        "health/access_checks.py", "quota list", user.finding("quota")
+    )

@@ -1,0 +1,89 @@
+"""Everything that an unfinished upgrade blocks recommends the command that unblocks it."""
+
+import pytest
+
+from ottla.client import ConfigChange, ConfigResource
+from ottla.client.blocking import Admin
+from ottla.model.errors import OttlaError
+from ottla.model.metadata_levels import FIRST_LEVEL
+from tests.advice.conftest import user  # noqa: F401 -- a fixture
+from tests.upgrade.release import RELEASES
+from tests.upgrade.versions import NEW, Version, cluster_of
+
+pytestmark = [pytest.mark.integration, pytest.mark.upgrade, pytest.mark.timeout(300)]
+
+FIRST = [each for each in RELEASES if each.metadata_level == FIRST_LEVEL]
+SECOND = [each for each in RELEASES if each.metadata_level == FIRST_LEVEL + 1]
+
+
+def set_group_setting(bootstrap):
+    with Admin(bootstrap) as admin:
+        change = ConfigChange("consumer.session.timeout.ms", "50000")
+        admin.alter_configs({ConfigResource.group("readers"): [change]})
+
+
+@pytest.mark.parametrize("release", FIRST, indirect=True, ids=str)
+def test_finishing_the_upgrade_unblocks_new_features(release, user, tmp_path):  # noqa: F811
+    with cluster_of(Version.of(release), release, 1, tmp_path) as cluster:
+        upgrade(cluster.brokers[0])
+        user.connect_to(cluster.bootstrap)
+        user.set_variable("OTTLA_NEW_PASSWORD", "secret")
+        add_user = ("user", "add", "ann")
+        set_quota = ("quota", "set", "--topic-prefix", "web", "producer_byte_rate=1000")
+        describe = ("transaction", "describe", "pay")
+        with pytest.raises(OttlaError) as blocked:
+            set_group_setting(cluster.bootstrap)
+
+        first, *others = (
+            user.copy(
+                "health/cluster_checks.py", "cluster finish-upgrade", user.finding("metadata level")
+            ),
+            user.copy(
+                "cli/cluster/status_output.py",
+                "cluster finish-upgrade",
+                user.at_terminal("cluster", "status"),
+            ),
+            user.copy(
+                "controller/access.py", "cluster finish-upgrade", user.run(*add_user, status=1)
+            ),
+            user.copy(
+                "controller/quotas.py", "cluster finish-upgrade", user.run(*set_quota, status=1)
+            ),
+            user.copy("controller/group_configs.py", "cluster finish-upgrade", str(blocked.value)),
+            user.copy(
+                "cluster/transactions/service.py",
+                "cluster finish-upgrade",
+                user.run(*describe, status=1),
+            ),
+        )
+        assert all(each == first for each in others)
+        user.run(*first, "--yes")
+
+        assert user.finding("metadata level") is None
+        user.run(*add_user)
+        user.run(*set_quota)
+        set_group_setting(cluster.bootstrap)
+        assert "finish-upgrade" not in user.run(*describe, status=1)
+
+
+def upgrade(broker):
+    broker.stop()
+    broker.launcher = NEW.launch
+    broker.start()
+
+
+@pytest.mark.parametrize("release", SECOND, indirect=True, ids=str)
+def test_exposed_broker_and_lost_old_broker_have_remedies(release, user, tmp_path):  # noqa: F811
+    with cluster_of(Version.of(release), release, 2, tmp_path) as cluster:
+        voter, lost = cluster.brokers
+        lost.stop()
+        upgrade(voter)
+        user.connect_to(voter.grpc_address)
+        exposed = user.run("cluster", "status")
+        remedy = user.follow("cli/cluster/status_output.py", "doctor", exposed, status=1)
+        assert "inter.broker.secret.location" in remedy
+        blocked = user.run("cluster", "finish-upgrade", "--yes", status=1)
+
+        user.follow("client/admin/cluster.py", "cluster remove", blocked, 1)
+
+        user.run("cluster", "finish-upgrade", "--yes")
