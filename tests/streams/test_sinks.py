@@ -204,7 +204,7 @@ def test_a_webhook_that_does_not_listen_is_away_and_its_path_is_not_logged(caplo
     sink = WebhookSink(f"{service.url}/secret")
     add(sink, 1)
     assert pause_of(sink) == 1
-    assert "the webhook at 127.0.0.1 is away" in caplog.text
+    assert "the webhook at 127.0.0.1 is unavailable" in caplog.text
     assert "secret" not in caplog.text
 
 
