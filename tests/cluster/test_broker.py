@@ -29,6 +29,7 @@ IN_THE_BACKGROUND = {
     "disk watch": "a stalled disk is noticed",
     "flusher": "what is acknowledged is on the disk",
     "groups": "members of groups that are silent are missed",
+    "history": "the console's charts have the last hour",
     "in-sync sets": "who does not keep up is not waited for",
     "kafka connections": "silent clients are disconnected",
     "leader balance": "preferred leaders lead again",
