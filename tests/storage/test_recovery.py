@@ -357,6 +357,22 @@ def test_lost_or_damaged_epochs_are_found_again_in_the_batches(content: bytes | 
     assert world.epochs() == [(1, 0), (4, 20)]
 
 
+def test_log_that_expired_before_its_last_epoch_was_synced_claims_no_older_one():
+    world = World()
+    world.append_each(5, epoch=1)
+    world.log.flush()
+    world.append_each(5, epoch=2)
+    world.checkpoint()
+    world.log.abandon()
+    world.disk.remove(world.file(0, ".log"))
+    world.disk.open(world.file(10, ".log"), create=True)
+    world.log_start = 10
+
+    world.log = world.open(clean=False)
+
+    assert (world.log.log_end_offset, world.epochs()) == (10, [])
+
+
 def test_epochs_without_a_single_segment_are_not_trusted() -> None:
     world = World()
     world.append_each(5)

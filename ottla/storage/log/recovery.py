@@ -524,6 +524,9 @@ class _Recovery:
             # What was left of the log had been deleted by request.
             self._begin_anew(start_offset)
             end_offset = start_offset
+        if self._recovery_point < end_offset and not any(each.log.size for each in self._segments):
+            # Their file may be older than the last record, and no batch is left to correct it.
+            self._epochs.clear()
         self._epochs.truncate_to_start(Offset(start_offset))
         self._producers.delete_before(Offset(start_offset))
         self._snapshots.remove_above(end_offset)
