@@ -83,6 +83,11 @@ def offered_by(version: Version, *arguments: str) -> dict[str, Any]:
     return json.loads(run(version, PROGRAMS / "list_what_is_offered.py", *arguments))
 
 
+def still_takes(kind, was, now):
+    """A command may gain a last argument that takes any number of values, so also none."""
+    return now == was or (kind == "commands" and re.fullmatch(rf"{re.escape(was)} \w+:-1", now))
+
+
 def broken_promises(before: dict[str, Any], now: dict[str, Any]) -> list[str]:
     found = [f"{kind}: {n} is gone" for kind in before for n in before[kind] if n not in now[kind]]
     return found + [
@@ -90,7 +95,7 @@ def broken_promises(before: dict[str, Any], now: dict[str, Any]) -> list[str]:
         for kind, names in before.items()
         if isinstance(names, dict)
         for name, was in names.items()
-        if now[kind].get(name, was) != was
+        if not still_takes(kind, was, now[kind].get(name, was))
     ]
 
 

@@ -83,7 +83,7 @@ def acl() -> None:
 
 
 @acl.command
-@click.argument("who", metavar="USER")
+@click.argument("principal", metavar="USER")
 @click.argument("operation", type=_operation, metavar="OPERATION")
 @_resource_options
 @click.option(
@@ -98,7 +98,7 @@ def acl() -> None:
 @force_option
 @connection_options
 def add(
-    who: str,
+    principal: str,
     operation: str,
     *,
     resource: tuple[ResourceType, str] | None,
@@ -124,18 +124,18 @@ def add(
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
     kind, name = _needed(resource)
-    principal, checked = principal_named(who), _checked(operation, kind)
+    principal, checked = principal_named(principal), _checked(operation, kind)
     rule = work.rule(kind, name, principal, checked, host=host, prefix=prefix, deny=deny)
     work.add(connection, rule, force=force)
 
 
 @acl.command(name="list")
-@click.argument("who", metavar="[USER]", required=False)
+@click.argument("principal", metavar="[USER]", required=False)
 @_resource_options
 @_json_option
 @connection_options
 def list_(
-    who: str | None,
+    principal: str | None,
     *,
     resource: tuple[ResourceType, str] | None,
     as_json: bool,
@@ -144,16 +144,16 @@ def list_(
     """List all rules, or those for a user or a resource."""
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
-    work.list_(connection, who, resource, as_json=as_json)
+    work.list_(connection, principal, resource, as_json=as_json)
 
 
 @acl.command
-@click.argument("who", metavar="USER")
+@click.argument("principal", metavar="USER")
 @click.argument("operation", type=_operation, metavar="[OPERATION]", required=False)
 @_resource_options
 @connection_options
 def remove(
-    who: str,
+    principal: str,
     operation: str | None,
     *,
     resource: tuple[ResourceType, str] | None,
@@ -165,17 +165,17 @@ def remove(
     """
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
-    work.remove(connection, who, None if operation is None else _WORDS[operation], resource)
+    work.remove(connection, principal, None if operation is None else _WORDS[operation], resource)
 
 
 @acl.command
-@click.argument("who", metavar="USER")
+@click.argument("principal", metavar="USER")
 @click.argument("operation", type=_operation, metavar="OPERATION")
 @_resource_options
 @click.option("--host", default=EVERY, metavar="ADDRESS", help="IP address of the client.")
 @connection_options
 def test(
-    who: str,
+    principal: str,
     operation: str,
     *,
     resource: tuple[ResourceType, str] | None,
@@ -192,7 +192,7 @@ def test(
     checked = _checked(operation, kind)
     if problem := question_problem(kind, name, checked, host):
         raise click.UsageError(problem)
-    work.test(connection, principal_named(who), checked, (kind, name), host=host)
+    work.test(connection, principal_named(principal), checked, (kind, name), host=host)
 
 
 @click.group

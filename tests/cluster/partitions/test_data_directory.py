@@ -110,8 +110,8 @@ def test_directory_that_is_not_full_needs_no_probe(disk: Disk) -> None:
 
 
 def test_growth_is_measured_from_the_free_space(disk: Disk) -> None:
-    for minute in range(61):
-        disk.free_mib = 500 - minute
+    for minute in range(6 * 60 + 1):
+        disk.free_mib = 900 - minute
         disk.directory.measure_growth(minute * 60_000)
 
     assert disk.directory.growth_bytes_per_hour == 60 * MIB
