@@ -24,7 +24,6 @@ from ottla.model.errors import InvalidConfigError
 from ottla.model.limits import (
     BATCH_BYTES_MAX,
     BROKER_RACK_CHARACTERS_MAX,
-    CLIENT_ID_BYTES_MAX,
     FETCH_CREDIT_BYTES_MAX,
     FETCH_PARTITION_BYTES_DEFAULT,
     FETCH_RESPONSE_BYTES_DEFAULT,
@@ -37,6 +36,9 @@ from ottla.model.limits import (
     PRODUCE_TIMEOUT_MAX_MS,
 )
 from ottla.record.compression import Codec
+
+CLIENT_ID_BYTES_MAX: Final = 2**15 - 1
+"""The longest string in a request header of Kafka's protocol."""
 
 Serializer = Callable[[Any], bytes | None]
 """Converts an application's value to bytes. It is not called for ``None``, which is sent as null.

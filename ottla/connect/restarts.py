@@ -11,13 +11,24 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from typing import Final
 
 from ottla.connect.tasks import FAILED, Task, TaskId
-from ottla.model.limits import (
-    CONNECT_RESTART_DELAY_MAX_MS,
-    CONNECT_RESTART_DELAY_MIN_MS,
-    CONNECT_STEADY_MS,
-)
+
+CONNECT_RESTART_DELAY_MIN_MS: Final = 5_000
+"""The delay before a connector's task is restarted after its first failure: long enough for a
+database to restart.
+"""
+
+CONNECT_RESTART_DELAY_MAX_MS: Final = 300_000
+"""The longest delay before a repeatedly failing task is restarted. A cause that only a person can
+fix then costs almost nothing.
+"""
+
+CONNECT_STEADY_MS: Final = 600_000
+"""A connector's task that has run this long since its last failure gets the shortest restart delay
+again.
+"""
 
 
 @dataclass(slots=True)

@@ -20,7 +20,10 @@ from typing import IO, Final
 from ottla.connect.jars import InstalledJars
 from ottla.connect.plugin import PACKAGE, plugin_directory
 from ottla.connect.secrets import redact
-from ottla.model.limits import BATCH_BYTES_MAX, CONNECT_STOP_TIMEOUT_MS, REQUEST_BYTES_MAX
+from ottla.model.limits import BATCH_BYTES_MAX, REQUEST_BYTES_MAX
+
+CONNECT_STOP_TIMEOUT_MS: Final = 30_000
+"""How long a stopping Kafka Connect worker may take to finish its work."""
 
 HEAP_DEFAULT: Final = "1g"
 """A record of the largest size is in memory several times."""

@@ -13,11 +13,22 @@ from urllib.parse import quote, urlsplit
 from ottla.connect.errors import ConnectError, UnknownConnectorError, WorkerUnavailableError
 from ottla.connect.secrets import redact
 from ottla.connect.tasks import ConnectorStatus, TaskId, read_status
-from ottla.model.limits import (
-    CONNECT_ANSWER_BYTES_MAX,
-    CONNECT_ANSWER_TIMEOUT_MS,
-    CONNECT_REBALANCE_TIMEOUT_MS,
-)
+from ottla.model.limits import MIB
+
+CONNECT_ANSWER_BYTES_MAX: Final = 32 * MIB
+"""The largest response of a Kafka Connect worker: 1,000 connectors with their settings and stack
+traces.
+"""
+
+CONNECT_ANSWER_TIMEOUT_MS: Final = 90_000
+"""How long to wait for a worker's response. Kafka Connect itself gives up on a request after this
+time.
+"""
+
+CONNECT_REBALANCE_TIMEOUT_MS: Final = 60_000
+"""How long to retry while Kafka Connect workers rebalance and reject requests. A killed worker
+delays the rebalance by its session timeout of ten seconds.
+"""
 
 PORT_DEFAULT: Final = 8083
 URL_DEFAULT: Final = f"http://127.0.0.1:{PORT_DEFAULT}"

@@ -49,7 +49,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from itertools import islice
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from ottla.controller import records
 from ottla.controller.brokers import registered_broker
@@ -79,14 +79,27 @@ from ottla.model.ids import (
     TopicPartition,
 )
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
-from ottla.model.limits import (
-    LEADERLESS_WAIT_MAX_MS,
-    REPORTED_LOGS_MAX,
-    SINGLE_HOLDER_WAIT_MAX_MS,
-    UNCLEAN_WAIT_MS,
-)
 from ottla.model.log_condition import LogCondition
 from ottla.model.replacing import replace
+
+LEADERLESS_WAIT_MAX_MS: Final = 5_000
+"""How long a leaderless partition waits for its remaining holders once two have reported. Brokers
+that were killed together return sooner; a rebooting machine does not.
+"""
+
+SINGLE_HOLDER_WAIT_MAX_MS: Final = 20_000
+"""How long a leaderless partition waits for its other holders when only one has reported, so that
+nothing confirms that its log is complete. Most machines that lost power together have restarted by
+then.
+"""
+
+REPORTED_LOGS_MAX: Final = 3_000
+"""Replicas in one response about leaderless partitions: more than a person reads."""
+
+UNCLEAN_WAIT_MS: Final = 1_000
+"""How long a leaderless partition waits for any holder if its topic allows unclean elections. Such
+a topic prefers availability, and a broker that only restarted is back by then.
+"""
 
 Reports = Mapping[BrokerId, LogReport]
 

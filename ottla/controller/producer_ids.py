@@ -6,13 +6,17 @@ there are 2^63 ids.
 
 from __future__ import annotations
 
+from typing import Final
+
 from ottla.controller import records
 from ottla.controller.brokers import registered_broker
 from ottla.controller.decisions import Decision, decided
 from ottla.controller.requests import AllocateProducerIds, ProducerIdBlock
 from ottla.controller.state import MetadataState
 from ottla.model.ids import ProducerId
-from ottla.model.limits import PRODUCER_ID_BLOCK_SIZE
+
+PRODUCER_ID_BLOCK_SIZE: Final = 1_000
+"""Producer ids that a broker reserves from the controller at a time, as in Kafka."""
 
 
 def allocate_producer_ids(

@@ -12,8 +12,12 @@ version that it was decided on is gone.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Final
 
-from ottla.model.limits import METADATA_BATCHES_REMEMBERED
+METADATA_BATCHES_REMEMBERED: Final = 1_000
+"""Metadata batches whose results are kept, so that a retry gets the same result. A proposer retries
+within seconds and has few in flight; each entry adds about 50 bytes to every snapshot.
+"""
 
 
 class RecentResponses:

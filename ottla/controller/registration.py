@@ -54,16 +54,22 @@ from ottla.model.errors import (
 from ottla.model.ids import NO_BROKER_EPOCH, BrokerEpoch
 from ottla.model.image import BrokerImage, BrokerListener, GrpcEndpoint
 from ottla.model.limits import (
-    BROKER_HOST_CHARACTERS_MAX,
     BROKER_LISTENER_NAME_CHARACTERS_MAX,
     BROKER_LISTENERS_MAX,
     BROKER_RACK_CHARACTERS_MAX,
-    BROKER_VERSION_CHARACTERS_MAX,
     BROKERS_MAX,
 )
 from ottla.model.metadata_levels import VERSIONS
 from ottla.model.replacing import replace
 from ottla.v1.metadata_record_pb2 import MetadataRecord
+
+BROKER_HOST_CHARACTERS_MAX: Final = 253
+"""The longest host name of a broker: the limit of a DNS name."""
+
+BROKER_VERSION_CHARACTERS_MAX: Final = 100
+"""The longest version string of a broker. Versions have about ten characters, or more if they name
+a build.
+"""
 
 INCARNATION_ID_BYTES: Final = 16
 DIRECTORY_ID_BYTES: Final = 16

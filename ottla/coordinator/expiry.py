@@ -23,8 +23,12 @@ from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.classic.group import ClassicGroup, ClassicState
 from ottla.coordinator.group_table import Group
 from ottla.coordinator.offsets import Expiry
-from ottla.model.limits import EXPIRED_OFFSETS_PER_TICK_MAX
 from ottla.model.replacing import replace
+
+EXPIRED_OFFSETS_PER_TICK_MAX: Final = 10_000
+"""Offsets checked for expiry in one tick, unless a single group has more: a few milliseconds of the
+event loop.
+"""
 
 _NEVER_MS: Final = -1
 

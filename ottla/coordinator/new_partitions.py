@@ -19,6 +19,7 @@ log, are not detected.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
 
 from ottla.coordinator.classic.group import ClassicGroup
 from ottla.coordinator.consumer.group import ConsumerGroup
@@ -28,9 +29,16 @@ from ottla.coordinator.offsets import CommittedOffsets
 from ottla.coordinator.requests import CommitOffsets, CommittedOffset, OffsetToCommit
 from ottla.model.ids import NO_OFFSET, Offset, TopicPartition
 from ottla.model.image import ClusterImage, TopicImage
-from ottla.model.limits import NEW_TOPICS_REMEMBERED_MAX, NEW_TOPICS_REMEMBERED_MS
 from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
+
+NEW_TOPICS_REMEMBERED_MS: Final = 60 * 60_000
+"""How long a coordinator treats a topic as new. Members of classic groups that subscribe by pattern
+have found it by then: by default they refresh every five minutes.
+"""
+
+NEW_TOPICS_REMEMBERED_MAX: Final = 10_000
+"""New topics that a coordinator remembers: a megabyte per shard."""
 
 _FIRST_OFFSET = Offset(0)
 

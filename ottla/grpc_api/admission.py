@@ -30,13 +30,8 @@ from ottla.model.errors import (
 )
 from ottla.model.limits import (
     ANNOUNCED_REQUEST_BYTES_MIN,
+    GIB,
     GRPC_CALLS_MAX,
-    GRPC_IDLE_TURN_MS,
-    GRPC_RECEIVED_BYTES_PER_S_MAX,
-    GRPC_REQUEST_COPIES,
-    GRPC_SHED_PAUSE_MS,
-    MEMORY_CHECK_INTERVAL_MAX_MS,
-    MEMORY_CHECK_INTERVAL_MIN_MS,
     MEMORY_WAIT_MAX_MS,
     MIB,
     ORDINARY_REQUEST_BYTES,
@@ -45,6 +40,27 @@ from ottla.model.limits import (
 from ottla.runtime.broker_memory import BrokerMemory
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.logging import Event, Severity, emit
+
+MEMORY_CHECK_INTERVAL_MIN_MS: Final = 2
+"""The shortest interval between two measurements of the broker's memory, which take microseconds.
+"""
+
+MEMORY_CHECK_INTERVAL_MAX_MS: Final = 1_000
+"""The longest interval between two measurements of the broker's memory."""
+
+GRPC_RECEIVED_BYTES_PER_S_MAX: Final = 2 * GIB
+"""The assumed peak rate at which gRPC receives data. The broker measures its memory, which takes
+microseconds, before this rate could fill a quarter of the free memory.
+"""
+
+GRPC_IDLE_TURN_MS: Final = 250
+"""A gRPC call that sends nothing for this long no longer blocks the reception of other requests."""
+
+GRPC_SHED_PAUSE_MS: Final = 50
+"""The pause in which rejected gRPC calls can end before a large message blocks the event loop."""
+
+GRPC_REQUEST_COPIES: Final = 4
+"""Copies of a message that gRPC and protobuf hold while it is received."""
 
 REQUESTS_SHED: Final = Event("grpc.requests_shed", Severity.WARNING)
 """``calls`` were rejected, because their requests could have exceeded the memory limit."""

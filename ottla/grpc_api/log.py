@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, Final, cast
 
 from ottla.cluster.api.services import FirstFrom, OffsetToFind, Services, SpecialPosition
 from ottla.grpc_api import convert
@@ -24,7 +24,6 @@ from ottla.model.ids import (
     ProducerId,
     TopicPartition,
 )
-from ottla.model.limits import GRPC_RESPONSE_COPIES, GRPC_STRUCTURED_RESPONSE_COPIES
 from ottla.runtime.clock import Clock
 from ottla.runtime.response_memory import Reservation
 from ottla.v1 import log_pb2, log_pb2_grpc
@@ -33,6 +32,14 @@ if TYPE_CHECKING:
     from ottla.grpc_api.fetch_stream import FetchContext
     from ottla.grpc_api.produce_stream import ProduceContext
     from ottla.grpc_common.errors import Context
+
+GRPC_RESPONSE_COPIES: Final = 2
+"""Copies of the records in memory while gRPC sends them: Python's bytes and gRPC's buffer."""
+
+GRPC_STRUCTURED_RESPONSE_COPIES: Final = 6
+"""Copies of the records in memory while gRPC sends them as ``Record`` messages: Python's bytes,
+gRPC's buffer, the batch, and three more during the conversion.
+"""
 
 
 class LogServicer(log_pb2_grpc.LogServicer):

@@ -17,7 +17,7 @@ import asyncio
 import time
 from collections import deque
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 import grpc
 from msgspec import Struct
@@ -35,11 +35,7 @@ from ottla.grpc_api.structured import in_background
 from ottla.grpc_common.streams import next_request
 from ottla.model.errors import RequestTimedOutError, ThrottlingQuotaExceededError
 from ottla.model.ids import TopicPartition
-from ottla.model.limits import (
-    KAFKA_FRAME_BYTES_PER_S_MIN,
-    KAFKA_FRAME_TIME_MIN_MS,
-    PRODUCE_STREAM_UNANSWERED_BYTES_MAX,
-)
+from ottla.model.limits import KAFKA_FRAME_BYTES_PER_S_MIN, KAFKA_FRAME_TIME_MIN_MS, MIB
 from ottla.runtime.clock import Clock
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.memory import memory_limit_bytes
@@ -47,6 +43,11 @@ from ottla.v1 import log_pb2
 
 if TYPE_CHECKING:
     ProduceContext = grpc.aio.ServicerContext[log_pb2.ProduceRequest, log_pb2.ProduceResponse]
+
+PRODUCE_STREAM_UNANSWERED_BYTES_MAX: Final = 64 * MIB
+"""Unacknowledged bytes held in memory for one produce stream: one second of the fastest disk that
+we measured, with 64 KiB batches.
+"""
 
 
 class BegunProduce(Struct, frozen=True):

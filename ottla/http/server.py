@@ -32,17 +32,36 @@ from ottla.http.client import Client
 from ottla.http.negotiation import metrics_content_type
 from ottla.metrics.registry import BrokerMetrics
 from ottla.model.errors import AuthenticationError, OttlaError
-from ottla.model.limits import (
-    HTTP_BODY_BYTES_MAX,
-    HTTP_CONNECTIONS_MAX,
-    HTTP_LINGER_READS_MAX,
-    HTTP_LINGER_S,
-    HTTP_REQUEST_BYTES_MAX,
-    HTTP_REQUEST_TIMEOUT_S,
-    HTTP_RESPONSE_TIMEOUT_S,
-)
+from ottla.model.limits import HTTP_RESPONSE_TIMEOUT_S, KIB
 from ottla.runtime.accepting import Acceptor, first_byte
 from ottla.security.handshake import accept_tls
+
+HTTP_REQUEST_BYTES_MAX: Final = 16 * KIB
+"""The limit of an HTTP request line plus headers. Browsers and proxies send less than half of it.
+"""
+
+HTTP_BODY_BYTES_MAX: Final = 1_500 * KIB
+"""The largest HTTP request body: a console form with a record of 1 MiB, the default
+``max.message.bytes``.
+"""
+
+HTTP_CONNECTIONS_MAX: Final = 64
+"""Open HTTP connections: enough for a few scrapers, probes and people. Each takes a descriptor that
+a log could use.
+"""
+
+HTTP_REQUEST_TIMEOUT_S: Final = 15.0
+"""The time from one HTTP request on a connection to the end of the next one's headers. Scrapers
+with a longer interval reconnect.
+"""
+
+HTTP_LINGER_S: Final = 1.0
+"""How long the connection stays open after a bad HTTP request, so that the client can read the
+error.
+"""
+
+HTTP_LINGER_READS_MAX: Final = 64
+"""Reads of up to 4 KiB that are discarded while a connection lingers after a bad HTTP request."""
 
 Probe = Callable[[], str | None]
 """Why not, in one sentence; ``None`` if all is well. Must not wait."""

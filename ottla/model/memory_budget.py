@@ -12,13 +12,18 @@ from msgspec import Struct
 
 from ottla.model.limits import (
     DECOMPRESSED_BYTES_MAX,
-    GRPC_STREAM_WINDOW_BYTES_MIN,
-    GRPC_STREAM_WINDOW_BYTES_PROBED,
     KAFKA_UNSENT_BYTES_MAX,
+    KIB,
     MIB,
     ORDINARY_REQUEST_BYTES,
     REQUEST_BYTES_MAX,
 )
+
+GRPC_STREAM_WINDOW_BYTES_MIN: Final = 64 * KIB
+"""The smallest flow control window of a gRPC call: the default of HTTP/2."""
+
+GRPC_STREAM_WINDOW_BYTES_PROBED: Final = 4 * MIB
+"""The smallest flow control window that gRPC grants each call when it sizes windows itself."""
 
 _KEPT_BYTES_MAX: Final = 64 * MIB
 """Enough for the messages of a few busy streams."""

@@ -18,14 +18,13 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple, NoReturn
 
 from ottla.model.errors import InvalidRecordError, UnsupportedCompressionError
-from ottla.model.limits import (
-    DECOMPRESSED_BYTES_MAX,
-    HEADERS_PER_RECORD_MAX,
-    RECORDS_PER_BATCH_MAX,
-)
+from ottla.model.limits import DECOMPRESSED_BYTES_MAX, RECORDS_PER_BATCH_MAX
 from ottla.record.batch import BatchHeader, RecordBatch, TimestampType
 from ottla.record.compression import decompress
 from ottla.record.varint import ONE_BYTE_DECODED, read_varint, read_varlong
+
+HEADERS_PER_RECORD_MAX: Final = 10_000
+"""Headers per record. The count is a varint and could claim any number."""
 
 _NULL: Final = 0x01
 """A length of -1."""

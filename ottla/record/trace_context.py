@@ -12,9 +12,14 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from ottla.model.errors import OttlaError
-from ottla.model.limits import TRACE_SEARCH_BYTES_MAX
+from ottla.model.limits import MIB
 from ottla.record.batch import RecordBatch
 from ottla.record.records import record_bytes
+
+TRACE_SEARCH_BYTES_MAX: Final = 4 * MIB
+"""Decompressed bytes of one request's records that a tracing broker searches for a trace context:
+four times what clients send by default, and a few milliseconds of the event loop.
+"""
 
 _SAMPLED: Final = re.compile(
     rb"\x16traceparent\x6e00-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-[0-9a-f][13579bdf]"

@@ -39,7 +39,7 @@ from ottla.model.errors import (
     RecordListTooLargeError,
 )
 from ottla.model.ids import NO_TIMESTAMP_MS
-from ottla.model.limits import BATCH_BYTES_MAX, RECORDS_BLAMED_MAX, RECORDS_PER_BATCH_MAX
+from ottla.model.limits import BATCH_BYTES_MAX, RECORDS_PER_BATCH_MAX
 from ottla.record.batch import (
     CHECKED_FROM,
     CODEC_MASK,
@@ -53,6 +53,9 @@ from ottla.record.compression import Codec
 from ottla.record.records import iterate_records
 from ottla.record.rewriting import with_max_timestamp
 from ottla.record.varint import read_varint
+
+RECORDS_BLAMED_MAX: Final = 10_000
+"""Invalid records that the error for a rejected batch lists individually."""
 
 _RECORD_BYTES_MIN: Final = 7
 """Length, attributes, two deltas, two lengths of null and a header count of zero."""

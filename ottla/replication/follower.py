@@ -72,8 +72,17 @@ from typing import Final, Protocol, assert_never
 from msgspec import Struct
 
 from ottla.model.ids import NO_UNCLEAN_EPOCH, LeaderEpoch, Offset
-from ottla.model.limits import FOLLOWER_BACKOFF_MAX_MS, FOLLOWER_BACKOFF_MIN_MS
 from ottla.replication.removals import RemovalGuard
+
+FOLLOWER_BACKOFF_MIN_MS: Final = 50
+"""The first delay before a follower retries a leader that rejected it. A leader learns of its
+election within milliseconds of its followers.
+"""
+
+FOLLOWER_BACKOFF_MAX_MS: Final = 1_000
+"""The longest delay before a follower retries a leader that rejected it; the delay doubles. A
+leader learns of its election within milliseconds of its followers.
+"""
 
 _ZERO: Final = Offset(0)
 

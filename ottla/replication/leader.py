@@ -83,8 +83,13 @@ from ottla.model.errors import (
     UnknownLeaderEpochError,
 )
 from ottla.model.ids import BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch
-from ottla.model.limits import ISR_RETRY_BACKOFF_MS, JOIN_HOLD_MAX_MS
+from ottla.model.limits import ISR_RETRY_BACKOFF_MS
 from ottla.replication.follower_progress import FollowerProgress
+
+JOIN_HOLD_MAX_MS: Final = 3_000
+"""How long commits wait for a follower that has caught up but is not in sync yet. Many round trips
+and syncs, so that it can join under load, but short for producers if it dies just then.
+"""
 
 ACKS_ALL: Final = -1
 # --- Inputs ---------------------------------------------------------------------

@@ -38,12 +38,22 @@ from typing import Final, TextIO
 
 from msgspec import Struct
 
-from ottla.model.limits import (
-    DIAGNOSTICS_FIELD_CHARACTERS_MAX,
-    DIAGNOSTICS_PER_EVENT_MAX,
-    DIAGNOSTICS_SILENCE_MS,
-    DIAGNOSTICS_TROUBLES_MAX,
-)
+DIAGNOSTICS_PER_EVENT_MAX: Final = 50
+"""Log lines per second for one kind of event. More adds no information, and a flood of bad requests
+must not flood the log.
+"""
+
+DIAGNOSTICS_SILENCE_MS: Final = 600_000
+"""The minimum interval between two log lines about the same problem with the same retrying client.
+"""
+
+DIAGNOSTICS_TROUBLES_MAX: Final = 1_000
+"""Problems that are remembered to suppress repeated log lines. Beyond that, the oldest may be
+logged again.
+"""
+
+DIAGNOSTICS_FIELD_CHARACTERS_MAX: Final = 1_000
+"""The longest value of a log field, which may come from a client."""
 
 _PLAIN = frozenset("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:/+@[],*#")
 _LOGGER: Final = logging.getLogger("ottla")

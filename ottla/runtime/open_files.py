@@ -31,12 +31,21 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
+from typing import Final, TypeVar
 
-from ottla.model.limits import DESCRIPTORS_TAKEN_BACK, FILES_LOOKED_AT_FOR_DESCRIPTOR
 from ottla.runtime.disk_waits import DiskCalls
 from ottla.runtime.file_errors import NO_DESCRIPTOR
 from ottla.runtime.files import Buffer, DirectoryLock, File, FileSystem
+
+DESCRIPTORS_TAKEN_BACK: Final = 16
+"""Idle log files that are closed when the process runs out of descriptors. This frees some for
+brief uses and for new connections.
+"""
+
+FILES_LOOKED_AT_FOR_DESCRIPTOR: Final = 64
+"""Open files that are examined to find an idle one to close before another is opened: a few
+microseconds.
+"""
 
 Result = TypeVar("Result")
 

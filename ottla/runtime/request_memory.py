@@ -13,8 +13,12 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
+from typing import Final
 
-from ottla.model.limits import KAFKA_STALLED_CROWDED_TIME_MAX_MS, KAFKA_STALLED_TIME_MAX_MS
+from ottla.model.limits import KAFKA_STALLED_CROWDED_TIME_MAX_MS
+
+KAFKA_STALLED_TIME_MAX_MS: Final = 60_000
+"""A Kafka client that reads none of its response for this long is disconnected."""
 
 
 class RequestMemory:

@@ -21,11 +21,12 @@ from collections.abc import Callable
 from typing import Final
 
 from ottla.model.errors import ThrottlingQuotaExceededError
-from ottla.model.limits import (
-    MEMORY_WAIT_MAX_MS,
-    RESPONSE_BYTES_PER_S_MIN,
-    RESPONSE_TIME_MIN_MS,
-)
+from ottla.model.limits import MEMORY_WAIT_MAX_MS, MIB, RESPONSE_TIME_MIN_MS
+
+RESPONSE_BYTES_PER_S_MIN: Final = 1 * MIB
+"""The rate at which a client must read its response while other readers wait for that memory: it
+gets 1 s per MiB, in addition to ``RESPONSE_TIME_MIN_MS``.
+"""
 
 _SHARES_OF_FREE_MEMORY: Final = 4
 _ORDINARY_BATCHES_MIN: Final = 8

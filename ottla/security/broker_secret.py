@@ -23,7 +23,13 @@ from ottla.config.inter_broker_settings import SECRET_LOCATION, InterBrokerConfi
 from ottla.config.values import Secrets
 from ottla.model.errors import ClusterAuthorizationError, InvalidConfigError
 from ottla.model.ids import BrokerId
-from ottla.model.limits import BROKER_PROOF_LIFETIME_MS, BROKER_SECRET_FILE_BYTES_MAX
+
+BROKER_PROOF_LIFETIME_MS: Final = 300_000
+"""How far the time in a broker's signature may be from the callee's clock, in either direction.
+Clocks that are synchronized at all differ by far less."""
+
+BROKER_SECRET_FILE_BYTES_MAX: Final = 4_096
+"""The largest file of inter-broker secrets. A rotation needs two secrets of 64 characters."""
 
 PROOF_HEADER: Final = "ottla-broker-proof"
 

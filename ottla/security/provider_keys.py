@@ -21,14 +21,25 @@ from typing import Any, Final, NamedTuple
 import jwt
 
 from ottla import __version__
-from ottla.model.limits import (
-    TOKEN_KEYS_BYTES_MAX,
-    TOKEN_KEYS_FETCH_TIMEOUT_MS,
-    TOKEN_KEYS_KEPT_MS,
-    TOKEN_KEYS_PAUSE_MS,
-    TOKEN_KEYS_REFRESH_MS,
-)
+from ottla.model.limits import MIB, TOKEN_KEYS_FETCH_TIMEOUT_MS
 from ottla.runtime.logging import Event, Severity, emit
+
+TOKEN_KEYS_REFRESH_MS: Final = 300_000
+"""The age at which a token provider's keys are fetched again, so that withdrawn keys expire."""
+
+TOKEN_KEYS_KEPT_MS: Final = 24 * 3_600_000
+"""How long a token provider's last keys stay valid while fetching fails. It is longer than a
+provider's outage, but finite, so that blocking the broker's access to the provider cannot keep a
+stolen key valid forever.
+"""
+
+TOKEN_KEYS_PAUSE_MS: Final = 5_000
+"""The minimum interval between two fetches of token keys, because any client can cause a fetch with
+a token of an unknown key.
+"""
+
+TOKEN_KEYS_BYTES_MAX: Final = 1 * MIB
+"""The largest key set of a token provider. A key with its certificate has about 2 KiB."""
 
 KEYS_NOT_FETCHED: Final = Event("access.token_keys_not_fetched", Severity.WARNING)
 """The token provider did not return its keys; the last ones stay in force for ``kept_s``."""

@@ -26,14 +26,29 @@ from typing import Any, Final
 
 from quixstreams.sinks import BatchingSink, SinkBackpressureError, SinkBatch
 
-from ottla.model.limits import (
-    SINK_AWAY_TIMEOUT_MS,
-    SINK_FLUSH_TIMEOUT_MS,
-    SINK_RETRY_AFTER_MAX_MS,
-    SINK_RETRY_DELAY_MAX_MS,
-    SINK_RETRY_DELAY_MIN_MS,
-)
 from ottla.streams.windows import closing_window
+
+SINK_FLUSH_TIMEOUT_MS: Final = 5_000
+"""How long a sink may write what it has collected since the last commit; the rest follows after the
+next poll. Even with one more request, this is well below the timeout of the waiting transaction.
+"""
+
+SINK_RETRY_DELAY_MIN_MS: Final = 1_000
+"""The delay before a sink retries after a first failure: long enough for the destination to
+restart.
+"""
+
+SINK_RETRY_DELAY_MAX_MS: Final = 60_000
+"""The longest delay between a sink's retries. One request per minute costs neither side anything.
+"""
+
+SINK_RETRY_AFTER_MAX_MS: Final = 3_600_000
+"""The longest pause that a sink's destination can request. Rate limits are per hour at most."""
+
+SINK_AWAY_TIMEOUT_MS: Final = 24 * 3_600_000
+"""How long a sink retries an unavailable destination: longer than an overnight outage waits for
+repair. Then the application exits; the records are still in their topic.
+"""
 
 _log: Final = logging.getLogger(__name__)
 

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from http import HTTPStatus
 from typing import Any, Final
 
-from ottla.model.limits import SINK_REQUEST_BYTES_MAX, SINK_REQUEST_TIMEOUT_MS
+from ottla.model.limits import MIB, SINK_REQUEST_TIMEOUT_MS
 from ottla.streams.retrying_sink import (
     OnRefused,
     Record,
@@ -22,6 +22,9 @@ from ottla.streams.retrying_sink import (
     SinkUnavailableError,
     fields_of_key,
 )
+
+SINK_REQUEST_BYTES_MAX: Final = 8 * MIB
+"""Bytes of documents in one request of a sink. Search engines recommend 5 to 15 MB."""
 
 DocumentId = Callable[[Any], str]
 """Returns the id of the document for a value; for a deletion, it is given the record's key."""

@@ -16,13 +16,16 @@ from importlib import import_module
 from struct import error as StructError  # noqa: N812 -- it is an exception
 from typing import Final, TypeVar
 
-from ottla.model.limits import WIRE_ELEMENTS_READ_MAX, WIRE_REQUEST_ELEMENTS_MAX
+from ottla.model.limits import WIRE_REQUEST_ELEMENTS_MAX
 from ottla.wire.malformed import MalformedError
 from ottla.wire.messages.catalogue import APIS
 from ottla.wire.plan import is_within
 from ottla.wire.reader import Reader, compile_reader
 from ottla.wire.schema import Buffer, Message
 from ottla.wire.writer import Writer, compile_writer
+
+WIRE_ELEMENTS_READ_MAX: Final = 10_000_000
+"""Array elements in one Kafka message that tests and tools read from a trusted broker."""
 
 M = TypeVar("M", bound=Message)
 

@@ -12,11 +12,11 @@ import pytest
 from ottla.client import Admin
 from ottla.client.addresses import Address
 from ottla.client.connections import Connections
-from ottla.client.settings import ConnectionSettings
+from ottla.client.settings import CLIENT_ID_BYTES_MAX, ConnectionSettings
 from ottla.cluster.api.access import CLIENT_ID
 from ottla.grpc_api.callers import Callers
 from ottla.model.errors import AuthenticationError
-from ottla.model.limits import CLIENT_ID_BYTES_MAX, USER_NAME_CHARACTERS_MAX
+from ottla.model.limits import USER_NAME_CHARACTERS_MAX
 from ottla.model.users import ScramMechanism, UserMechanism
 from ottla.security.passwords import Passwords, credential_for
 from ottla.v1.cluster_pb2 import DescribeClusterRequest, DescribeClusterResponse

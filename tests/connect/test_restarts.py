@@ -1,12 +1,14 @@
 """A failed task is restarted later each time, and never given up."""
 
-from ottla.connect.restarts import Failure, Restart, Restarts
-from ottla.connect.tasks import Task, TaskId
-from ottla.model.limits import (
+from ottla.connect.restarts import (
     CONNECT_RESTART_DELAY_MAX_MS,
     CONNECT_RESTART_DELAY_MIN_MS,
     CONNECT_STEADY_MS,
+    Failure,
+    Restart,
+    Restarts,
 )
+from ottla.connect.tasks import Task, TaskId
 
 ID = TaskId("shop", 0)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.controller.registration import BROKER_ID_MAX
+from ottla.controller.registration import BROKER_HOST_CHARACTERS_MAX, BROKER_ID_MAX
 from ottla.controller.requests import FenceBroker, UnfenceBroker, UnregisterBroker
 from ottla.model.errors import (
     BrokerIdNotRegisteredError,
@@ -15,7 +15,6 @@ from ottla.model.errors import (
 from ottla.model.ids import NO_BROKER, NO_BROKER_EPOCH, BrokerEpoch, BrokerId
 from ottla.model.image import BrokerListener
 from ottla.model.limits import (
-    BROKER_HOST_CHARACTERS_MAX,
     BROKER_LISTENER_NAME_CHARACTERS_MAX,
     BROKER_LISTENERS_MAX,
     BROKER_RACK_CHARACTERS_MAX,

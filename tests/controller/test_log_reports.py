@@ -4,6 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from ottla.controller.log_reports import (
+    LEADERLESS_WAIT_MAX_MS,
+    SINGLE_HOLDER_WAIT_MAX_MS,
+    UNCLEAN_WAIT_MS,
+)
 from ottla.controller.requests import (
     ElectLeaders,
     FenceBroker,
@@ -15,7 +20,6 @@ from ottla.controller.requests import (
 )
 from ottla.model.errors import InvalidRequestError, StaleBrokerEpochError
 from ottla.model.ids import NO_BROKER, BrokerId, LeaderEpoch, Offset, TopicPartition
-from ottla.model.limits import LEADERLESS_WAIT_MAX_MS, SINGLE_HOLDER_WAIT_MAX_MS, UNCLEAN_WAIT_MS
 from ottla.model.log_condition import LogCondition
 from ottla.model.replacing import replace
 from tests.controller.metadata import Metadata, brokers, codes, registration

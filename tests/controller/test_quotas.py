@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from ottla.controller.quotas import QUOTA_ENTITIES_MAX, QUOTA_ENTITIES_PER_REQUEST_MAX
 from ottla.controller.requests import AlterClientQuotas, QuotaChanges
 from ottla.controller.state_machine import MetadataStateMachine
 from ottla.model.errors import InvalidRequestError
 from ottla.model.ids import MetadataOffset
 from ottla.model.image import DEFAULT_ENTITY, QuotaEntity
-from ottla.model.limits import QUOTA_ENTITIES_MAX, QUOTA_ENTITIES_PER_REQUEST_MAX
 from tests.controller.metadata import Metadata
 
 ANN = QuotaEntity(user="ann")

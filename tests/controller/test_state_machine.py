@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from ottla.controller.raft.consensus import ReplicatedStateMachine
+from ottla.controller.recent_responses import METADATA_BATCHES_REMEMBERED
 from ottla.controller.records import (
     AnswerOutcome,
     MetadataAnswer,
@@ -18,7 +19,6 @@ from ottla.controller.requests import CreateTopics, DeleteTopics, NewTopic, SetF
 from ottla.controller.state_machine import MetadataStateMachine
 from ottla.model.errors import UnsupportedVersionError
 from ottla.model.ids import BrokerId, ControllerEpoch, MetadataOffset
-from ottla.model.limits import METADATA_BATCHES_REMEMBERED
 from ottla.v1 import metadata_record_pb2 as pb
 from tests.controller.metadata import CLIENT_ID, Metadata, election
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from ottla.config.group_settings import GroupSettings
+from ottla.coordinator.classic.joining import CLASSIC_PROTOCOLS_PER_MEMBER_MAX
 from ottla.coordinator.requests import DescribeClassicGroup, JoinedMember, MemberProtocol
 from ottla.model.errors import (
     GroupMaxSizeReachedError,
@@ -16,7 +17,7 @@ from ottla.model.errors import (
     RebalanceInProgressError,
     UnknownMemberIdError,
 )
-from ottla.model.limits import CLASSIC_PROTOCOLS_PER_MEMBER_MAX, GROUP_STRING_BYTES_MAX
+from ottla.model.limits import GROUP_STRING_BYTES_MAX
 from tests.coordinator.shell import Member, Shell, failure, stable, subscription
 
 

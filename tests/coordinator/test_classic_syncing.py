@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from ottla.config.group_settings import GroupSettings
+from ottla.coordinator.classic.group import GROUP_RECORD_BYTES_MAX
 from ottla.coordinator.effects import Token
 from ottla.coordinator.requests import DescribeClassicGroup, SyncGroup
 from ottla.model.errors import (
@@ -16,7 +17,6 @@ from ottla.model.errors import (
     RebalanceInProgressError,
     UnknownMemberIdError,
 )
-from ottla.model.limits import GROUP_RECORD_BYTES_MAX
 from tests.coordinator.shell import Member, Shell, failure, stable
 
 

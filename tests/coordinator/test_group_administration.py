@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 
 from ottla.config.group_settings import GroupSettings
+from ottla.coordinator.group_table import GROUP_BYTES_PER_SHARD_MAX, GROUPS_PER_SHARD_MAX
+from ottla.coordinator.offsets import COMMITTED_OFFSET_TEXT_PER_SHARD_MAX
 from ottla.coordinator.requests import (
     ClassicGroupDescription,
     ClassicMemberDescription,
@@ -14,7 +16,6 @@ from ottla.coordinator.requests import (
     GroupType,
     ListGroups,
 )
-from ottla.model import limits
 from ottla.model.errors import GroupIdNotFoundError, GroupMaxSizeReachedError, NonEmptyGroupError
 from tests.coordinator.shell import Member, Shell, commit_of, failure, stable, subscription
 
@@ -145,7 +146,7 @@ def test_member_that_was_given_an_id_of_a_deleted_group_is_unknown() -> None:
 
 def test_coordinator_takes_no_more_groups_than_it_can_hold() -> None:
     shell = groups()
-    for number in range(limits.GROUPS_PER_SHARD_MAX - 3):
+    for number in range(GROUPS_PER_SHARD_MAX - 3):
         shell.shard._groups.make_classic(str(number), shell.now_ms)
 
     with pytest.raises(GroupMaxSizeReachedError):
@@ -156,7 +157,7 @@ def test_coordinator_takes_no_more_groups_than_it_can_hold() -> None:
 
 def test_coordinator_takes_no_more_bytes_of_members_than_it_can_hold() -> None:
     shell = Shell()
-    size = limits.GROUP_BYTES_PER_SHARD_MAX // 2 - 10_000
+    size = GROUP_BYTES_PER_SHARD_MAX // 2 - 10_000
     for group_id in "ab":
         Member(shell, group_id=group_id, protocols={"range": bytes(size)}).ask_to_join()
 
@@ -173,7 +174,7 @@ def test_coordinator_takes_no_more_bytes_of_assignments_than_it_can_hold() -> No
     shell.wait()
     member.has_joined(token)
 
-    token = member.ask_to_sync({"x": bytes(limits.GROUP_BYTES_PER_SHARD_MAX)})
+    token = member.ask_to_sync({"x": bytes(GROUP_BYTES_PER_SHARD_MAX)})
 
     assert failure(lambda: shell.answer(token)) == 81
 
@@ -182,7 +183,7 @@ def test_members_go_on_with_a_coordinator_that_can_hold_no_more() -> None:
     shell = Shell()
     leader, follower = Member(shell), Member(shell)
     stable(leader, follower)
-    shell.shard._groups.bytes_held += limits.GROUP_BYTES_PER_SHARD_MAX
+    shell.shard._groups.bytes_held += GROUP_BYTES_PER_SHARD_MAX
     assert failure(lambda: shell.answer(Member(shell).ask_to_join())) == 81
 
     tokens = [leader.ask_to_join(), follower.ask_to_join()]
@@ -203,7 +204,7 @@ def test_ids_that_were_given_count_as_members_do() -> None:
 def test_coordinator_takes_no_more_text_about_offsets_than_it_can_hold() -> None:
     shell = Shell(GroupSettings(offset_metadata_characters_max=32_767))
     metadata = "x" * 32_000
-    count = limits.COMMITTED_OFFSET_TEXT_PER_SHARD_MAX // 32_001
+    count = COMMITTED_OFFSET_TEXT_PER_SHARD_MAX // 32_001
     outcomes = shell.answered(
         commit_of("g", *[("t", number, 1) for number in range(count + 1)], metadata=metadata)
     )

@@ -7,6 +7,7 @@ from uuid import UUID
 import pytest
 
 from ottla.config.group_settings import GroupSettings
+from ottla.coordinator.offsets import COMMITTED_OFFSETS_PER_SHARD_MAX
 from ottla.coordinator.requests import (
     CommitOffsets,
     CommittedOffset,
@@ -23,7 +24,6 @@ from ottla.model.errors import (
     UnknownMemberIdError,
 )
 from ottla.model.ids import Offset, TopicId, TopicPartition
-from ottla.model.limits import COMMITTED_OFFSETS_PER_SHARD_MAX
 from ottla.wire.group_records import (
     OffsetCommitKey,
     OffsetCommitValue,

@@ -5,8 +5,7 @@ from __future__ import annotations
 from ottla.coordinator.consumer.assignment import count
 from ottla.coordinator.consumer.member import ConsumerMember, MemberProfile
 from ottla.coordinator.consumer.subscriptions import Subscriptions
-from ottla.coordinator.consumer.target_assignment import divide
-from ottla.model.limits import CONSUMER_GROUP_PARTITIONS_MAX
+from ottla.coordinator.consumer.target_assignment import CONSUMER_GROUP_PARTITIONS_MAX, divide
 from tests.coordinator.consumer_world import ConsumerWorld
 
 

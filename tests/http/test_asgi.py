@@ -13,9 +13,8 @@ import pytest
 import uvloop
 
 from ottla.http.asgi import Message, Receive, Send
-from ottla.http.server import HttpServer, _receive
+from ottla.http.server import HTTP_BODY_BYTES_MAX, HttpServer, _receive
 from ottla.metrics.registry import BrokerMetrics
-from ottla.model.limits import HTTP_BODY_BYTES_MAX
 from tests.http.test_server import body, status
 
 OK: dict[str, Any] = {

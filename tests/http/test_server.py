@@ -10,9 +10,8 @@ from collections.abc import AsyncIterator
 import pytest
 import uvloop
 
-from ottla.http.server import HttpServer
+from ottla.http.server import HTTP_CONNECTIONS_MAX, HTTP_REQUEST_BYTES_MAX, HttpServer
 from ottla.metrics.registry import BrokerMetrics
-from ottla.model.limits import HTTP_CONNECTIONS_MAX, HTTP_REQUEST_BYTES_MAX
 
 
 class Port:

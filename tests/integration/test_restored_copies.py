@@ -15,8 +15,8 @@ import pytest
 
 from ottla.client.admin.values import NewTopic
 from ottla.client.blocking import Admin, Consumer, Producer
+from ottla.controller.log_reports import LEADERLESS_WAIT_MAX_MS
 from ottla.model.ids import TopicPartition
-from ottla.model.limits import LEADERLESS_WAIT_MAX_MS
 from ottla.record.batch import split_batches
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.integration.cluster_requests import DEADLINE_S, QUICK

@@ -15,7 +15,7 @@ from ottla.model.errors import (
     InvalidTimestampError,
     UnsupportedCompressionError,
 )
-from ottla.model.limits import HEADERS_PER_RECORD_MAX, KIB, MIB, RECORDS_PER_BATCH_MAX
+from ottla.model.limits import KIB, MIB, RECORDS_PER_BATCH_MAX
 from ottla.record.batch import (
     BatchHeader,
     RecordBatch,
@@ -26,7 +26,7 @@ from ottla.record.batch import (
 )
 from ottla.record.builder import BatchBuilder
 from ottla.record.compression import Codec, compress
-from ottla.record.records import Record, iterate_records, record_bytes
+from ottla.record.records import HEADERS_PER_RECORD_MAX, Record, iterate_records, record_bytes
 from ottla.record.validation import AppendRules, check_client_batch, checked_records
 from ottla.record.varint import encode
 

@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 
 from ottla.model.errors import NotEnoughReplicasError
-from ottla.model.limits import JOIN_HOLD_MAX_MS
-from ottla.replication.leader import SettingsChanged, Tick
+from ottla.replication.leader import JOIN_HOLD_MAX_MS, SettingsChanged, Tick
 from tests.replication.partition import ALL, Partition, committed, never_heard_of, propose
 
 # --- What is committed ---

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from ottla.model.ids import BrokerEpoch, BrokerId, PartitionEpoch
-from ottla.model.limits import ISR_RETRY_BACKOFF_MS, JOIN_HOLD_MAX_MS
-from ottla.replication.leader import IsrCommitted, IsrMember
+from ottla.model.limits import ISR_RETRY_BACKOFF_MS
+from ottla.replication.leader import JOIN_HOLD_MAX_MS, IsrCommitted, IsrMember
 from tests.replication.partition import (
     LAG_TIME_MAX_MS,
     Partition,

@@ -11,8 +11,14 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from ottla.model.ids import TopicPartition
-from ottla.model.limits import DIAGNOSTICS_PER_EVENT_MAX
-from ottla.runtime.logging import Event, Format, Severity, configure, emit
+from ottla.runtime.logging import (
+    DIAGNOSTICS_PER_EVENT_MAX,
+    Event,
+    Format,
+    Severity,
+    configure,
+    emit,
+)
 
 RECOVERED = Event("log.recovered", Severity.WARNING)
 STARTED = Event("broker.started")

@@ -7,8 +7,12 @@ import pytest
 from ottla.config.broker_config import BadConfigurationError, broker_config
 from ottla.config.sources import load_broker_config
 from ottla.model.errors import ClusterAuthorizationError, InvalidConfigError
-from ottla.model.limits import BROKER_PROOF_LIFETIME_MS
-from ottla.security.broker_secret import BrokerSecret, create_secret_file, load_secret
+from ottla.security.broker_secret import (
+    BROKER_PROOF_LIFETIME_MS,
+    BrokerSecret,
+    create_secret_file,
+    load_secret,
+)
 from tests.runtime.system_calls import ON_LINUX, syncs_and_renames
 
 OLD, NEW = "old-" * 8, "new-" * 8

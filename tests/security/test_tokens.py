@@ -15,15 +15,14 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 
 from ottla.config.access_settings import TokenConfig
 from ottla.model.errors import AuthenticationError, AuthenticationUnavailableError
-from ottla.model.limits import (
+from ottla.security.provider_keys import (
     TOKEN_KEYS_BYTES_MAX,
     TOKEN_KEYS_KEPT_MS,
     TOKEN_KEYS_PAUSE_MS,
     TOKEN_KEYS_REFRESH_MS,
-    TOKEN_KEYS_STALE_WAIT_MS,
+    download,
 )
-from ottla.security.provider_keys import download
-from ottla.security.tokens import TokenVerifier
+from ottla.security.tokens import TOKEN_KEYS_STALE_WAIT_MS, TokenVerifier
 
 OLD, NEW = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
 RULES = TokenConfig(keys_url="", issuer="", audiences=(), user_claim="sub", clock_skew_s=0)

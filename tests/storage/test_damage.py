@@ -6,8 +6,8 @@ import pytest
 
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset
-from ottla.model.limits import BATCHES_CHECKED_AT_ONCE_MAX
 from ottla.storage.segment.damage import DamagedLogError
+from ottla.storage.segment.reader import BATCHES_CHECKED_AT_ONCE_MAX
 from tests.storage.world import NOW_MS, World, batch, batches_in, marker, values_in
 
 SMALL = {"segment_bytes": 800, "index_interval_bytes": 100}

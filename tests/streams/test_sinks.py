@@ -18,8 +18,12 @@ confluent_kafka = pytest.importorskip("confluent_kafka")
 
 from quixstreams.sinks import SinkBackpressureError  # noqa: E402
 
-from ottla.model.limits import SINK_FLUSH_TIMEOUT_MS  # noqa: E402
-from ottla.streams.retrying_sink import RejectedError, RetryingSink, SinkUnavailableError  # noqa: E402
+from ottla.streams.retrying_sink import (  # noqa: E402
+    SINK_FLUSH_TIMEOUT_MS,
+    RejectedError,
+    RetryingSink,
+    SinkUnavailableError,
+)
 from ottla.streams.search import ElasticsearchSink, OpenSearchSink  # noqa: E402
 from ottla.streams.webhook import WebhookSink  # noqa: E402
 from ottla.streams.windows import closing_window  # noqa: E402

@@ -14,11 +14,8 @@ from random import Random
 
 import pytest
 
-from ottla.model.limits import (
-    REQUEST_BYTES_MAX,
-    WIRE_CONTROL_FRAME_BYTES_MAX,
-    WIRE_REQUEST_ELEMENTS_MAX,
-)
+from ottla.kafka.network.dispatch import WIRE_CONTROL_FRAME_BYTES_MAX
+from ottla.model.limits import REQUEST_BYTES_MAX, WIRE_REQUEST_ELEMENTS_MAX
 from ottla.wire import codec
 from ottla.wire.malformed import MalformedError
 from ottla.wire.messages import fetch, metadata, produce

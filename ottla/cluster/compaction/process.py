@@ -11,7 +11,7 @@ import sys
 from collections.abc import AsyncGenerator, Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import Protocol
+from typing import Final, Protocol
 
 from ottla.cluster.compaction import worker
 from ottla.cluster.compaction.messages import (
@@ -24,13 +24,20 @@ from ottla.cluster.compaction.messages import (
     decode_report,
     encode_job,
 )
-from ottla.model.limits import (
-    BATCH_BYTES_MAX,
-    COMPACTION_BYTES_PER_SECOND_MIN,
-    COMPACTION_EXIT_MS,
-    COMPACTION_STALL_MS,
-)
+from ottla.model.limits import BATCH_BYTES_MAX, MIB
 from ottla.runtime.child_process import ChildProcess
+
+COMPACTION_STALL_MS: Final = 600_000
+"""A compaction process that neither reads nor reports for so long is killed. A healthy one pauses
+only to process one batch or to sync one segment."""
+
+COMPACTION_BYTES_PER_SECOND_MIN: Final = 1 * MIB
+"""The read rate assumed for a compaction process on systems that do not count a process's reads."""
+
+COMPACTION_EXIT_MS: Final = 2_000
+"""How long the broker waits for a killed compaction process, which exits at once unless the disk
+blocks it.
+"""
 
 
 class CompactionRunner(Protocol):

@@ -9,18 +9,18 @@ and off does not move leaders each time. :mod:`.stall_handoff` handles a stalled
 from __future__ import annotations
 
 import asyncio
+from typing import Final
 
 from ottla.cluster.controller.registration import Membership
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.partitions.data_directory import DataDirectory
 from ottla.model.errors import RetriableError
 from ottla.model.ids import BrokerId
-from ottla.model.limits import (
-    DISK_ROOM_STEADY_MAX_MS,
-    DISK_ROOM_STEADY_MS,
-    LEAVE_INTERVAL_MS,
-    LEAVE_TIMEOUT_MS,
-)
+from ottla.model.limits import DISK_ROOM_STEADY_MAX_MS, DISK_ROOM_STEADY_MS, LEAVE_TIMEOUT_MS
+
+LEAVE_INTERVAL_MS: Final = 10_000
+"""How long a broker whose disk is not writable waits before it asks again to transfer leadership.
+"""
 
 
 class DiskFullHandoff:

@@ -16,7 +16,7 @@ from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from heapq import nsmallest
 from itertools import islice
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from ottla.cluster.coordinator.group_shard import HostedGroups
 from ottla.cluster.partitions.lag_meter import Lag, Position, paced
@@ -24,12 +24,17 @@ from ottla.coordinator.requests import GroupSummary
 from ottla.metrics.samples import GroupLagSample, GroupSample, GroupsSample
 from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
-from ottla.model.limits import (
-    GROUP_LAG_SERIES_MAX,
-    GROUP_SERIES_ID_MAX,
-    GROUP_SERIES_MAX,
-    LAGS_AT_ONCE_MAX,
-)
+from ottla.model.limits import GROUP_LAG_SERIES_MAX, LAGS_AT_ONCE_MAX
+
+GROUP_SERIES_MAX: Final = 2_000
+"""Groups that one broker names in ``/metrics``. Clients that generate a new id at each start leave
+thousands of empty groups.
+"""
+
+GROUP_SERIES_ID_MAX: Final = 255
+"""The longest group id in ``/metrics``. Every series repeats it, and a client may send 32,767
+characters.
+"""
 
 Measure = Callable[[BrokerId, Sequence[Position]], Awaitable[Mapping[Position, Lag]]]
 """Returns the lags that a broker knows, be it this one."""

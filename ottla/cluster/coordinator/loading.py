@@ -30,11 +30,15 @@ from ottla.cluster.coordinator.log import GroupLog, LogContents
 from ottla.cluster.coordinator.machine import ShardMachine
 from ottla.cluster.coordinator.open_transactions import OpenTransactions
 from ottla.coordinator.effects import GroupRecord
-from ottla.model.limits import (
-    GROUP_LOG_GARBAGE_MAX,
-    GROUP_LOG_RECORDS_MIN,
-    GROUP_RECORDS_PER_TURN_MAX,
-)
+from ottla.model.limits import GROUP_LOG_RECORDS_MIN
+
+GROUP_RECORDS_PER_TURN_MAX: Final = 2_000
+"""Records of a coordinator's log that are replayed or rewritten before yielding to the event loop:
+a few milliseconds.
+"""
+
+GROUP_LOG_GARBAGE_MAX: Final = 4
+"""A coordinator's log is rewritten when it has this many times the records that it needs."""
 
 COMMIT_TIMEOUT_MS: Final = 5_000
 """For a piece that was rewritten; then it is left for another time."""

@@ -39,7 +39,7 @@ from ottla.model.errors import (
     StorageError,
 )
 from ottla.model.ids import LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicPartition
-from ottla.model.limits import GROUP_BATCH_BYTES_MAX, GROUP_LOG_READ_BYTES
+from ottla.model.limits import GROUP_BATCH_BYTES_MAX, MIB
 from ottla.model.transactions import ProducerIdentity
 from ottla.record.batch import BatchHeader, RecordBatch, split_batches
 from ottla.record.builder import BatchBuilder
@@ -50,6 +50,9 @@ from ottla.replication.leader import ACKS_ALL
 from ottla.runtime.clock import Clock
 from ottla.runtime.purgatory import Outcome
 from ottla.storage.segment.damage import DamagedLogError
+
+GROUP_LOG_READ_BYTES: Final = 1 * MIB
+"""Bytes of a coordinator's log that are read at a time."""
 
 
 class LogContents(Struct):

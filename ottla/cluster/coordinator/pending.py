@@ -14,11 +14,20 @@ from typing import Final
 from ottla.coordinator.effects import Answer, Token
 from ottla.coordinator.requests import CommitOffsets, GroupRequest, JoinGroup, SyncGroup
 from ottla.model.errors import CoordinatorNotAvailableError, InvalidRequestError, OttlaError
-from ottla.model.limits import (
-    GROUP_REQUEST_BYTES_MAX,
-    GROUP_REQUESTS_WAITING_BYTES_MAX,
-    GROUP_REQUESTS_WAITING_MAX,
-)
+from ottla.model.limits import MIB
+
+GROUP_REQUESTS_WAITING_MAX: Final = 20_000
+"""Group requests that may wait for a response in one broker, mostly members that wait for the rest
+of their group: about 40 MB with their futures.
+"""
+
+GROUP_REQUESTS_WAITING_BYTES_MAX: Final = 64 * MIB
+"""Bytes of subscriptions, assignments and offsets in all group requests that wait in one broker."""
+
+GROUP_REQUEST_BYTES_MAX: Final = 4 * MIB
+"""Bytes of subscriptions, assignments or offsets in one request. A group's assignments and
+subscriptions form one record, which must fit in a batch.
+"""
 
 _OFFSET_BYTES: Final = 64
 """What a committed offset takes without its text."""

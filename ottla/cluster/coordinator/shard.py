@@ -51,15 +51,18 @@ from ottla.model.errors import (
     UnknownTopicOrPartitionError,
 )
 from ottla.model.image import ClusterImage
-from ottla.model.limits import (
-    GROUP_LOG_RECORDS_MIN,
-    GROUP_LOG_RETRY_MAX_MS,
-    GROUP_LOG_RETRY_MIN_MS,
-    GROUP_LOG_WRITABLE_INTERVAL_MS,
-)
+from ottla.model.limits import GROUP_LOG_RECORDS_MIN, GROUP_LOG_WRITABLE_INTERVAL_MS
 from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.purgatory import Outcome
+
+GROUP_LOG_RETRY_MIN_MS: Final = 100
+"""The first delay before a coordinator's log is reloaded after a read or write failed."""
+
+GROUP_LOG_RETRY_MAX_MS: Final = 10_000
+"""The longest delay before a coordinator's log is reloaded after a read or write failed; the delay
+doubles.
+"""
 
 Machine = TypeVar("Machine", bound=ShardMachine)
 

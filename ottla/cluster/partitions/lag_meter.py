@@ -11,21 +11,19 @@ import asyncio
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import suppress
-from typing import NamedTuple, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 from ottla.cluster.partitions.partition import Partition
 from ottla.model.ages import age_seconds
 from ottla.model.errors import OttlaError
 from ottla.model.ids import Offset, TopicId
-from ottla.model.limits import (
-    GROUP_LAG_SERIES_MAX,
-    LAG_READING_MAX_MS,
-    LAG_READING_TIMEOUT_MS,
-    LAGS_AT_ONCE_MAX,
-)
+from ottla.model.limits import GROUP_LAG_SERIES_MAX, LAG_READING_MAX_MS, LAGS_AT_ONCE_MAX
 from ottla.runtime.clock import Clock
 from ottla.storage.log.counting import RecordCount
 from ottla.storage.log.log import PartitionLog
+
+LAG_READING_TIMEOUT_MS: Final = 1_000
+"""How long a scrape waits for timestamps to be read, behind other scrapes or a slow disk."""
 
 T = TypeVar("T")
 

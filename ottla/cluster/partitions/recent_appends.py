@@ -16,9 +16,14 @@ from typing import Final
 
 from msgspec import Struct
 
-from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, RECENT_APPENDS_BYTES_MAX
+from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, MIB
 from ottla.record.batch import RecordBatch, restamped
 from ottla.runtime.files import Buffer
+
+RECENT_APPENDS_BYTES_MAX: Final = 32 * MIB
+"""Recently appended bytes of all partitions that are kept in memory for followers: as much as one
+producer may have in flight.
+"""
 
 _ENTRY_BYTES: Final = 400
 """What keeping an append takes beside its batches."""

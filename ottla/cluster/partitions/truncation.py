@@ -23,11 +23,13 @@ from msgspec import Struct
 from ottla.cluster.partitions.flusher import Flusher
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset
-from ottla.model.limits import LOGS_CUT_AT_ONCE_MAX
 from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log.log import PartitionLog
+
+LOGS_CUT_AT_ONCE_MAX: Final = 64
+"""Logs truncated in one job on the log thread before the waiting partitions are notified."""
 
 RECORDS_KEPT: Final = Event("replica.records_kept", Severity.ERROR)
 

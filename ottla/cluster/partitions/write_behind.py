@@ -12,8 +12,13 @@ from collections.abc import Callable
 from typing import Final
 
 from ottla.model.errors import StorageError, TransientStorageError
-from ottla.model.limits import WRITE_BEHIND_BYTES, WRITE_BEHIND_INTERVAL_MS
+from ottla.model.limits import MIB, WRITE_BEHIND_INTERVAL_MS
 from ottla.storage.log.log import PartitionLog
+
+WRITE_BEHIND_BYTES: Final = 4 * MIB
+"""Bytes collected in all logs that trigger writing them to their segments before
+``WRITE_BEHIND_INTERVAL_MS`` has passed. About twice this is held in memory.
+"""
 
 LOGS_AT_ONCE_MAX: Final = 50
 """Written before others get their turn of the event loop: about a millisecond."""

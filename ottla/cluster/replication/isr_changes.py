@@ -53,8 +53,11 @@ from ottla.model.errors import (
     UnknownTopicOrPartitionError,
 )
 from ottla.model.ids import BrokerEpoch, BrokerId
-from ottla.model.limits import ISR_CHANGES_PER_REQUEST_MAX, ISR_RETRY_BACKOFF_MS
+from ottla.model.limits import ISR_RETRY_BACKOFF_MS
 from ottla.replication.leader import IsrRejected, ProposeIsr
+
+ISR_CHANGES_PER_REQUEST_MAX: Final = 1_000
+"""ISR changes proposed to the controller at once. Each takes about 60 bytes and 20 microseconds."""
 
 Answer = TypeVar("Answer")
 

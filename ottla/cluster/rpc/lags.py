@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 from uuid import UUID
 
 import grpc
@@ -15,13 +15,16 @@ from ottla.config.addresses import Address
 from ottla.grpc_common.errors import abort
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.ids import BrokerId, TopicId
-from ottla.model.limits import GROUP_LAG_SERIES_MAX, LAG_ANSWER_TIMEOUT_MS
+from ottla.model.limits import GROUP_LAG_SERIES_MAX
 from ottla.security.identity import check_broker
 from ottla.v1 import lags_pb2 as pb
 from ottla.v1 import lags_pb2_grpc as pb_grpc
 
 if TYPE_CHECKING:
     from ottla.grpc_common.errors import Context
+
+LAG_ANSWER_TIMEOUT_MS: Final = 2_000
+"""How long a scrape waits for lags from other brokers. Prometheus gives a scrape ten seconds."""
 
 
 async def measure_remotely(

@@ -27,10 +27,15 @@ from ottla.model.errors import (
     error_for,
 )
 from ottla.model.ids import BrokerId, TopicPartition
-from ottla.model.limits import MARKER_COMMIT_TIMEOUT_MS, TRANSACTION_VERIFY_TIMEOUT_MS
+from ottla.model.limits import MARKER_COMMIT_TIMEOUT_MS
 from ottla.model.transactions import ProducerIdentity
 from ottla.v1 import transaction_markers_pb2 as pb
 from ottla.v1 import transaction_markers_pb2_grpc as pb_grpc
+
+TRANSACTION_VERIFY_TIMEOUT_MS: Final = 5_000
+"""How long a leader waits for a coordinator to verify a transaction. The producer's connection
+waits meanwhile.
+"""
 
 ANSWER_COMES_MS: Final = 2_000
 """For the way there and back, beside what the markers may take to be committed."""

@@ -21,7 +21,11 @@ from ottla.cluster.metadata_cache import MetadataCache
 from ottla.model.errors import RequestTimedOutError
 from ottla.model.ids import NO_BROKER, BrokerId
 from ottla.model.image import BrokerImage, ClusterImage
-from ottla.model.limits import LOST_LEADER_WAIT_MAX_MS
+
+LOST_LEADER_WAIT_MAX_MS: Final = 750
+"""How long metadata requests wait for a new leader after the link to the old one broke. An election
+takes less, even if the controller failed too.
+"""
 
 NOTICING_MS: Final = 25
 """A client sees the end of a connection some milliseconds before gRPC tells us of ours."""

@@ -18,14 +18,19 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncGenerator, Collection, Iterable, Sequence
+from typing import Final
 
 from ottla.cluster.api.services import MetadataChange, TopicDescription
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.services.replica_description import WhyOffline, described_elsewhere
 from ottla.model.errors import Result, UnknownTopicOrPartitionError
 from ottla.model.image import ClusterImage, TopicImage
-from ottla.model.limits import METADATA_WATCH_INTERVAL_MS
 from ottla.model.topic_names import INTERNAL_TOPICS
+
+METADATA_WATCH_INTERVAL_MS: Final = 20
+"""The minimum interval between two messages of one metadata watch. Clients need a new leader at
+once, and fifty updates per second is enough for transient states.
+"""
 
 
 class MetadataWatches:

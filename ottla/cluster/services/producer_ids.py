@@ -19,7 +19,11 @@ from ottla.cluster.controller.client import ControllerClient
 from ottla.controller.requests import AllocateProducerIds
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.ids import BrokerEpoch, BrokerId, ProducerEpoch, ProducerId
-from ottla.model.limits import PRODUCER_ID_WAIT_MAX_MS
+
+PRODUCER_ID_WAIT_MAX_MS: Final = 10_000
+"""How long a request for a producer id waits for a controller. After that, a starting producer gets
+an error instead of hanging.
+"""
 
 PRODUCER_EPOCH_MAX: Final = 2**15 - 1
 _FIRST_EPOCH: Final = ProducerEpoch(0)

@@ -16,16 +16,24 @@ from collections import deque
 from collections.abc import Container
 from concurrent.futures import Executor
 from contextlib import suppress
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 from msgspec import Struct
 
 from ottla.cluster.partitions.partition import Partition
 from ottla.model.errors import OttlaError
 from ottla.model.ids import Offset
-from ottla.model.limits import READ_AHEAD_BYTES_MAX, READ_AHEAD_BYTES_MIN, READ_AHEAD_KEPT_MS
+from ottla.model.limits import MIB, READ_AHEAD_BYTES_MIN
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.storage.segment.reader import LogRead
+
+READ_AHEAD_BYTES_MAX: Final = 32 * MIB
+"""Bytes that a broker holds read ahead, for all consumers together."""
+
+READ_AHEAD_KEPT_MS: Final = 1_000
+"""How long records that were read ahead are kept. A consumer that takes longer to fetch again is
+not waiting for the broker.
+"""
 
 _Place: TypeAlias = tuple[Partition, int]
 

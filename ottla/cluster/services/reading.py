@@ -47,7 +47,6 @@ from ottla.model.errors import (
 from ottla.model.ids import BrokerId, LeaderEpoch, Offset
 from ottla.model.image import ClusterImage
 from ottla.model.limits import (
-    FETCH_EMPTY_READS_MAX,
     FETCH_PARTITION_BYTES_DEFAULT,
     FETCH_RESPONSE_BYTES_DEFAULT,
     FETCH_RESPONSE_BYTES_MAX,
@@ -62,6 +61,11 @@ from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.segment.damage import DamagedLogError
 from ottla.storage.segment.reader import LogRead
 from ottla.storage.segment.transaction_index import AbortedTransaction
+
+FETCH_EMPTY_READS_MAX: Final = 100
+"""Consecutive reads of a partition that find only empty batches, before the consumer is sent the
+last of them. Compaction merges emptied segments, so there are rarely more than a few.
+"""
 
 T = TypeVar("T")
 

@@ -10,16 +10,25 @@ from __future__ import annotations
 import asyncio
 from collections import Counter, deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Final
 
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.model.administration import ChangeKind, RecentChange
 from ottla.model.ids import NO_BROKER, NO_METADATA
 from ottla.model.image import ClusterImage, PartitionImage, TopicImage
-from ottla.model.limits import (
-    RECENT_CHANGE_TOPICS_MAX,
-    RECENT_CHANGES_INTERVAL_MS,
-    RECENT_CHANGES_MAX,
-)
+
+RECENT_CHANGES_INTERVAL_MS: Final = 1_000
+"""Metadata changes within this interval are recorded as one, because a broker failure moves the
+leaders of thousands of partitions. With 10,000 topics, a comparison takes a millisecond.
+"""
+
+RECENT_CHANGES_MAX: Final = 200
+"""Recent metadata changes that a broker keeps: days of a quiet cluster, or an hour of a troubled
+one.
+"""
+
+RECENT_CHANGE_TOPICS_MAX: Final = 20
+"""Topics that one recent change lists by name; the others are only counted."""
 
 _Counted = dict[tuple[ChangeKind, int], Counter[str]]
 """Partitions by topic, by what happened to them and which broker it is about."""

@@ -22,12 +22,16 @@ for whatever a tick has to say. No other code sends.
 
 from __future__ import annotations
 
-from typing import Protocol
+from typing import Final, Protocol
 
 from ottla.controller.raft.journal import Journal
 from ottla.controller.raft.messages import Message
 from ottla.model.ids import BrokerId
-from ottla.model.limits import RAFT_OUTBOX_MESSAGES_MAX
+
+RAFT_OUTBOX_MESSAGES_MAX: Final = 1_000
+"""Raft messages that may wait for the journal to be synced. At this bound the journal is synced at
+once.
+"""
 
 
 class Transport(Protocol):

@@ -55,7 +55,12 @@ from ottla.model.errors import (
     RebalanceInProgressError,
     UnknownMemberIdError,
 )
-from ottla.model.limits import CLASSIC_GROUP_MEMBERS_MAX, GROUP_RECORD_BYTES_MAX
+from ottla.model.limits import CLASSIC_GROUP_MEMBERS_MAX, MIB
+
+GROUP_RECORD_BYTES_MAX: Final = 4 * MIB
+"""The largest record in ``__consumer_offsets``: a classic group with all its subscriptions and
+assignments. Half of the largest batch, or 1,000 members with 4 KiB each.
+"""
 
 _NO_MEMBER_MIN_MS: Final = 1_000
 """Before it is looked again whether a member has come, whatever timeout the members ask for."""

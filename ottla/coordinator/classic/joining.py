@@ -22,6 +22,7 @@ Where this differs from Kafka: a member's earlier request, if it still waits, is
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
 
 from ottla.coordinator.classic.group import ClassicGroup, ClassicState
 from ottla.coordinator.classic.member import ClassicMember, without_repetition
@@ -35,8 +36,15 @@ from ottla.model.errors import (
     MemberIdRequiredError,
     RebalanceInProgressError,
 )
-from ottla.model.limits import CLASSIC_PENDING_MEMBERS_MAX, CLASSIC_PROTOCOLS_PER_MEMBER_MAX
 from ottla.model.replacing import replace
+
+CLASSIC_PROTOCOLS_PER_MEMBER_MAX: Final = 64
+"""Assignment protocols that one member may list. Clients have up to four."""
+
+CLASSIC_PENDING_MEMBERS_MAX: Final = 5_000
+"""Members of a group that were given an id and have not joined with it. Each expires after its
+session timeout.
+"""
 
 
 class ClassicJoining:

@@ -12,7 +12,8 @@ import struct
 from collections.abc import Iterable
 from typing import Final
 
-from ottla.model.limits import CONSUMER_PROTOCOL_TOPICS_MAX
+CONSUMER_PROTOCOL_TOPICS_MAX: Final = 100_000
+"""Topics in one consumer's subscription, whose count field could claim any number."""
 
 CONSUMER_PROTOCOL_TYPE: Final = "consumer"
 

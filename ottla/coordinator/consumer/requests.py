@@ -6,14 +6,17 @@ codes are kept exactly: clients distinguish a bug of their own from a state of t
 
 from __future__ import annotations
 
+from typing import Final
+
 from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.requests import ConsumerHeartbeat, ConsumerJoin
 from ottla.model.errors import InvalidRequestError, UnsupportedAssignorError
-from ottla.model.limits import (
-    CONSUMER_REBALANCE_TIMEOUT_MAX_MS,
-    CONSUMER_SUBSCRIPTION_BYTES_MAX,
-    GROUP_STRING_BYTES_MAX,
-)
+from ottla.model.limits import CONSUMER_SUBSCRIPTION_BYTES_MAX, GROUP_STRING_BYTES_MAX
+
+CONSUMER_REBALANCE_TIMEOUT_MAX_MS: Final = 2**31 - 1
+"""The longest rebalance timeout that Kafka's records can store. Clients send their
+``max.poll.interval.ms``, which may be this large.
+"""
 
 
 def check_heartbeat(request: ConsumerHeartbeat, settings: GroupSettings) -> None:

@@ -7,6 +7,7 @@ are in :mod:`~ottla.coordinator.consumer.group`.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from typing import Final
 
 from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.consumer import records
@@ -25,8 +26,12 @@ from ottla.coordinator.effects import Effects, GroupRecord
 from ottla.coordinator.requests import ConsumerJoin, TopicAccess
 from ottla.coordinator.timers import Timers
 from ottla.model.image import ClusterImage
-from ottla.model.limits import CONSUMER_TOPIC_CHANGES_DELAY_MS
 from ottla.model.replacing import replace
+
+CONSUMER_TOPIC_CHANGES_DELAY_MS: Final = 500
+"""The delay before a consumer group reacts to a change of topics, so that creating a hundred topics
+causes only one or two rebalances.
+"""
 
 
 class ConsumerGroupState:

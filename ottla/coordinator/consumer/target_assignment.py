@@ -11,7 +11,11 @@ from ottla.coordinator.consumer.assignors.uniform import assign_uniformly
 from ottla.coordinator.consumer.member import ConsumerMember
 from ottla.coordinator.consumer.subscriptions import Subscriptions
 from ottla.model.ids import TopicId
-from ottla.model.limits import CONSUMER_GROUP_PARTITIONS_MAX
+
+CONSUMER_GROUP_PARTITIONS_MAX: Final = 200_000
+"""Partitions that one consumer group assigns; further ones stay unassigned. A sole member gets all
+of them, in a record of about 2 MiB and a response of half that size.
+"""
 
 ASSIGNORS: Final[Mapping[str, Assignor]] = {"uniform": assign_uniformly, "range": assign_ranges}
 """By the names that members ask for."""

@@ -16,7 +16,9 @@ from typing import Final, NoReturn, TypeAlias
 from msgspec import Struct
 
 from ottla.model.errors import InvalidRegularExpressionError
-from ottla.model.limits import TOPIC_EXPRESSION_DEPTH_MAX
+
+TOPIC_EXPRESSION_DEPTH_MAX: Final = 50
+"""The nesting depth of groups in a regular expression, because the parser is recursive."""
 
 ALPHABET: Final = string.ascii_letters + string.digits + "._-"
 REPETITIONS_MAX: Final = 1_000

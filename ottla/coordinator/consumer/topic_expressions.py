@@ -38,12 +38,22 @@ from ottla.coordinator.consumer.topic_expression_syntax import (
     ZeroWidthAssertion,
 )
 from ottla.model.errors import InvalidRegularExpressionError
-from ottla.model.limits import (
-    TOPIC_EXPRESSION_CHARACTERS_MAX,
-    TOPIC_EXPRESSION_POSITIONS_MAX,
-    TOPIC_EXPRESSION_SETS_MAX,
-)
 from ottla.model.replacing import replace
+
+TOPIC_EXPRESSION_CHARACTERS_MAX: Final = 1_000
+"""The longest regular expression in a subscription. Readable ones are shorter, and matching each
+topic takes time proportional to the length.
+"""
+
+TOPIC_EXPRESSION_POSITIONS_MAX: Final = 1_000
+"""Character positions in a subscription's regular expression, with counted repetitions expanded.
+The worst expression of this size takes a few milliseconds for the longest topic name.
+"""
+
+TOPIC_EXPRESSION_SETS_MAX: Final = 2_000
+"""DFA states that are cached per regular expression to match similar names faster: about a
+megabyte.
+"""
 
 _POSITIONS_OF_LOOK: Final = 10
 """What it costs: many repetitions of something with one in it are linked each with each."""

@@ -6,6 +6,8 @@ and was given none, returns ``None``.
 
 from __future__ import annotations
 
+from typing import Final
+
 from ottla.coordinator.transactions.metadata import (
     ENDED_BY_COMMIT,
     EPOCH_OF_PRODUCERS_MAX,
@@ -28,8 +30,12 @@ from ottla.model.errors import (
     TransactionAbortableError,
 )
 from ottla.model.ids import ProducerEpoch
-from ottla.model.limits import TRANSACTION_PARTITIONS_MAX
 from ottla.model.transactions import ProducerIdentity, TransactionState
+
+TRANSACTION_PARTITIONS_MAX: Final = 20_000
+"""Partitions in one transaction. All are in one record, which is rewritten when one is added; even
+with the longest names it fits in a batch.
+"""
 
 
 def init_producer(

@@ -66,15 +66,23 @@ from ottla.model.errors import (
     TransactionalIdNotFoundError,
 )
 from ottla.model.image import ClusterImage
-from ottla.model.limits import (
-    GROUP_STRING_BYTES_MAX,
-    TRANSACTION_GRACE_MS,
-    TRANSACTION_STEPS_PER_TICK_MAX,
-    TRANSACTIONAL_IDS_PER_SHARD_MAX,
-)
+from ottla.model.limits import GROUP_STRING_BYTES_MAX
 from ottla.model.replacing import replace
 from ottla.model.transactions import TransactionState
 from ottla.wire.transaction_records import read_transaction_key
+
+TRANSACTIONAL_IDS_PER_SHARD_MAX: Final = 200_000
+"""Transactional ids in one partition of ``__transaction_state``: about 100 MB of memory, and ten
+million ids with the usual fifty partitions.
+"""
+
+TRANSACTION_STEPS_PER_TICK_MAX: Final = 500
+"""Transactions aborted, or ids expired, before yielding to the event loop: a few milliseconds."""
+
+TRANSACTION_GRACE_MS: Final = 10_000
+"""Extra time for a transaction that timed out during a coordinator failover, because its producer
+may have been unable to end it.
+"""
 
 _SAID_BY_THE_LOG: Final = (
     InvalidProducerIdMappingError,

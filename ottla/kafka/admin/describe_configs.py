@@ -26,7 +26,6 @@ from ottla.model.errors import (
     ResourceNotFoundError,
     Result,
 )
-from ottla.model.limits import DESCRIBED_RESOURCES_MAX
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.describe_configs import (
     DescribeConfigsRequest,
@@ -36,6 +35,9 @@ from ottla.wire.messages.describe_configs import (
     DescribeConfigsResult,
     DescribeConfigsSynonym,
 )
+
+DESCRIBED_RESOURCES_MAX: Final = 10_000
+"""Resources in one Kafka DescribeConfigs request. Tools request the settings of all topics."""
 
 _RESOURCES_PER_TURN: Final = 50
 """Described before others get their turn of the event loop: some milliseconds."""

@@ -18,7 +18,6 @@ from ottla.model.errors import (
     InvalidUpdateVersionError,
     OttlaError,
 )
-from ottla.model.limits import FEATURES_PER_REQUEST_MAX
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.update_features import (
     FeatureUpdateKey,
@@ -26,6 +25,11 @@ from ottla.wire.messages.update_features import (
     UpdateFeaturesRequest,
     UpdateFeaturesResponse,
 )
+
+FEATURES_PER_REQUEST_MAX: Final = 100
+"""Features in one UpdateFeatures request: many more than exist. Each is a request to the
+controller.
+"""
 
 _ONE_RESULT_FROM: Final = 2
 _UPGRADE_TYPES: Final = range(1, 4)

@@ -34,13 +34,21 @@ from ottla.model.errors import (
     InvalidFetchSessionEpochError,
     OttlaError,
 )
-from ottla.model.limits import (
-    FETCH_SESSION_EVICTED_AFTER_MS,
-    FETCH_SESSION_PARTITIONS_MAX,
-    FETCH_SESSIONS_MAX,
-)
 from ottla.model.replacing import replace
 from ottla.wire.messages.fetch import FetchPartition
+
+FETCH_SESSIONS_MAX: Final = 1_000
+"""Fetch sessions per broker: Kafka's ``max.incremental.fetch.session.cache.slots``. A consumer
+without a session lists all its partitions in every fetch, and is otherwise served the same way.
+"""
+
+FETCH_SESSION_PARTITIONS_MAX: Final = 200_000
+"""Partitions in all fetch sessions of a broker together: about 60 MB."""
+
+FETCH_SESSION_EVICTED_AFTER_MS: Final = 120_000
+"""A fetch session that was used within this time is not evicted, as in Kafka; the new consumer
+fetches without a session instead.
+"""
 
 NO_SESSION: Final = 0
 FIRST_EPOCH: Final = 0

@@ -6,16 +6,18 @@ import asyncio
 import ipaddress
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
-from typing import TypeVar
+from typing import Final, TypeVar
 
 from ottla.coordinator.requests import OffsetToCommit
 from ottla.kafka.data.current_leaders import Cluster
 from ottla.kafka.handling import Connection, RequestContext
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.ids import LeaderEpoch, Offset, TopicId, TopicPartition
-from ottla.model.limits import GROUPS_PER_REQUEST_MAX
 from ottla.wire.messages.offset_commit import OffsetCommitRequestTopic
 from ottla.wire.messages.txn_offset_commit import TxnOffsetCommitRequestTopic
+
+GROUPS_PER_REQUEST_MAX: Final = 1_000
+"""Groups in one request. Each hundred takes a few milliseconds of the event loop."""
 
 Requested = TypeVar("Requested")
 Answered = TypeVar("Answered")

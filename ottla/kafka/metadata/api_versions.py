@@ -17,7 +17,6 @@ from typing import Final, NamedTuple
 from ottla.kafka.handling import RequestContext, ServedApi
 from ottla.model.errors import InvalidRequestError, UnsupportedVersionError
 from ottla.model.ids import NO_BROKER, BrokerId
-from ottla.model.limits import KAFKA_SOFTWARE_NAME_CHARACTERS_MAX
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.api_versions import (
     ApiVersion,
@@ -26,6 +25,9 @@ from ottla.wire.messages.api_versions import (
     FinalizedFeatureKey,
     SupportedFeatureKey,
 )
+
+KAFKA_SOFTWARE_NAME_CHARACTERS_MAX: Final = 100
+"""The longest client software name that is kept for diagnostics."""
 
 VERSION_MAX: Final = 5
 REBOOTSTRAP_REQUIRED: Final = 129

@@ -18,7 +18,6 @@ from ottla.model.acls import Resource, ResourceType
 from ottla.model.errors import InvalidRequestError, OttlaError, Result, TopicAuthorizationError
 from ottla.model.ids import NO_BROKER
 from ottla.model.image import PartitionImage, TopicImage
-from ottla.model.limits import DESCRIBED_PARTITIONS_MAX
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.describe_topic_partitions import (
@@ -29,6 +28,9 @@ from ottla.wire.messages.describe_topic_partitions import (
     RequestCursor,
     ResponseCursor,
 )
+
+DESCRIBED_PARTITIONS_MAX: Final = 2_000
+"""Partitions per page of DescribeTopicPartitions: Kafka's ``max.request.partition.size.limit``."""
 
 _NO_CURSOR: Final = RequestCursor(topic_name="", partition_index=0)
 

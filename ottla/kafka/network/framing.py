@@ -21,16 +21,21 @@ from typing import Final
 import msgspec
 
 from ottla.kafka.handling import BARE_TOKEN_VERSION, DisconnectError
-from ottla.model.limits import (
-    KAFKA_FRAME_GROWTH,
-    KAFKA_RECEIVE_BYTES,
-    KAFKA_TRUSTED_REQUEST_BYTES_MAX,
-    KAFKA_UNKNOWN_CLIENT_BYTES_MAX,
-)
+from ottla.model.limits import KAFKA_RECEIVE_BYTES, KAFKA_UNKNOWN_CLIENT_BYTES_MAX, MIB
 from ottla.runtime.memory import unfilled
 from ottla.runtime.request_memory import Claim
 from ottla.security.session import SaslSession
 from ottla.wire.api_keys import ApiKey
+
+KAFKA_FRAME_GROWTH: Final = 4
+"""The factor by which a full request buffer grows, so that memory follows the bytes received and
+not the claimed size. Copying costs at worst a third of the request, once per connection.
+"""
+
+KAFKA_TRUSTED_REQUEST_BYTES_MAX: Final = 4 * MIB
+"""A Kafka connection that has sent a complete request gets a buffer of that size at once for the
+next one, up to this limit. Producers send many requests of the same size.
+"""
 
 SIZE_BYTES: Final = 4
 START_BYTES: Final = 8

@@ -21,18 +21,21 @@ from ottla.config.addresses import Address
 from ottla.config.listeners import KafkaListener
 from ottla.kafka.handling import Connection
 from ottla.kafka.network.connection import KafkaConnection
-from ottla.model.limits import (
-    KAFKA_ACCEPT_PAUSE_MS,
-    KAFKA_ACCEPTED_AT_ONCE_MAX,
-    KAFKA_BACKLOG,
-    KAFKA_TLS_HANDSHAKE_TIME_MAX_S,
-    KAFKA_TLS_SHUTDOWN_TIME_MAX_S,
-)
+from ottla.model.limits import KAFKA_TLS_HANDSHAKE_TIME_MAX_S, KAFKA_TLS_SHUTDOWN_TIME_MAX_S
 from ottla.runtime.accepting import first_byte
 from ottla.runtime.listening import bind, places_of
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.security.handshake import why_no_handshake
 from ottla.security.identity import ANONYMOUS
+
+KAFKA_BACKLOG: Final = 1_024
+"""The listen backlog of a Kafka listener: enough for all clients of a restarted broker."""
+
+KAFKA_ACCEPTED_AT_ONCE_MAX: Final = 64
+"""Kafka connections accepted before yielding to the event loop."""
+
+KAFKA_ACCEPT_PAUSE_MS: Final = 1_000
+"""The pause before a Kafka listener accepts again after the process ran out of file descriptors."""
 
 ACCEPTING_FAILED: Final = Event("kafka.accepting_failed", Severity.ERROR)
 HANDSHAKE_FAILED: Final = Event("kafka.handshake_failed", Severity.WARNING)

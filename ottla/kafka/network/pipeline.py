@@ -35,16 +35,31 @@ from ottla.kafka.handling import Begun, Connection, Message, Throttled
 from ottla.kafka.network.dispatch import Dispatch, Request
 from ottla.kafka.network.framing import Frame
 from ottla.model.errors import OttlaError
-from ottla.model.limits import (
-    KAFKA_BYTES_BEGUN_MAX,
-    KAFKA_BYTES_READ_AHEAD_MAX,
-    KAFKA_REQUESTS_BEGUN_MAX,
-    KAFKA_REQUESTS_READ_AHEAD_MAX,
-)
+from ottla.model.limits import MIB
 from ottla.model.replacing import replace
 from ottla.runtime.files import Buffer
 from ottla.runtime.response_memory import Reservation
 from ottla.wire.api_keys import ApiKey
+
+KAFKA_REQUESTS_READ_AHEAD_MAX: Final = 64
+"""Requests received on a Kafka connection and not yet processed, while an earlier one is served.
+Beyond that, reading pauses.
+"""
+
+KAFKA_BYTES_READ_AHEAD_MAX: Final = 1 * MIB
+"""Bytes received on a Kafka connection and not yet processed, while an earlier request is served.
+One read may exceed this and is kept whole; then reading pauses.
+"""
+
+KAFKA_REQUESTS_BEGUN_MAX: Final = 64
+"""Requests in progress on a Kafka connection: appends that wait for followers and the disk. By
+default, clients have five in flight.
+"""
+
+KAFKA_BYTES_BEGUN_MAX: Final = 32 * MIB
+"""Bytes of requests in progress on a Kafka connection: appends that wait for followers and the
+disk. One second of a fast disk; by default, clients have five requests in flight.
+"""
 
 _TURN_S: Final = 0.002
 """A client that sends one request after another lets others have their turn this often."""

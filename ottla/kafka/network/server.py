@@ -14,7 +14,7 @@ import asyncio
 from collections import Counter
 from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from ottla.cluster.api.services import QuotasService
 from ottla.config.addresses import Address
@@ -28,11 +28,7 @@ from ottla.kafka.network.dispatch import Dispatch
 from ottla.kafka.network.instruments import KafkaInstruments
 from ottla.kafka.network.listener import Listener
 from ottla.model.image import BrokerListener
-from ottla.model.limits import (
-    KAFKA_RECEIVE_BYTES,
-    KAFKA_SWEEP_BATCH_MAX,
-    KAFKA_SWEEP_INTERVAL_MS,
-)
+from ottla.model.limits import KAFKA_RECEIVE_BYTES
 from ottla.model.replacing import replace
 from ottla.runtime.broker_memory import BrokerMemory
 from ottla.runtime.network import default_gateway
@@ -44,6 +40,12 @@ from ottla.security.tls import server_context
 
 if TYPE_CHECKING:
     import ssl
+
+KAFKA_SWEEP_INTERVAL_MS: Final = 1_000
+"""How often Kafka connections are checked for expired timeouts."""
+
+KAFKA_SWEEP_BATCH_MAX: Final = 1_000
+"""Kafka connections checked for timeouts before yielding to the event loop: about a millisecond."""
 
 
 class _Admitted(NamedTuple):

@@ -28,9 +28,9 @@ left of a transaction is known from what came before its marker.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
 
 from ottla.model.errors import CorruptMessageError, InvalidRecordError
-from ottla.model.limits import DELETE_RETENTION_FINITE_MAX_MS
 from ottla.record.batch import BatchHeader, RecordBatch
 from ottla.record.keys import KeyScan, record_ends, scan_keys
 from ottla.record.records import record_bytes
@@ -39,6 +39,11 @@ from ottla.storage.compaction.aborted import AbortedTransactions
 from ottla.storage.compaction.key_hashes import KeyHashes, KnownKeys
 from ottla.storage.compaction.latest_offsets import LatestOffsets
 from ottla.storage.compaction.rules import CompactionRules
+
+DELETE_RETENTION_FINITE_MAX_MS: Final = 100 * 365 * 24 * 3_600_000
+"""A longer ``delete.retention.ms`` means forever, and no delete horizon is written. Records store
+their timestamps relative to the horizon, which would overflow in clients that count nanoseconds.
+"""
 
 
 class BatchFilter:

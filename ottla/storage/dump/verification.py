@@ -17,7 +17,6 @@ from typing import Final
 from msgspec import Struct, field
 
 from ottla.model.ids import TopicPartition
-from ottla.model.limits import VERIFICATION_ATTEMPTS_MAX
 from ottla.runtime.files import FileSystem
 from ottla.storage.directory.checkpoints import (
     META_PROPERTIES_FILE,
@@ -33,6 +32,11 @@ from ottla.storage.format import LOG_SUFFIX, SEGMENT_SUFFIXES, segment_file
 from ottla.storage.journal.contents import JOURNAL_DIRECTORY, read_journal
 from ottla.storage.log.listing import Listing
 from ottla.storage.log.truncation_note import FILE_NAME as CUT_MARK_FILE
+
+VERIFICATION_ATTEMPTS_MAX: Final = 5
+"""How often verification rereads a segment that looks damaged while a broker writes to it. A
+half-written batch is seen now and then, but never this many times in a row.
+"""
 
 _UNKNOWN: Final = PartitionOffsets()
 

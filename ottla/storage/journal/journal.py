@@ -25,10 +25,18 @@ from typing import Final
 
 from msgspec import Struct, field
 
-from ottla.model.limits import JOURNAL_FILE_BYTES, JOURNAL_SHARE_OF_FREE_SPACE, KIB
+from ottla.model.limits import KIB, MIB
 from ottla.runtime.files import File, FileSystem
 from ottla.storage.journal.contents import JOURNAL_DIRECTORY, JournalContents, file_name
 from ottla.storage.journal.entries import ENTRY_HEADER_BYTES, TOKEN_BYTES, encode_entry
+
+JOURNAL_FILE_BYTES: Final = (256 * KIB, 1 * MIB, 4 * MIB, 16 * MIB, 16 * MIB, 16 * MIB)
+"""The sizes of a journal's files, which are added as traffic needs them. Their sum bounds what a
+broker reads at startup.
+"""
+
+JOURNAL_SHARE_OF_FREE_SPACE: Final = 16
+"""A new journal file takes at most 1/N of the disk's free space."""
 
 REMOVED_DIRECTORY: Final = "journal.removed"
 

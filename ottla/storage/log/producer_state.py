@@ -52,14 +52,15 @@ from ottla.model.errors import (
     TransactionCoordinatorFencedError,
 )
 from ottla.model.ids import NO_OFFSET, NO_TIMESTAMP_MS, Offset, ProducerEpoch, ProducerId
-from ottla.model.limits import (
-    BATCHES_REMEMBERED_PER_PRODUCER,
-    PRODUCERS_PER_PARTITION_MAX,
-    SEQUENCE_MAX,
-)
+from ottla.model.limits import BATCHES_REMEMBERED_PER_PRODUCER, SEQUENCE_MAX
 from ottla.record.batch import CONTROL_BIT, NO_SEQUENCE, TRANSACTIONAL_BIT, BatchHeader
 from ottla.record.checksum import crc32c
 from ottla.storage.log.earlier_batches import EarlierBatch
+
+PRODUCERS_PER_PARTITION_MAX: Final = 100_000
+"""Producers whose state a partition keeps: about 100 MB if all are active. Beyond that, the one
+that has been idle longest is dropped, and its duplicates could go undetected.
+"""
 
 SNAPSHOT_VERSION: Final = 1
 NO_COORDINATOR_EPOCH: Final = -1

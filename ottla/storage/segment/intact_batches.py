@@ -11,10 +11,15 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from ottla.model.limits import DAMAGE_SEARCH_BYTES_MAX
+from ottla.model.limits import MIB
 from ottla.record.batch import HEADER_BYTES
 from ottla.runtime.files import File
 from ottla.storage.segment.batch_scan import BatchScan
+
+DAMAGE_SEARCH_BYTES_MAX: Final = 64 * MIB
+"""Bytes searched for intact batches after damage: more than is ever written between two syncs, and
+read within a second.
+"""
 
 _WINDOW_BYTES: Final = 1024 * 1024
 

@@ -26,7 +26,7 @@ from typing import Final, TypeVar
 from msgspec import Struct
 
 from ottla.model.errors import CorruptMessageError, StorageError
-from ottla.model.limits import BATCHES_CHECKED_AT_ONCE_MAX, KIB
+from ottla.model.limits import KIB
 from ottla.record.batch import HEADER_BYTES, BatchHeader, read_header, sound_prefix
 from ottla.record.rewriting import gap, has_removal_mark, is_gap
 from ottla.storage.segment.batch_scan import read_bytes, walk_headers
@@ -34,6 +34,11 @@ from ottla.storage.segment.entry_file import WouldWaitError
 from ottla.storage.segment.indexes import check_entry
 from ottla.storage.segment.segment import KnownPositions, Segment
 from ottla.storage.segment.time_index import TimeIndex
+
+BATCHES_CHECKED_AT_ONCE_MAX: Final = 10_000
+"""Batches of one read whose checksums are verified on the event loop, which takes a few
+milliseconds. A read with more batches runs in a thread.
+"""
 
 Result = TypeVar("Result")
 

@@ -5,8 +5,8 @@ import errno
 
 import pytest
 
+from ottla.cluster.compaction.compactor import COMPACTION_RETRY_MS
 from ottla.cluster.compaction.messages import GroupCompacted, JobFinished
-from ottla.model.limits import COMPACTION_RETRY_MS
 from tests.cluster.compactions import (
     CompactionsHere,
     compactor_of,

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from ottla.cluster.controller.driver import ControllerDriver
+from ottla.cluster.controller.driver import CONTROLLER_REQUESTS_MAX, ControllerDriver
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.raft.driver import Proposed
 from ottla.controller.controller import Controller
@@ -26,7 +26,6 @@ from ottla.model.errors import (
     TopicAlreadyExistsError,
 )
 from ottla.model.ids import BrokerId
-from ottla.model.limits import CONTROLLER_REQUESTS_MAX
 from ottla.model.replacing import replace
 from tests.cluster.controller.control_plane import ME, TIMEOUT_MS, ControlPlane, create
 from tests.cluster.world import ManualClock, until

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from ottla.cluster.controller.driver import CONTROLLER_DECISIONS_MAX
 from ottla.controller.raft.consensus import Outcome
 from ottla.controller.requests import CreateTopics, DeleteTopics, NewTopic
 from ottla.model.errors import (
@@ -11,7 +12,6 @@ from ottla.model.errors import (
     RequestTimedOutError,
     ThrottlingQuotaExceededError,
 )
-from ottla.model.limits import CONTROLLER_DECISIONS_MAX
 from tests.cluster.controller.control_plane import (
     TIMEOUT_MS,
     ControlPlane,

@@ -7,13 +7,13 @@ from functools import partial
 import pytest
 
 from ottla.broker.group_parts import new_member_id
-from ottla.cluster.coordinator.lags import sample_groups
+from ottla.cluster.coordinator.lags import GROUP_SERIES_ID_MAX, sample_groups
 from ottla.cluster.partitions.lag_meter import LagMeter
 from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.requests import JoinGroup, MemberProtocol
 from ottla.coordinator.shard import GroupShard
 from ottla.metrics.samples import GroupLagSample, GroupSample
-from ottla.model.limits import GROUP_SERIES_ID_MAX, LAG_READING_MAX_MS
+from ottla.model.limits import LAG_READING_MAX_MS
 from tests.cluster.coordinator.group_world import GroupWorld
 from tests.cluster.world import ME, OTHER, START_MS, batch
 

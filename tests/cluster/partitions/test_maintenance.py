@@ -7,10 +7,15 @@ import errno
 
 import pytest
 
-from ottla.cluster.partitions.maintenance import RETENTION_WHILE_FULL_MS, Intervals, Maintenance
+from ottla.cluster.partitions.maintenance import (
+    CHECKPOINT_BYTES,
+    RETENTION_WHILE_FULL_MS,
+    Intervals,
+    Maintenance,
+)
 from ottla.model.errors import DiskFullError
 from ottla.model.ids import TopicPartition
-from ottla.model.limits import CHECKPOINT_BYTES, RESTART_POINT_BYTES
+from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.storage.directory.checkpoints import RECOVERY_POINT_FILE, OffsetCheckpoint
 from tests.cluster.world import DIRECTORY, World, batch, until
 

@@ -9,9 +9,10 @@ from dataclasses import dataclass
 import pytest
 
 from ottla.cluster.replication.replica_fetcher import share_of
+from ottla.cluster.replication.send_queue import FOLLOW_COLD_READS_MAX
 from ottla.cluster.replication.throttle import FILL_S, PORTION_BYTES, ByteRate
 from ottla.model.errors import InvalidRequestError
-from ottla.model.limits import FOLLOW_COLD_READS_MAX, FOLLOW_CREDIT_BYTES
+from ottla.model.limits import FOLLOW_CREDIT_BYTES
 from ottla.record.batch import split_batches
 from ottla.storage.format import segment_file
 from tests.cluster.replication.copying import Pair

@@ -8,8 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from ottla.cluster.replication.send_queue import ColdReads
-from ottla.model.limits import FOLLOW_COLD_READS_MAX
+from ottla.cluster.replication.send_queue import FOLLOW_COLD_READS_MAX, ColdReads
 from tests.cluster.world import until
 
 

@@ -8,17 +8,13 @@ import pytest
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.partitions.data_directory import DataDirectory
 from ottla.cluster.replication.follow_messages import Sent, encode
+from ottla.cluster.replication.leader_link import FOLLOW_REDIAL_MAX_MS, FOLLOW_REDIAL_MIN_MS
 from ottla.cluster.replication.replica_fetcher import LINK_IDLE_MS, ReplicaFetcher
 from ottla.config.addresses import Address
 from ottla.model.errors import BrokerNotAvailableError, StorageError
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
-from ottla.model.limits import (
-    FOLLOW_CREDIT_BYTES,
-    FOLLOW_REDIAL_MAX_MS,
-    FOLLOW_REDIAL_MIN_MS,
-    PARTITIONS_PER_REQUEST_MAX,
-)
+from ottla.model.limits import FOLLOW_CREDIT_BYTES, PARTITIONS_PER_REQUEST_MAX
 from ottla.model.replacing import replace
 from ottla.replication.follower import Acknowledge, Begin, LinkClosed, LinkOpened
 from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time

@@ -6,9 +6,13 @@ from types import SimpleNamespace
 import pytest
 
 from ottla.cluster.replication.send_progress import SendProgress
-from ottla.cluster.replication.send_queue import ColdReads, SendQueue
+from ottla.cluster.replication.send_queue import (
+    FOLLOW_PARTITIONS_PER_MESSAGE_MAX,
+    ColdReads,
+    SendQueue,
+)
 from ottla.cluster.replication.throttle import ByteRate
-from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, FOLLOW_PARTITIONS_PER_MESSAGE_MAX, MIB
+from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, MIB
 from ottla.replication.leader import IsrMember
 from ottla.simulation.loop import let_pass, run_in_virtual_time
 from ottla.v1.replication_pb2 import FollowPartition

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from ottla.cluster.services.cluster import BrokerClusterService
+from ottla.cluster.services.cluster import AUTO_CREATION_WAIT_MAX_MS, BrokerClusterService
 from ottla.cluster.services.topics import BrokerTopicsService
 from ottla.controller.requests import DeleteTopics
 from ottla.controller.topics import TopicDefaults
@@ -19,7 +19,7 @@ from ottla.model.errors import (
     ThrottlingQuotaExceededError,
 )
 from ottla.model.ids import NO_BROKER, TopicPartition
-from ottla.model.limits import AUTO_CREATION_WAIT_MAX_MS, TOPICS_PER_REQUEST_MAX
+from ottla.model.limits import TOPICS_PER_REQUEST_MAX
 from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
 from tests.cluster.controller.control_plane import (
     ME,

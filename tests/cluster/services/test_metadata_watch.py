@@ -10,7 +10,7 @@ import pytest
 
 from ottla.cluster.api.services import MetadataChange
 from ottla.cluster.metadata_cache import MetadataCache
-from ottla.cluster.services.metadata_watch import MetadataWatches
+from ottla.cluster.services.metadata_watch import METADATA_WATCH_INTERVAL_MS, MetadataWatches
 from ottla.model.errors import UnknownTopicOrPartitionError
 from ottla.model.ids import (
     BrokerEpoch,
@@ -21,7 +21,6 @@ from ottla.model.ids import (
     TopicId,
 )
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
-from ottla.model.limits import METADATA_WATCH_INTERVAL_MS
 from ottla.model.replacing import replace
 from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
 

@@ -7,6 +7,7 @@ import errno
 import pytest
 
 from ottla.cluster.api.services import PartitionAppended, PartitionToAppend
+from ottla.cluster.partitions.settings import FIRST_BATCH_BYTES_MAX
 from ottla.model.errors import (
     CorruptMessageError,
     DiskFullError,
@@ -25,7 +26,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import (
-    FIRST_BATCH_BYTES_MAX,
     PARTITIONS_PER_REQUEST_MAX,
     PRODUCE_TIMEOUT_MAX_MS,
     TAIL_APPEND_BYTES_MAX,

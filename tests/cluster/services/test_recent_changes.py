@@ -5,7 +5,11 @@ from __future__ import annotations
 from uuid import UUID
 
 from ottla.cluster.metadata_cache import MetadataCache
-from ottla.cluster.services.recent_changes import RecentChanges, changes_between
+from ottla.cluster.services.recent_changes import (
+    RECENT_CHANGE_TOPICS_MAX,
+    RecentChanges,
+    changes_between,
+)
 from ottla.model.administration import ChangeKind, RecentChange
 from ottla.model.ids import (
     NO_BROKER,
@@ -17,7 +21,6 @@ from ottla.model.ids import (
     TopicId,
 )
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
-from ottla.model.limits import RECENT_CHANGE_TOPICS_MAX
 from ottla.model.replacing import replace
 from tests.cluster.world import until
 

@@ -6,6 +6,7 @@ import weakref
 
 import pytest
 
+from ottla.cluster.transactions.markers import MARKERS_LATE_MS
 from ottla.model.errors import (
     CoordinatorNotAvailableError,
     DiskFullError,
@@ -13,7 +14,6 @@ from ottla.model.errors import (
     ProducerFencedError,
 )
 from ottla.model.ids import TopicPartition
-from ottla.model.limits import MARKERS_LATE_MS
 from ottla.model.topic_names import TRANSACTION_STATE
 from ottla.model.transactions import TransactionState
 from tests.cluster.transactions.transaction_world import TransactionWorld

@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from ottla.cluster.api.transactions import Leadership, TransactionListing, TransactionMarker
+from ottla.cluster.transactions.service import TRANSACTION_END_WAIT_MS
 from ottla.model.errors import (
     ConcurrentTransactionsError,
     InvalidProducerEpochError,
@@ -20,7 +21,6 @@ from ottla.model.errors import (
     UnsupportedVersionError,
 )
 from ottla.model.ids import NO_BROKER, BrokerId, ProducerEpoch, ProducerId, TopicPartition
-from ottla.model.limits import TRANSACTION_END_WAIT_MS
 from ottla.model.metadata_levels import FIRST_LEVEL
 from ottla.model.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from ottla.model.transactions import ProducerIdentity, TransactionState

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from ottla.controller.raft.consensus import Consensus, Outcome, Role
-from ottla.controller.raft.engine import RaftEngine
+from ottla.controller.raft.engine import RAFT_TICK_PASSES_MAX, RaftEngine
 from ottla.controller.raft.fatal import NodeStoppedError
 from ottla.controller.raft.messages import (
     AppendResponse,
@@ -19,7 +19,6 @@ from ottla.controller.raft.messages import (
     VoteResponse,
 )
 from ottla.model.ids import BrokerId
-from ottla.model.limits import RAFT_TICK_PASSES_MAX
 from ottla.model.replacing import replace
 from ottla.simulation.disk import SimulatedDisk
 from tests.controller.raft.cluster import SMALL_BATCHES, Answer, Cluster, Machine

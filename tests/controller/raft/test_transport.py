@@ -16,9 +16,8 @@ from ottla.controller.raft.messages import (
     SnapshotChunk,
     VoteRequest,
 )
-from ottla.controller.raft.transport import Links, OutgoingMessages
+from ottla.controller.raft.transport import RAFT_OUTBOX_MESSAGES_MAX, Links, OutgoingMessages
 from ottla.model.ids import BrokerId
-from ottla.model.limits import RAFT_OUTBOX_MESSAGES_MAX
 from ottla.simulation.disk import SimulatedDisk
 from tests.controller.raft.cluster import Cluster
 

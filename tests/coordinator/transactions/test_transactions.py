@@ -6,6 +6,7 @@ import pytest
 
 from ottla.config.transaction_settings import TransactionSettings
 from ottla.coordinator.effects import Token
+from ottla.coordinator.transactions.decisions import TRANSACTION_PARTITIONS_MAX
 from ottla.coordinator.transactions.metadata import TransactionMetadata
 from ottla.coordinator.transactions.records import transaction_record
 from ottla.coordinator.transactions.requests import (
@@ -13,6 +14,7 @@ from ottla.coordinator.transactions.requests import (
     PreparedTransactions,
     VerifyPartitions,
 )
+from ottla.coordinator.transactions.shard import TRANSACTION_GRACE_MS
 from ottla.model.errors import (
     ConcurrentTransactionsError,
     InvalidProducerIdMappingError,
@@ -26,7 +28,6 @@ from ottla.model.errors import (
     TransactionalIdNotFoundError,
 )
 from ottla.model.ids import ProducerEpoch, ProducerId, TopicPartition
-from ottla.model.limits import TRANSACTION_GRACE_MS, TRANSACTION_PARTITIONS_MAX
 from ottla.model.transactions import ProducerIdentity, TransactionState
 from tests.coordinator.transactions.coordinator import MINUTE_MS, PAY, WEB, Coordinator
 

@@ -7,9 +7,9 @@ from uuid import UUID
 
 import pytest
 
+from ottla.cluster.services.cluster import METADATA_TOPICS_MAX
 from ottla.controller.requests import Reassign, Reassignment, UnfenceBroker
 from ottla.model.ids import BrokerId, TopicPartition
-from ottla.model.limits import METADATA_TOPICS_MAX
 from ottla.wire.messages.describe_cluster import (
     DescribeClusterRequest,
     DescribeClusterResponse,

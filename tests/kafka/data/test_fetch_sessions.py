@@ -7,7 +7,11 @@ from collections.abc import Mapping
 import pytest
 
 from ottla.cluster.api.services import FetchFailed, PartitionFetched
-from ottla.kafka.data.fetch_sessions import FetchSessions, SessionRequest
+from ottla.kafka.data.fetch_sessions import (
+    FETCH_SESSION_EVICTED_AFTER_MS,
+    FetchSessions,
+    SessionRequest,
+)
 from ottla.model.errors import (
     FetchSessionIdNotFoundError,
     FetchSessionTopicIdError,
@@ -15,7 +19,6 @@ from ottla.model.errors import (
     NotLeaderOrFollowerError,
 )
 from ottla.model.ids import TopicPartition
-from ottla.model.limits import FETCH_SESSION_EVICTED_AFTER_MS
 from ottla.model.replacing import replace
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.wire.messages.fetch import FetchPartition

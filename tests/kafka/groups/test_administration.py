@@ -6,6 +6,7 @@ import pytest
 
 from ottla.coordinator import requests as groups
 from ottla.kafka.authorized_operations import NOT_REQUESTED, EveryRight, operation_bits
+from ottla.kafka.groups.common import GROUPS_PER_REQUEST_MAX
 from ottla.model.acls import Resource, ResourceType
 from ottla.model.errors import (
     CoordinatorLoadInProgressError,
@@ -14,7 +15,6 @@ from ottla.model.errors import (
     NotCoordinatorError,
 )
 from ottla.model.ids import TopicId
-from ottla.model.limits import GROUPS_PER_REQUEST_MAX
 from ottla.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from ottla.wire.messages.delete_groups import DeleteGroupsRequest
 from ottla.wire.messages.describe_groups import DescribeGroupsRequest

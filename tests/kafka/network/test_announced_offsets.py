@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ottla.kafka.apis import transaction_apis
-from ottla.model.limits import KAFKA_ANNOUNCED_OFFSETS_TIME_MAX_MS
+from ottla.kafka.network.connection import KAFKA_ANNOUNCED_OFFSETS_TIME_MAX_MS
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from tests.kafka.network.servers import Client, MakeServer, Server, hung_up_after

@@ -12,15 +12,10 @@ from typing import Any
 import pytest
 
 from ottla.kafka.handling import Begun, DisconnectError, RequestContext
-from ottla.model.limits import (
-    KAFKA_BYTES_READ_AHEAD_MAX,
-    KAFKA_FIRST_REQUEST_TIME_MAX_MS,
-    KAFKA_FRAME_TIME_MIN_MS,
-    KAFKA_REQUESTS_BEGUN_MAX,
-    KAFKA_STALLED_CROWDED_TIME_MAX_MS,
-    KAFKA_STALLED_TIME_MAX_MS,
-)
-from ottla.runtime.request_memory import UnsentResponses
+from ottla.kafka.network.connection import KAFKA_FIRST_REQUEST_TIME_MAX_MS
+from ottla.kafka.network.pipeline import KAFKA_BYTES_READ_AHEAD_MAX, KAFKA_REQUESTS_BEGUN_MAX
+from ottla.model.limits import KAFKA_FRAME_TIME_MIN_MS, KAFKA_STALLED_CROWDED_TIME_MAX_MS
+from ottla.runtime.request_memory import KAFKA_STALLED_TIME_MAX_MS, UnsentResponses
 from ottla.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from ottla.wire.messages.produce import (
     PartitionProduceData,

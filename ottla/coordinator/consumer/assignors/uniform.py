@@ -18,10 +18,15 @@ import heapq
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from typing import Final
 
 from ottla.coordinator.consumer.assignors.assignor import MemberToAssign
 from ottla.model.ids import TopicId
-from ottla.model.limits import CONSUMER_DIVISION_ROUNDS_MAX
+
+CONSUMER_DIVISION_ROUNDS_MAX: Final = 100
+"""Balancing passes for a group whose members subscribe to different topics. A handful is enough;
+any imbalance that remains in a contrived group is accepted.
+"""
 
 
 def assign_uniformly(
