@@ -119,8 +119,8 @@ class ProducerIds:
     """Producer ids, each used once."""
 
     def __init__(self) -> None:
-        """Begin with 1."""
-        self._next = 1
+        """Begin far above the ids that the controller gives to transactional producers."""
+        self._next = 1 << 40
 
     def take(self) -> int:
         """Return an unused one."""
