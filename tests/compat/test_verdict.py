@@ -107,7 +107,7 @@ sed -n 's|.*<artifactId>\\(.*\\)</artifactId><version>\\(.*\\)</version><outputD
     ("installed", "error", "words"),
     [
         ({}, NotAvailableError, "needs Java"),
-        ({"java": JAVA}, NotAvailableError, "no mvn"),
+        ({"java": JAVA}, NotAvailableError, "mvn was not found"),
         ({"java": JAVA, "mvn": f"echo '{UNREACHABLE}'; exit 1"}, NotAvailableError, "refused"),
         ({"java": JAVA, "mvn": MAVEN_WITH_WRONG_JARS}, SetupFailedError, "wrong checksum"),
     ],

@@ -91,7 +91,7 @@ def test_missing_first_segment_is_found(disk: SimulatedDisk) -> None:
 def test_missing_partition_is_found(disk: SimulatedDisk) -> None:
     disk.remove(PARTITION)
 
-    assert findings(disk) == [f"{PARTITION}: it is missing, and had records"]
+    assert findings(disk) == [f"{PARTITION}: it is missing, but it had records"]
 
 
 def test_damaged_checkpoint_is_found(disk: SimulatedDisk) -> None:

@@ -14,11 +14,11 @@ from ottla.cli.connection import Connection, connection_options
 @click.option(
     "--bundle",
     type=click.Path(dir_okay=False, path_type=Path),
-    help="Also write all that was seen to this new JSON file, for a bug report. It has no secrets.",
+    help="Also write the collected data to this new JSON file for a bug report; no secrets.",
 )
 @connection_options
 def doctor(*, as_json: bool, bundle: Path | None, connection: Connection) -> int:
-    """Find what is wrong with a cluster and its machines, and say what to do.
+    """Diagnose a cluster and its machines, and suggest fixes.
 
     Looks at brokers, replicas, disks, memory, open files, clocks, certificates, settings, groups,
     transactions, and at the addresses that brokers tell clients. Changes nothing.

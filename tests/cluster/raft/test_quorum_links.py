@@ -374,7 +374,7 @@ async def test_voter_that_lost_its_directory_stays_out_until_it_is_readmitted(
 
 
 def told_refusals(caplog: pytest.LogCaptureFixture) -> list[str]:
-    return [record.message for record in caplog.records if "link_refused" in record.getMessage()]
+    return [record.message for record in caplog.records if "link_rejected" in record.getMessage()]
 
 
 async def test_link_ends_when_the_image_shows_that_a_voter_has_lost_its_directory(
