@@ -1,24 +1,24 @@
-"""The files of one partition: their names and the layouts of what is in them.
+"""The names and formats of a partition's files.
 
-A partition is a directory, ``orders-0``. Its log is cut into *segments*; each is named by the
-offset of its first record, in twenty digits, and has up to seven files:
+A partition is a directory, such as ``orders-0``. Its log is split into *segments*. Each is named
+after the offset of its first record, in twenty digits, and has up to seven files:
 
-==============  ================================================================================
-``.log``        record batches, one after another, as the wire has them
-``.index``      every few kilobytes of log: (offset - base, position), two int32
+==============  =================================================================================
+``.log``        consecutive record batches, in wire format
+``.index``      an entry every few kilobytes of log: (offset - base, position), two int32
 ``.timeindex``  likewise: (largest timestamp so far, offset of its batch - base), int64 and int32
-``.txnindex``   one entry for each aborted transaction that ends in the segment; mostly absent
+``.txnindex``   one entry for each aborted transaction that ends in the segment; usually absent
 ``.txncrc``     the CRC-32C of each of these entries, a uint32
-``.snapshot``   what was known of the producers at this offset, where a segment begins or the log
-                ended when it was closed
+``.snapshot``   the producer state at this offset: the start of a segment, or the end of the log
+                when it was closed
 ``.producers``  what Kafka's snapshot leaves out; see :mod:`ottla.storage.log.earlier_batches`
-==============  ================================================================================
+==============  =================================================================================
 
-All integers are big-endian. All but ``.txncrc`` and ``.producers`` are Kafka's, so that its tools
-can read our files. Two habits differ, both of them invisible to a reader: Kafka makes the indexes
-of the last segment as large as they may become and cuts them when the segment is closed, while ours
-only ever hold what was written; and the indexes of the last segment may lag behind its log, because
-recovery rebuilds them.
+All integers are big-endian. All formats except ``.txncrc`` and ``.producers`` are Kafka's, so that
+its tools can read our files. There are two differences, both invisible to a reader. Kafka
+preallocates the indexes of the active segment and truncates them when it is closed, while ours hold
+only the entries written. And our active segment's indexes may lag behind its log, because recovery
+rebuilds them.
 """
 
 from __future__ import annotations

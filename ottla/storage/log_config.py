@@ -1,6 +1,6 @@
-"""What one partition's log must know of its topic's settings, as numbers.
+"""The topic settings that a partition's log needs, as numbers.
 
-Settings have names, texts, defaults and sources; all that is settled before it gets here.
+Setting names, text values, defaults and sources are all resolved before they reach this module.
 """
 
 from __future__ import annotations

@@ -2,11 +2,11 @@
 
     0            the version
     2            how many entries follow
-    orders 0 17  one entry a line, words parted by white space
+    orders 0 17  one entry per line, with fields separated by whitespace
     orders 1 23
 
-A file that was cut short is recognised by the number of its lines. Errors are
-:exc:`ValueError`; the caller knows the path and what can be done about it.
+A truncated file is detected by its line count. Errors are raised as :exc:`ValueError`; the caller
+adds the path and the remedy.
 """
 
 from __future__ import annotations

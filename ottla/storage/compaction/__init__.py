@@ -1,1 +1,1 @@
-"""Compaction: of each key only the last record is kept."""
+"""Log compaction, which keeps only the latest record of each key."""

@@ -1,28 +1,28 @@
 """Decides which records of a batch compaction keeps.
 
-==============================  ==================================================================
-of a batch                      stays
-==============================  ==================================================================
-of records                      those whose key has no later record
-of deletions (*tombstones*)     likewise, until the *delete horizon*: ``delete.retention.ms`` after
-                                they were compacted first, so that every reader gets to see them
-of an aborted transaction       nothing
-that marks a transaction's end  all of it while anything of the transaction was there, and then
-                                until its own delete horizon
-of a gap                        nothing; a new one takes its place
-that cannot be read             all of it: its checksum is right, so a producer sent it like that
-==============================  ==================================================================
+======================  ============================================================================
+batch                   what is kept
+======================  ============================================================================
+records                 the records whose key has no later record
+tombstones (deletions)  the same, until the *delete horizon*: ``delete.retention.ms`` after their
+                        first compaction, so that every reader can see them
+aborted transaction     nothing
+transaction marker      the whole batch while any of the transaction remains, and then until its own
+                        delete horizon
+gap                     nothing; a new gap replaces it
+unreadable              the whole batch: its checksum is valid, so the producer sent it that way
+======================  ============================================================================
 
-A tombstone or a marker also stays until every replica has it, and for the pass that removes the
-records it applies to. Its removal leaves a mark; see :mod:`ottla.replication.removals`.
-In the last batch of the log it stays without a horizon, as it would in the active segment.
+A tombstone or marker is also kept until every replica has it, and during the pass that removes the
+records it applies to. Its removal leaves a mark; see :mod:`ottla.replication.removals`. In the last
+batch of the log it is kept without a horizon, as it would be in the active segment.
 
-A batch that its producer may send again stays even when it has no records left: its header says
-what is needed to recognise it. Where a batch stays as it was, the same object is returned.
+A batch that its producer may retry is kept even if it has no records left, because its header is
+needed to detect the duplicate. An unchanged batch is returned as the same object.
 
-A horizon stands in the batch itself (KIP-534), so all later compactions see it, and every tool of
-Kafka's does. Batches are looked at in the order of the log, from its start: whether anything is
-left of a transaction is known from what came before its marker.
+The horizon is stored in the batch itself (KIP-534), so later compactions and Kafka's tools see it.
+Batches are examined in log order from the start, so the batches before a marker show whether any of
+its transaction remains.
 """
 
 from __future__ import annotations

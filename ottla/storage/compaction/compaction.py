@@ -1,8 +1,8 @@
 """Compacts one log, a group of segments at a time. Reads its files and changes none of them.
 
-    1. read the keys of what is new        -> the last offset of each key
+    1. read the keys of the new records    -> the last offset of each key
     2. for each group, oldest first:
-       read its batches, write what stays  -> new segment, beside the old ones
+       copy the records that are kept      -> new segment, next to the old ones
 
 This waits for the disk and is CPU-bound, so it runs in its own process
 (:mod:`ottla.cluster.compaction`). After each group, the broker swaps the new segment for the old

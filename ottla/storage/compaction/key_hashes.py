@@ -1,12 +1,12 @@
 """Hashes of the keys in the compacted part of a log, so that each key is read only once.
 
-A compaction looks in the old part of a log for records whose keys have come again. If it read all
-of the keys there, it would take as long as the log is, however little is new. So it leaves a file
-beside the log, for the next one, in which each batch that it looked at has an entry, in their
-order::
+Compaction searches the old part of a log for records whose keys have been written again. Reading
+every key there would take time proportional to the whole log, however few records are new. So each
+compaction leaves a file next to the log for the next one, with an entry for each batch that it
+examined, in log order::
 
     int64 base offset | uint32 CRC-32C in the batch's header | uint32 number of records
-    | uint8 whether one is a tombstone | uint32 CRC-32C of all else in the entry
+    | uint8 whether one is a tombstone | uint32 CRC-32C of the rest of the entry
     | for each record: uint32 CRC-32 of its key
 
 An entry applies only to the batch with its offset and checksum, so it is harmless if segments have

@@ -1,18 +1,18 @@
 """The offset of each key's last record in the uncompacted part of a log.
 
-This table is what compaction needs memory for, so it has a bound. Where a log has more keys than
-fit, the table ends before the batch that would be too much, and the log is compacted up to there;
-the rest is the next pass's.
+This table accounts for compaction's memory use, so its size is bounded. If a log has more keys than
+fit, the table ends before the batch that would overflow it. The log is compacted up to that point,
+and the next pass handles the rest.
 
-    [ compacted before ........ ][ in the table ......... ][ another pass ]
+    [ already compacted ....... ][ in the table ......... ][ another pass ]
                                  ^ start_offset            ^ end_offset
 
-The table is a dictionary: some 190 bytes a key, and a lookup that costs less than reading the key.
-It answers two questions, each by what is cheapest:
+The table is a dictionary: it takes about 190 bytes per key, and a lookup costs less than reading
+the key. Each record is checked in the cheapest way:
 
-* of a record in the table's range, whether its offset is among those in the table. They are sorted
-  once, so that a batch is compared as a whole and its keys are not read again;
-* of an older record, whether its key is in the table at all.
+* for a record in the table's range, whether the table has its offset. The offsets are sorted once,
+  so that a batch is compared as a whole and its keys are not read again;
+* for an older record, whether the table has its key.
 """
 
 from __future__ import annotations

@@ -1,18 +1,19 @@
 """Decides whether a log is due for compaction, and which of its segments are merged.
 
-    compacted before                        new
+    already compacted                       new
     [ seg 0 ][ seg 40 ][ seg 80 ]           [ seg 120 ][ seg 200 ]      [ seg 310 .. active
     |<---- clean bytes -------->|           |<---- dirty bytes ->|      never compacted
                                             ^ CompactedTo.offset
 
-A compaction reads all of it, though most keys only where they are new or were when it was compacted
-last (:mod:`ottla.storage.compaction.key_hashes`). So it waits until there is enough that is new:
-the *dirty ratio*, dirty bytes by all bytes, must reach ``min.cleanable.dirty.ratio``. With half,
-the work never is more than twice what was written since. Two things do not wait: a record that has
-been there for nearly ``max.compaction.lag.ms``, and a tombstone that should have gone
-``delete.retention.ms`` ago, provided that every replica has the compacted part.
+A compaction reads all of these segments, though it reads most keys only in the part that is new, or
+was new in the previous compaction (:mod:`ottla.storage.compaction.key_hashes`). So it waits for
+enough new data: the *dirty ratio*, dirty bytes divided by all bytes, must reach
+``min.cleanable.dirty.ratio``. With a ratio of 0.5, it reads at most twice the bytes written since
+the last compaction. Two cases do not wait for the ratio: a record that is nearly
+``max.compaction.lag.ms`` old, and a tombstone whose removal is overdue by ``delete.retention.ms``,
+provided that every replica has the compacted part.
 
-A new segment may hold what is left of several old ones, as long as these would have fit into one.
+Several old segments may be merged into a new one if they would have fit into a single segment.
 """
 
 from __future__ import annotations

@@ -1,11 +1,11 @@
 """Writes the compacted contents of several segments into one new segment next to them.
 
-The new segment begins where the first of them does and ends where the last does. Batches that stay
-as they are go from file to file as bytes; as long as nothing has changed in a single segment,
-nothing is written at all. Offsets that have no batch any more get a gap
-(:func:`~ottla.record.rewriting.gap`), one for each leader epoch, so that copies of the log know the
-epochs, too. A gap with a removal mark ends with the last batch that had one: a replica whose log
-ends after that has missed nothing, and must not be rebuilt.
+The new segment covers the same offsets as the old ones together. Unchanged batches are copied as
+bytes; if there is only one segment and nothing in it changes, nothing is written. Offsets that no
+longer have a batch are filled with gaps (:func:`~ottla.record.rewriting.gap`), one per leader
+epoch, so that other replicas learn the epochs too. A gap with a removal mark ends with the last
+batch that had such a mark: a replica whose log ends after that has missed nothing, and must not be
+rebuilt.
 
 Everything is synced when :meth:`SegmentWriter.finish` returns. The names end in ``.cleaned``, so a
 crash leaves only garbage; :mod:`ottla.storage.log.swapping` makes the segment part of the log.

@@ -1,4 +1,4 @@
-"""The file that says that a data directory's broker never waives authentication between brokers.
+"""The file that marks a data directory's broker as always requiring inter-broker authentication.
 
 Versions before 0.3.0 did not write it, and ignore it. A new directory gets it before it joins a
 cluster; see :mod:`ottla.broker.broker_authentication`.

@@ -1,17 +1,18 @@
 """The small files of a data directory that concern all of its partitions.
 
-====================================  =====================================================
-``recovery-point-offset-checkpoint``  up to where each log is durable: recovery starts there
-``log-start-offset-checkpoint``       where each log starts, if records were deleted before it
-``replication-offset-checkpoint``     the high watermark, so that a restart knows a lower bound
-``.kafka_cleanshutdown``              there after a clean stop only: nothing needs recovery
-``meta.properties``                   whose directory this is
-====================================  =====================================================
+====================================  =========================================================
+``recovery-point-offset-checkpoint``  the durable end of each log, where recovery starts
+``log-start-offset-checkpoint``       the start of each log, if earlier records were deleted
+``replication-offset-checkpoint``     the high watermarks, as lower bounds after a restart
+``.kafka_cleanshutdown``              exists only after a clean shutdown: no recovery is needed
+``meta.properties``                   the cluster and broker that own the directory
+====================================  =========================================================
 
-All have Kafka's formats, and all are replaced atomically. ``meta.properties`` has a few lines more.
-A file of offsets has the CRC-32C of its other entries in the name of a topic that cannot exist,
-because one wrong digit would delete records. Its offset is 0, so earlier versions and Kafka ignore
-that entry. 0.2.0 wrote the checksum as an offset, which 0.1.0 took for a lost partition.
+All use Kafka's formats, and all are replaced atomically. ``meta.properties`` has a few extra lines.
+Because one wrong digit could delete records, each offset checkpoint has an extra entry with the
+CRC-32C of the others, encoded in an invalid topic name. That entry's offset is 0, so earlier
+versions and Kafka ignore it. 0.2.0 wrote the checksum as an offset, which 0.1.0 mistook for a lost
+partition.
 """
 
 from __future__ import annotations

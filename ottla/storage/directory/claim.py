@@ -1,12 +1,13 @@
 """Claims a data directory for exactly one broker of one cluster.
 
-Two brokers that write to one directory destroy each other's logs; a broker that serves the
-directory of another cluster, or of another node of its own, serves records that were never sent to
-it. So a directory is locked while a broker runs, and ``meta.properties`` has its owner. It is
-written before anything else; a directory that has partitions and no such file is refused.
+Two brokers that write to one directory destroy each other's logs. A broker that uses the directory
+of another cluster, or of another node in its own cluster, serves records that were never sent to
+it. So a directory is locked while a broker runs, and ``meta.properties`` names its owner. That file
+is written first; a directory that has partitions but lacks the file is rejected.
 
-A broker of several learns which cluster it belongs to from the others, after it has claimed its
-directory: until then a new directory belongs to its node and to no cluster (:func:`join_cluster`).
+In a cluster of several brokers, a broker learns the cluster id from the others after it has claimed
+its directory. Until then a new directory belongs to a node but to no cluster
+(:func:`join_cluster`).
 """
 
 from __future__ import annotations

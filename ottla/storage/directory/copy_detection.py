@@ -1,18 +1,18 @@
 """Detects whether a data directory is the one that its broker last wrote to, or a copy of it.
 
-A copy may be older than what the others know: a backup that was restored, or what a tool had copied
-when the power went. Its files are sound, and nothing in them shows what came after. But a copied
-file is another file. So a directory holds one, :data:`ORIGINAL_FILE`, that is never written again,
-and ``meta.properties`` says which file that is::
+A copy may be stale: a restored backup, or a partial copy that a power failure interrupted. Its
+files are valid, and nothing in them shows that later writes are missing. But a copied file has a
+new identity in the file system. So each directory has a file that is never rewritten,
+:data:`ORIGINAL_FILE`, and ``meta.properties`` records its identity::
 
-    original.file=1442-1766300000123456789     its number, and when it was made
+    original.file=1442-1766300000123456789     its inode number, and when it was created
     copied.from=q83vEjRWeJCrze8SNFZ4kA         the directory that this one was copied from
 
 A copy gets its own directory id, because it may lack the votes and acknowledged records of the
 original. It counts as a copy until the broker has opened its logs and marked each as possibly
 incomplete.
 
-Copies of the disk below the files cannot be distinguished from the original.
+A block-level copy of the disk cannot be distinguished from the original.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Replays the journal into the logs at startup, without dropping any part unnoticed.
 
-The parts of a log that cannot be opened may be acknowledged records that its segments lack, and the
-journal will be reused. So they are *held* in a file of their own, ``journal.held/<key>``, until the
-log opens, is replaced, or is gone.
+If a log cannot be opened, its parts in the journal may contain acknowledged records that its
+segments lack, and the journal will be overwritten. So those parts are *held* in a separate file,
+``journal.held/<key>``, until the log is opened, replaced or deleted.
 """
 
 from __future__ import annotations

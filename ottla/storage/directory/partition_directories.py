@@ -1,20 +1,20 @@
-"""The names of partitions' directories, as Kafka gives them.
+"""The names of partition directories, which follow Kafka's convention.
 
     web-0                                            a partition
-    web-0.0f8fad5bd9cb469fa16570867728950e-delete    one that waits for its removal
-    web-0.0f8fad5bd9cb469fa16570867728950e-stray     one whose topic is unknown
-    web-0.0f8fad5bd9cb469fa16570867728950e-damaged   one that is copied again from its peers
-    web-0.0f8fad5bd9cb469fa16570867728950e-truncated records that one lost to its leader
+    web-0.0f8fad5bd9cb469fa16570867728950e-delete    deleted, awaiting removal
+    web-0.0f8fad5bd9cb469fa16570867728950e-stray     belongs to an unknown topic
+    web-0.0f8fad5bd9cb469fa16570867728950e-damaged   damaged, being replicated again
+    web-0.0f8fad5bd9cb469fa16570867728950e-truncated records truncated to match the leader
     orders-eu-12                                     partition 12 of topic orders-eu
 
-A deleted partition gets the second name at once, so that a topic of the same name can be
-created again before the old files are gone. A stray one and truncated records are kept until the
-operator removes them, a damaged one until the new copy is in sync.
+A deleted partition is renamed at once, so that a topic with the same name can be created before the
+old files are removed. Stray partitions and truncated records are kept until the operator removes
+them. A damaged partition is kept until the new replica is in sync.
 
-The first thing a new directory gets, and durably, is the file with its topic's id. One that is
-empty, or has that file half made, was never quite created: the broker crashed before it confirmed
-the creation. Such directories are removed at the start, and those of deleted partitions. Anything
-else is left alone, whatever its name looks like: ``backup-2026`` may be an operator's backup.
+The first file that is written and synced in a new directory holds the topic id. If a directory is
+empty, or that file is incomplete, the broker crashed before it confirmed the creation. Such
+directories, and those of deleted partitions, are removed at startup. Anything else is left alone,
+whatever its name looks like: ``backup-2026`` may be an operator's backup.
 """
 
 from __future__ import annotations

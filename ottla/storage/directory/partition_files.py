@@ -1,17 +1,17 @@
-"""Which files in a partition's directory are ours; nothing else is ever removed from one.
+"""Identifies Ottla's files in a partition directory; no other file is ever removed from one.
 
-An operator may keep notes or a copy beside a log, or give a directory of his own a name that looks
-like a partition's. So this module is asked before anything is removed. Files are ours by their
-whole name, not by how it ends:
+An operator may keep notes or a backup next to a log, or create a directory that is named like a
+partition. So every removal first checks with this module. Files are matched by their whole name,
+not just by their suffix:
 
-    00000000000000000000.log  .index  .timeindex  .txnindex  .snapshot    of a segment
-    00000000000000000000.log.deleted                                      waits for its removal
-    partition.metadata  leader-epoch-checkpoint                           of the log
-    log-cut-checkpoint  log-loss-checkpoint                               of the log, mostly absent
-    log-compaction-checkpoint  log-compaction-keys                        likewise
-    log-restart-checkpoint                                                of a log that is not small
-    00000000000000000000.log.cleaned  .log.swap                           of a compaction
-    leader-epoch-checkpoint.tmp                                           interrupted in the making
+    00000000000000000000.log  .index  .timeindex  .txnindex  .snapshot    segment files
+    00000000000000000000.log.deleted                                      awaiting removal
+    partition.metadata  leader-epoch-checkpoint                           one per log
+    log-cut-checkpoint  log-loss-checkpoint                               per log, usually absent
+    log-compaction-checkpoint  log-compaction-keys                        per log, usually absent
+    log-restart-checkpoint                                                per log, unless small
+    00000000000000000000.log.cleaned  .log.swap                           compaction output
+    leader-epoch-checkpoint.tmp                                           an interrupted write
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Which topic a partition's directory belongs to: the file ``partition.metadata``.
 
-A topic may be deleted and created again under its name while a broker is away. The name of a
-directory does not distinguish the two; the topic's id does (KIP-516)::
+A topic may be deleted and recreated with the same name while a broker is down. The directory name
+does not distinguish the two topics, but the topic id does (KIP-516)::
 
     version: 0
     topic_id: q83vEjRWeJCrze8SNFZ4kA

@@ -6,7 +6,8 @@ one has an existing cluster, would form a new cluster, and all the old logs woul
 directory records its original voters, and a broker that is configured with others does not start.
 Their addresses may change. Non-voting brokers record them too.
 
-A directory from before this file was written was a cluster of its own: its broker alone voted.
+A directory that predates this file belonged to a single-broker cluster, with that broker as its
+only voter.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""Reads the files of a log for people: `ottla log dump` and `ottla log verify`."""
+"""Inspects the files of a log, for `ottla log dump` and `ottla log verify`."""

@@ -1,12 +1,12 @@
 """Dumps the files of a log, and reports whether they are intact.
 
-:func:`dump` yields what a file holds, entry by entry and in its order, mixed with findings: what
-is wrong, and where. Nothing is trusted and nothing is changed. A batch that is not sound is
-stepped over if the length that it claims leads to one that is.
+:func:`dump` yields a file's entries in order, interleaved with findings that state what is wrong
+and where. It trusts nothing and changes nothing. A corrupt batch is skipped if its length field
+leads to a valid batch.
 
-Of a directory everything is dumped, each index is compared with its log, and each segment with
-the one before it. The indexes of the last segment lag behind while a broker has the log open; an
-index that lacks entries is therefore no finding, one that contradicts its log is.
+For a directory, every file is dumped, each index is compared with its log, and each segment is
+compared with the previous one. The indexes of the last segment lag behind while a broker has the
+log open, so missing index entries are not reported; entries that contradict the log are.
 
 ======================================  ==========================================================
 ``.log``                                ``BatchItem``

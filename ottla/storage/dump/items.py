@@ -1,4 +1,4 @@
-"""What :mod:`ottla.storage.dump.contents` finds in files, and what is wrong with them."""
+"""The entries and findings that :mod:`ottla.storage.dump.contents` yields."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""The files of one segment, entry by entry, compared with each other.
+"""Dumps the files of one segment entry by entry, and checks them against each other.
 
-An index and its log are both in the order of their offsets, so they are compared by walking along
-both at once; neither is held in memory.
+An index and its log are both sorted by offset, so they are compared in a single pass over both;
+neither is held in memory.
 """
 
 from __future__ import annotations

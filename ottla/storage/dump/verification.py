@@ -4,8 +4,9 @@ Nothing is changed, and a broker may be appending, rolling and removing while we
 in a segment that has changed meanwhile is checked again: a half-written batch is then complete, and
 a removed file is gone. A problem that persists after several attempts is a finding.
 
-Checkpoints are read before the logs that they speak of, because logs grow. They are compared as a
-start would: a log must go at least as far as its recovery point, and begin where the log does.
+Checkpoints are read before the logs that they describe, because logs grow. The checks are the same
+as at startup: a log must reach its recovery point, and its first segment must not begin after the
+log start offset.
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
 """Reads a journal after a crash, and checks that it is complete.
 
-    needed entries        7  8  9  10            sound
+    needed entries        7  8  9  10            intact
     the last is torn      7  8  9  ?? mark 11    it was never acknowledged, and is dropped
     one in the middle     7  ?? 9  10            damage: acknowledged records may be lost
 
-Reading changes nothing, so tools may do it beside a running broker.
+Reading changes nothing, so tools may read the journal of a running broker.
 """
 
 from __future__ import annotations

@@ -1,13 +1,13 @@
-"""The bytes of the journal: entries, and the parts of logs in them. All numbers are little-endian.
+"""The journal's format: entries, which contain parts of logs. All numbers are little-endian.
 
     entry   8 token | uint32 CRC-32C | uint32 size | uint64 number | uint64 first needed | parts
     part    16 topic id | int32 partition | int32 previous epoch | int32 last epoch |
             int64 base offset | int64 end offset | uint32 size | batches, as the segment has them
 
-* The token is random and the same in all entries of one journal. After damage the next entry is
-  found by it, and no client can put an entry into its records.
-* The checksum covers all that follows it. Numbers rise by one, so an old entry in reused space
-  never looks new. Entries below the highest *first needed* are void.
+* The token is random and the same in all entries of one journal. It is used to find the next entry
+  after damage, and prevents a client from forging an entry inside its records.
+* The checksum covers everything after it. Entry numbers increase by one, so an old entry in reused
+  space never looks new. Entries below the highest *first needed* are obsolete.
 * Each write ends with an *end mark*: a header with the next number and the size 2^32 - 1. The next
   write replaces it.
 """

@@ -1,16 +1,17 @@
-"""Writing the journal: preallocated files that are overwritten in place.
+"""Writes the journal: preallocated files that are overwritten in place.
 
-Overwriting changes no metadata of the file system, so an entry costs one write to the disk.
+Overwriting changes no file system metadata, so an entry costs one disk write.
 
     in use, oldest first                     spare
-    [ 1 .. 40 ][ 41 .. 95 ][ 96 .. 99 |    ]  [ old entries, void ]
+    [ 1 .. 40 ][ 41 .. 95 ][ 96 .. 99 |    ]  [ obsolete entries ]
                  ^ first needed       ^ the next entry
 
-Once the logs of some entries are synced, :meth:`Journal.release` makes the entries void, and their
-files become spare. The journal begins without files, and :meth:`Journal.grow` adds one at a time.
-Where there is no room, :meth:`Journal.write` says so, and the caller syncs the logs instead.
+Once the logs of some entries are synced, :meth:`Journal.release` makes the entries obsolete, and
+their files become spare. The journal starts without files, and :meth:`Journal.grow` adds one at a
+time. If the journal is full, :meth:`Journal.write` reports that, and the caller syncs the logs
+instead.
 
-One thread writes and releases, another may grow meanwhile. All three wait for the disk.
+One thread writes and releases, while another may grow the journal. All three wait for the disk.
 """
 
 from __future__ import annotations

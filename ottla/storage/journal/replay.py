@@ -1,8 +1,8 @@
-"""Which batches of the journal continue a log.
+"""Selects the journal's batches that continue a log.
 
-A part counts only if it begins where the log ends, after a record of the same leader epoch. Two
-logs that agree in these are the same up to there, so a journal never adds to another history, not
-even in a backup whose files were copied at different times. Replaying again adds nothing.
+A part is replayed only if it begins at the log's end and follows a record of the same leader epoch.
+Two logs that agree in offset and epoch are identical up to that point, so the journal never extends
+a diverged log, even in a backup whose files were copied at different times. Replay is idempotent.
 """
 
 from __future__ import annotations

@@ -1,15 +1,15 @@
 """A file next to a log with the offset up to which it has been compacted.
 
-    400 -1 1690000000000               each key has at most one record below 400, and no tombstones
-                                       wait there; so it has been since the last of the times
-    400 1700000000000 1690000000000    likewise, and the first of the tombstones may go in 1700...
+    400 -1 1690000000000               each key has at most one record below 400, and no tombstone
+                                       awaits removal; the last number is when compaction finished
+    400 1700000000000 1690000000000    the same, but the first tombstone may be removed at 1700...
 
-Records before it are read only to drop those whose keys have come again since. So the note must not
-promise too much: before a log is cut below it, it is removed. One that is lost means more to read.
-The file is in the format of Kafka's checkpoints; Kafka ignores it.
+Records below that offset are read only to drop those whose keys have been written again. So the
+offset must never be too high: the file is removed before the log is truncated below it. Losing the
+file only means that compaction reads more. It has Kafka's checkpoint format; Kafka ignores it.
 
 The line ends with the CRC-32C of these numbers. With an offset that is too large, compaction would
-remove the deletion of a key and leave its old value.
+remove a key's tombstone and keep its old value.
 """
 
 from __future__ import annotations

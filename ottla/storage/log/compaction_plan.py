@@ -1,7 +1,7 @@
 """Plans the compaction of a log that is in use.
 
-Finding out reads from the disk and happens off the thread that appends; what is known of producers
-and transactions is asked there, just before the work begins.
+Planning reads from disk, so it runs off the thread that appends. Producer and transaction state is
+read on the appending thread, just before compaction begins.
 """
 
 from __future__ import annotations

@@ -5,13 +5,13 @@ about to become durable is therefore noted before the first sync and published a
 truncation in between would invalidate it, so a durable end belongs to a :class:`LogGeneration`, the
 time between two truncations, and a sync's result for an earlier generation is ignored.
 
-One sync covers, in this order, so that the end is never ahead of what it stands for:
+One sync covers the following, in this order, so that the durable end is never ahead of the data:
 
-1. closed segments that were not yet synced as a whole: their logs, their indexes, and the
-   producer snapshot taken when they were closed. From then on recovery need not look at them;
+1. closed segments that are not fully synced yet: their logs, their indexes, and the producer
+   snapshot taken when they were closed. After that, recovery can skip them;
 2. the log of the active segment (its indexes are rebuilt after a crash);
 3. the leader epochs, if they have changed;
-4. the directory, if a file has been made since.
+4. the directory, if a file has been created since the last sync.
 
 Records beyond the synced end are durable, too, once the journal has them.
 """

@@ -1,15 +1,15 @@
 """What a producer snapshot leaves out: the batches before each producer's last one.
 
-Kafka's ``.snapshot`` has one batch of each producer. A client may have five in flight, and after a
-restart it sends those again that were not answered, the oldest first. So beside each snapshot there
-is a file ``.producers`` of our own with the others, if there are any. Kafka ignores it.
+Kafka's ``.snapshot`` has one batch per producer. A client may have five in flight, and after a
+broker restart it retries the unacknowledged ones, oldest first. So the earlier batches, if there
+are any, are stored next to each snapshot in a ``.producers`` file, which Kafka ignores.
 
     int16 version = 1 | uint32 CRC-32C of what follows
     uint32 CRC-32C of the snapshot that it belongs to
     entries, by producer and in the order of their offsets:
     int64 producer id, int32 last sequence, int64 last offset, int32 offset delta, int64 timestamp
 
-A file that does not belong to the snapshot beside it is as good as none.
+A file that does not match its snapshot is ignored.
 """
 
 from __future__ import annotations

@@ -1,12 +1,11 @@
 """Lists the files in a partition's directory, and finds leftovers.
 
-Leftovers are files that a crash interrupted in the making (``.tmp``, ``.cleaned``) and indexes
-whose log is gone. They are removed before the log is opened, and reported. What is not ours stays
-(:mod:`ottla.storage.directory.partition_files`).
+Leftovers are files whose creation a crash interrupted (``.tmp``, ``.cleaned``), and indexes whose
+log is gone. They are reported, and removed before the log is opened. Files that are not Ottla's are
+kept (:mod:`ottla.storage.directory.partition_files`).
 
-Files that wait for their removal (``.deleted``), and segments older than one that waits, are no
-part of the log, but they stay, too, until the checkpoint says where the log starts
-(:mod:`ottla.storage.log.removal`).
+Files that await removal (``.deleted``), and segments older than such a file, are not part of the
+log. They are kept until the log start offset is checkpointed (:mod:`ottla.storage.log.removal`).
 """
 
 from __future__ import annotations

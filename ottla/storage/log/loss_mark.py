@@ -4,13 +4,13 @@ Recovery truncates a torn tail, and the log then looks intact, even at the next 
 damage and not a torn write, this must be remembered, or the log would be trusted like a complete
 one. So before anything suspicious is truncated, the log records
 
-    50 100    what was in [50, 100) may have been lost
+    50 100    the records in [50, 100) may have been lost
 
-Where it is not known how far the log went, the range is that of one record, the next one.
+If the log's former end is unknown, the range covers only the next record.
 
-The file is in the partition's directory, in the format of Kafka's checkpoints; Kafka ignores it.
-Any further records come from a leader that was elected since. So the mark is void once the log
-reaches the second number, or the replica is in sync.
+The file is in the partition's directory and has Kafka's checkpoint format; Kafka ignores it. Any
+further records come from a leader that was elected since. So the mark no longer applies once the
+log reaches the second number, or the replica is in sync.
 """
 
 from __future__ import annotations

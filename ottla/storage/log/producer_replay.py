@@ -1,8 +1,8 @@
-"""Restores the states of producers from the batches of a log.
+"""Restores the producer state from the batches of a log.
 
-The states are a function of the batches. :func:`remember` is that function for one batch; leader,
-follower and recovery all use it. Headers suffice for it but for control batches, whose one record
-says how a transaction ended (:mod:`ottla.record.transaction_markers`).
+The state is a function of the batches. :func:`remember` applies one batch; leader, follower and
+recovery all use it. It needs only the header, except for a control batch, whose single record says
+how a transaction ended (:mod:`ottla.record.transaction_markers`).
 """
 
 from __future__ import annotations

@@ -1,14 +1,14 @@
-"""Snapshots of the producers' states: ``.snapshot`` files.
+"""Snapshots of the producer state: ``.snapshot`` files.
 
-Each is named after the offset up to which it holds. One is taken when a segment is closed, so that
-recovery can begin with the next segment, and one when the log is closed, so that opening it again
-reads no batches at all.
+Each is named after the offset at which it was taken. One is taken when a segment is closed, so that
+recovery can begin with the next segment, and one when the log is closed, so that reopening it reads
+no batches.
 
-Beside each there may be a file with what Kafka's format leaves out
+A snapshot may have a companion file with the batches that Kafka's format leaves out
 (:mod:`ottla.storage.log.earlier_batches`).
 
-A snapshot is a shortcut. It is written without waiting for the disk, and one that is damaged or
-missing only makes recovery read more.
+A snapshot is only an optimization. It is written without a sync, and a damaged or missing one only
+makes recovery read more.
 """
 
 from __future__ import annotations

@@ -1,32 +1,34 @@
 """A partition's producer state, which detects retried batches.
 
-An idempotent producer (KIP-98) numbers its records for each partition. Of each producer
-the partition keeps the epoch and the last five batches -- a client has no more in flight --
-and compares what arrives:
+An idempotent producer (KIP-98) numbers its records per partition. The partition keeps each
+producer's epoch and last five batches, the most that a client has in flight, and checks each new
+batch against them:
 
-    a batch with                                            is
-    ------------------------------------------------------  ------------------------------
-    no known producer                                       accepted, whatever its sequence
-    the sequences of one of the five                        a duplicate: answered, not appended
-    the sequence after the last one (0 follows 2^31 - 1)    accepted
-    any other sequence                                      OUT_OF_ORDER_SEQUENCE_NUMBER
-    a newer epoch and sequence 0                            accepted; the old batches are forgotten
-    a newer epoch and another sequence                      OUT_OF_ORDER_SEQUENCE_NUMBER
-    an older epoch                                          INVALID_PRODUCER_EPOCH
-    no transaction, while the producer has one open         INVALID_TXN_STATE
+===============================================  =======================================
+the batch has                                    result
+===============================================  =======================================
+an unknown producer                              accepted, whatever its sequence
+the sequences of one of the five                 a duplicate: acknowledged, not appended
+the next sequence (0 follows 2^31 - 1)           accepted
+any other sequence                               OUT_OF_ORDER_SEQUENCE_NUMBER
+a newer epoch and sequence 0                     accepted; the old batches are forgotten
+a newer epoch and another sequence               OUT_OF_ORDER_SEQUENCE_NUMBER
+an older epoch                                   INVALID_PRODUCER_EPOCH
+no transaction, while the producer has one open  INVALID_TXN_STATE
+===============================================  =======================================
 
-A producer that has been silent for the expiration time is forgotten, unless it has a transaction
-open. Above ``PRODUCERS_PER_PARTITION_MAX`` the longest silent goes first. Silence is measured by
-the broker's clock, from the append: records may be of last year, or have no timestamps at all, and
-their producer retries all the same. When a producer that is known from the log alone wrote, is not
-known; its silence begins with the first look at it.
+A producer expires when it has been idle for the expiration time, unless it has an open transaction.
+Above ``PRODUCERS_PER_PARTITION_MAX``, the producer that has been idle longest is evicted first.
+Idle time is measured from the append by the broker's clock, because a producer also retries records
+with old timestamps or none. For a producer restored from the log, the time of its last append is
+unknown, so its idle time starts when it is first checked.
 
-Transactions hold the *last stable offset* back: to the first offset of the oldest one that
-is open, or whose marker is not yet below the high watermark.
+The *last stable offset* is the first offset of the oldest transaction that is open, or whose marker
+is not yet below the high watermark.
 
-The state is a function of the log. A snapshot at an offset, in Kafka's ``.snapshot`` format,
-spares reading the log below it; of the five batches it keeps the last one only, and the others
-are in a file of their own (:mod:`ottla.storage.log.earlier_batches`).
+The state is a function of the log. A snapshot, in Kafka's ``.snapshot`` format, avoids reading the
+log below its offset. It has only the last of the five batches; the others are in a separate file
+(:mod:`ottla.storage.log.earlier_batches`).
 
     int16 version = 1 | uint32 CRC-32C of what follows | int32 count | count entries:
     int64 producer id, int16 epoch, int32 last sequence, int64 last offset, int32 offset delta,

@@ -1,18 +1,19 @@
 """Segments that are no longer part of a log, and the files that they leave.
 
-Giving back the space of a large file takes the file system a while, and readers may still be at
-it. So a removed segment keeps its descriptors until :meth:`RemovedSegments.remove` is called, off
-the event loop, after ``file.delete.delay.ms``.
+Freeing the space of a large file is slow, and readers may still be using it. So a removed segment
+keeps its file descriptors until :meth:`RemovedSegments.remove` is called, off the event loop, after
+``file.delete.delay.ms``.
 
-At the *front* of the log, files are first renamed to ``….deleted``, oldest first, which is quick
-and not synced. A crash may then undo some of the renames and keep others, and the gap would
-look like a loss. Therefore the rule for opening a log: where a segment is marked as deleted, so
-are all before it. The marks are durable before the first of them is removed, and so is the log
-start (:meth:`~ottla.storage.directory.log_manager.LogManager.remove_later` sees to that). So where
-there is no mark and the first segment begins beyond the log start that was written down, another
-one was lost.
+At the *start* of the log, files are first renamed to ``….deleted``, oldest first, which is quick
+and not synced. A crash may undo some of the renames and keep others, and the gap would look like
+data loss. So when a log is opened, a segment that is marked as deleted implies that all earlier
+ones are deleted too. The marks and the log start offset are durable before the first marked file is
+removed (:meth:`~ottla.storage.directory.log_manager.LogManager.remove_later` ensures that). So if
+there is no mark and the first segment begins after the checkpointed log start offset, a segment was
+lost.
 
-At the *end* of the log new segments will take the names, so files lose them at once.
+At the *end* of the log, new segments will reuse the file names, so the old files give them up at
+once.
 """
 
 from __future__ import annotations

@@ -1,17 +1,17 @@
 """A position in the active segment from which recovery can scan, instead of from its start.
 
-Recovery derives indexes and producers from the batches that it scans, so without more it has to
-read up to ``segment.bytes`` of every log. At a *restart point* the log writes down all of that, as
-for a clean stop, and goes on. A note names the files as they were then, by size and CRC-32C:
+Recovery rebuilds indexes and producer state from the batches that it scans, so it would have to
+read up to ``segment.bytes`` of every log. At a *restart point* the log saves that state, as for a
+clean shutdown, and continues. A note records each file's size and CRC-32C at that moment:
 
     0 4711 9c3f...         base offset of the segment, offset of the point, checksum of the note
-    .log 5242880 1a2b...   of the log only the last bytes are in the checksum
+    .log 5242880 1a2b...   for the log, the checksum covers only the last bytes
     .index 10232 77d0...
     ...
 
-Nothing of this is synced. The note counts only if every file still begins as it says, and the point
-is not beyond the recovery point. So one that is torn, or older than a truncation, means more to
-read and nothing else. The file is in the format of Kafka's checkpoints; Kafka ignores it.
+None of this is synced. The note is used only if the beginning of every file still matches it, and
+the restart point is not after the recovery point. So a note that is torn, or older than a
+truncation, only makes recovery read more. It has Kafka's checkpoint format; Kafka ignores it.
 """
 
 from __future__ import annotations

@@ -12,13 +12,13 @@ reaches beyond the high watermark is deleted, because uncommitted records may be
 log cannot be truncated to before its start.
 
     segments       [0 .. 99][100 .. 199][200 .. 299][300 .. active
-    may go          time     size       |
-    stay                                [200 .. 299][300 .. active
+    may be deleted  time     size       |
+    kept                                [200 .. 299][300 .. active
 
-The age of records is that of their timestamps (KIP-32), not when the file was last written: a
-copied or restored log keeps its age, and records that are brought in late leave early. Only a
-segment whose records have no timestamps goes by when it was last written; if that is not known, it
-is as old as the next one that has an age.
+A record's age comes from its timestamp (KIP-32), not from the file's modification time: a copied or
+restored log keeps its age, and records that are imported late expire early. The modification time
+is used only for a segment whose records have no timestamps. If that time is unknown too, the
+segment takes the age of the next segment that has one.
 """
 
 from __future__ import annotations

@@ -1,12 +1,12 @@
 """Salvages the intact part of a damaged log, after an operator found no better replica.
 
-Batches that are not sound go, and all others stay where they are, also those behind the damage.
-A *gap* takes the place of what is gone, as after compaction (:mod:`ottla.record.rewriting`).
+Corrupt batches are removed. All others keep their offsets, including those after the damage. A
+*gap* replaces the lost records, as after compaction (:mod:`ottla.record.rewriting`).
 
     before    [ 0 .. 9 ][ ???????? ][ 30 .. 41 ]            [ 90 .. 99 ] ????
     after     [ 0 .. 9 ][ gap: 10 .. 29 ][ 30 .. 41 ][ gap: 42 .. 89 ][ 90 .. 99 ]
 
-Only segments with damage are rewritten, each beside the old one, which it then replaces.
+Only damaged segments are rewritten. Each is written next to the old one, and then replaces it.
 """
 
 from __future__ import annotations

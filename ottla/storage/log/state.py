@@ -1,7 +1,7 @@
 """The state of a log that appending, reading and truncating share.
 
-The thread that appends changes them, one attribute at a time; others read. ``end_offset`` is
-changed last when the log grows, and first when it is cut.
+The appending thread changes the state one attribute at a time; other threads only read it.
+``end_offset`` changes last when the log grows, and first when it is truncated.
 """
 
 from __future__ import annotations

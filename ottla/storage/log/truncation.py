@@ -1,8 +1,8 @@
 """Truncates a log's end, deletes its beginning, or empties it.
 
     truncate to 60        [0 .. 39][40 .. 59 | 60 .. 79][80 .. 99]      the end is 60
-    delete before 45      [0 .. 39][40 .. 44 | 45 .. 79][80 .. 99]      segment 0 goes, 40..44 hide
-    start at 500          [0 .. 39][40 .......... 79][80 .. 99]         all go; empty at 500
+    delete before 45      [0 .. 39][40 .. 44 | 45 .. 79][80 .. 99]      deletes 0..39, hides 40..44
+    start at 500          [0 .. 39][40 .......... 79][80 .. 99]         deletes all; empty at 500
 
 A log's end is truncated when it has diverged from its leader's. Truncated records must not reappear
 after a crash and be mistaken for their replacements, so truncation waits for the disk at every

@@ -9,9 +9,9 @@ for a log that restarts before its old start:
     50 100    the recovery point counts as 50, until everything below 100 is durable again
     20 30     the log start counts as 20 at most, unless the checkpoint has one above 30
 
-The file lies in the partition's directory, in the format of Kafka's checkpoints; Kafka ignores it.
-It goes when the log is durable up to where the checkpoint may say it is. The second line is void
-before that, as soon as a checkpoint was written with the start that the log has now.
+The file is in the partition's directory and has Kafka's checkpoint format; Kafka ignores it. It is
+removed once the log is durable up to the highest offset that the checkpoint may hold. The second
+line stops applying earlier, as soon as the log's current start offset has been checkpointed.
 """
 
 from __future__ import annotations

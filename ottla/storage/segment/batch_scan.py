@@ -1,11 +1,11 @@
 """Two ways to iterate over a segment file's batches: trusting it, or verifying it.
 
-:func:`walk_headers` reads headers only. It is for finding a place in a log that is known to be
-sound, and raises where that proves wrong.
+:func:`walk_headers` reads only headers. It finds a position in a log that is assumed to be intact,
+and raises if it is not.
 
-:class:`BatchScan` reads everything and trusts nothing: it checks each batch's length, its
-checksum and that it follows the one before, and stops at the first that fails, saying why. It is
-for recovery and for looking at files of unknown health.
+:class:`BatchScan` reads everything and trusts nothing: it checks each batch's length and checksum,
+and that it follows the previous batch. It stops at the first invalid batch and reports why. It is
+used for recovery, and to inspect files that may be damaged.
 """
 
 from __future__ import annotations

@@ -1,16 +1,16 @@
 """A sorted file of fixed-size entries: the basis of every index.
 
-Entries are written at the end and searched by bisection *in the file*. An index is not held in
-memory: a partition has two for each segment, together easily larger than the machine. A search
-reads one block, and remembers the first entries of those that it passed. Beside these, the newest
-entries, up to ``TAIL_ENTRIES``, wait in memory to be written together: an index entry is due
+Entries are appended, and found by binary search *in the file*. Indexes are not held in memory: a
+partition has two per segment, and together they can easily exceed the machine's memory. A search
+reads one block, and caches the first entry of each block that it passed. In addition, up to
+``TAIL_ENTRIES`` of the newest entries are buffered and written together, because an entry is added
 every few kilobytes of log and must not cost a system call each time.
 
-Entries that were never written are lost in a crash. That is no loss: what follows the recovery
-point of the log is read again after a crash, and its indexes with it.
+A crash loses the buffered entries. That is harmless: recovery rereads the log after the recovery
+point, and rebuilds its indexes.
 
-One thread writes, any number may read meanwhile. The written count and the tail behind it
-therefore change together, as one tuple.
+One thread writes while any number of threads read. So the count of written entries and the buffered
+tail are replaced together, as one tuple.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
-"""Both sparse indexes of one segment, filled in step.
+"""The two sparse indexes of a segment, which are updated together.
 
-Every ``index.interval.bytes`` of log the batch that begins there gets an entry in the offset
-index, and one in the time index if the largest timestamp has grown by then. What happened since the
-last entry (bytes, largest timestamp) is not in any file; it is found again by walking the batches
-after that entry.
+Every ``index.interval.bytes`` of log, the next batch gets an entry in the offset index, and also
+one in the time index if the largest timestamp has grown. The number of bytes and the largest
+timestamp since the last entry are not stored; they are recomputed from the batches after that
+entry.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """Finds intact batches after damaged bytes.
 
-A batch has its length, so the next one is easily found, unless that very number is damaged.
-Then it has to be looked for. Every batch begins with its base offset in eight bytes, whose first
-four are the same for all batches of some gigabytes, and has its magic in the 17th: that is rare
-enough for what looks like it to be tried, checksum and all.
+A batch's length field leads to the next batch, unless that field is itself damaged. Then the next
+batch must be searched for. Every batch begins with an eight-byte base offset, whose first four
+bytes stay the same for gigabytes of log, and its 17th byte is the magic number. That pattern is
+rare enough that every match can be fully validated, including its checksum.
 """
 
 from __future__ import annotations

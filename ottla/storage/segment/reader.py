@@ -1,21 +1,21 @@
-"""Reading batches out of one segment: from an offset, up to a number of bytes, up to an offset.
+"""Reads batches from one segment, starting at an offset and limited by size and by an end offset.
 
     max_bytes from here
     |<----------------------------------->|
-    [ offset ][        ][        ][       |]     cut back to a batch boundary
+    [ offset ][        ][        ][       |]     trimmed to a batch boundary
 
-The offset index gives a boundary at most ``index.interval.bytes`` (or one batch) before the offset,
-and from there headers are walked. That costs a small read of its own, unless the position is known
-from a read that stopped there. The records themselves come with one read.
+The offset index gives a batch boundary at most ``index.interval.bytes`` (or one batch) before the
+offset, and headers are scanned from there. That costs a small extra read, unless an earlier read
+stopped at that position. The records themselves take one read.
 
-Every batch is checked by its checksum each time it is read: what was written or checked a while ago
-may come from the disk by now, and many clients do not check. The checksum does not cover offsets,
-so each batch must also follow on from the one before. A read ends before a batch that is not sound,
-and a reader there gets an error, as at the end of a closed segment that ends before the next one
-begins.
+Each batch's checksum is verified on every read, because data that was written or verified earlier
+may now come from the disk, and many clients do not verify it. The checksum does not cover offsets,
+so each batch must also follow the previous one. A read stops before a corrupt batch, and a read
+that starts there fails. So does a read at the end of a closed segment that does not reach the next
+one.
 
-Whatever the index says is checked against the header that it points at. Where they disagree, the
-index is rebuilt (of a closed segment) or done without (of the one being written).
+Every index entry is checked against the header that it points to. If they disagree, the index of a
+closed segment is rebuilt, and that of the active segment is bypassed.
 """
 
 from __future__ import annotations

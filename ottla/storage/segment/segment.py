@@ -1,16 +1,16 @@
 """The segments of a log: files of record batches with their indexes.
 
-The last segment of a log is written to; the others never change until they are removed. One
-thread appends while others read, without locks. That works because what is below the end never
-changes, and because the end is published last, in one step: ``extent`` is a tuple of the next
-offset and the size that belongs to it, and a reader looks at it once.
+Only the last segment of a log is written to; the others never change until they are removed. One
+thread appends while others read, without locks. That works because data below the end never
+changes, and because the end is published last and atomically: ``extent`` is a tuple of the next
+offset and the matching size, and a reader reads it once.
 
-Positions that were met lately are remembered (:class:`KnownPositions`), so that a consumer that
-reads on where it stopped, or a high watermark that lags a little behind the end, needs no index.
+Recently used positions are cached (:class:`KnownPositions`), so no index lookup is needed for a
+consumer that continues where it stopped, or for a high watermark slightly before the end.
 
-The indexes of a closed segment are looked at when they are first needed, not when the log is
-opened. If they are missing or damaged they are rebuilt, in memory, from the headers of the log, and
-a reader that found them wrong tries again.
+The indexes of a closed segment are checked on first use, not when the log is opened. If they are
+missing or damaged, they are rebuilt in memory from the batch headers, and the reader that found the
+damage retries.
 """
 
 from __future__ import annotations

@@ -7,8 +7,8 @@
 The journal, followers and consumers take batches from the tail, without a system call and without
 checking them again. A read through the file interface includes the unwritten batches.
 
-One thread holds, writes, trims and uses :meth:`SegmentFile.read_tail`. Other threads may read as
-from any file: the lists of the tail only grow, and a trim replaces them together.
+One thread appends, writes, trims and calls :meth:`SegmentFile.read_tail`. Other threads may read as
+from any file, because the tail's lists only grow, and a trim replaces them together.
 """
 
 from __future__ import annotations

@@ -1,10 +1,9 @@
 """The time index, ``.timeindex``: where a segment has records at or after a time.
 
-An entry (timestamp, offset - base offset) says: up to and including the batch that ends at this
-offset, no record is later than the timestamp, and that batch has a record with it. Entries are
-added together with those of the offset index, where the largest timestamp has grown since the last
-one, and once more when the segment is closed, so that the last entry gives the largest timestamp
-of all.
+An entry (timestamp, offset - base offset) means that the batch ending at this offset has a record
+with this timestamp, and that no record up to there has a later one. An entry is added with each
+offset index entry if the largest timestamp has grown. One more is added when the segment is closed,
+so that the last entry has the segment's largest timestamp.
 
 So the first record at or after time *t* is not before the last entry whose timestamp is at
 most *t*: its batch is the place to start looking.

@@ -1,11 +1,11 @@
-"""Finding records of one segment by their timestamps.
+"""Finds records in one segment by timestamp.
 
-Three steps, each on less: the time index gives a batch before which there is nothing late
-enough; from there the headers' largest timestamps are compared; only the batch so found has its
-records read, and decompressed, to find which of them it is. Indexes are trusted as far as the
-headers bear them out, as in :mod:`ottla.storage.segment.reader`.
+Three steps narrow the search. The time index gives a batch before which all records are too early.
+From there, the largest timestamps in the batch headers are compared. Only the matching batch is
+then read and decompressed, to find the record. Index entries are checked against the headers, as in
+:mod:`ottla.storage.segment.reader`.
 
-All of it may wait for the disk.
+Each step may wait for the disk.
 """
 
 from __future__ import annotations

@@ -1,15 +1,14 @@
 """Which transactions were aborted, and where: ``.txnindex``.
 
-A consumer that reads committed records only must know which producers' records to skip. When the
-marker that aborts a transaction is appended, the segment that holds the *marker* gets an entry.
-Entries are therefore in the order of their markers.
+A read_committed consumer must know which producers' records to skip. When an abort marker is
+appended, the segment that holds the *marker* gets an entry, so entries are in marker order.
 
 Most segments have no such entry, and then no such file.
 
-A wrong or missing entry would show aborted records, or hide committed ones and have compaction
-remove them. Kafka's format has no checksum, so ``.txncrc`` has one for each entry. Both files are
-compared when the log is opened, which rebuilds them if they differ, and an entry whenever it is
-used.
+A wrong or missing entry would expose aborted records, or hide committed ones and let compaction
+remove them. Kafka's format has no checksum, so ``.txncrc`` has one per entry. The two files are
+compared when the log is opened, and rebuilt if they differ. Each entry is also checked whenever it
+is used.
 """
 
 from __future__ import annotations
