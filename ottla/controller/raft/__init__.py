@@ -1,1 +1,1 @@
-"""Consensus: the seam, and the hardened pysyncobj engine behind it. Knows nothing of topics."""
+"""Consensus: its interface, and the hardened pysyncobj engine behind it. Independent of topics."""

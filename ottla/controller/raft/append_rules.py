@@ -1,7 +1,7 @@
-"""What a node does with the entries that a leader sends: a pure decision.
+"""Decides, without side effects, what a node does with the entries that a leader sends.
 
-The rules are those of figure 2 of the Raft paper, AppendEntries receiver, 2 to 5, with what
-the paper leaves to the reader spelled out:
+These are the AppendEntries receiver rules 2 to 5 in figure 2 of the Raft paper, with the details
+that the paper leaves open:
 
 * Only a *conflict* truncates entries. An append that is late, repeated or shorter than the log is
   not a conflict: later entries stay, because they may have been acknowledged.
@@ -15,10 +15,10 @@ the paper leaves to the reader spelled out:
 ::
 
     log       41/3 42/3 43/4          committed 41, index/term
-    append    previous 42/3, [43/5]   take back from 43, append 43/5
+    append    previous 42/3, [43/5]   truncate from 43, append 43/5
     append    previous 42/3, []       agree up to 42; 43/4 stays
-    append    previous 42/4, ...      refuse, go on at 42
-    append    previous 45/5, ...      refuse, go on at 42
+    append    previous 42/4, ...      reject, continue at 42
+    append    previous 45/5, ...      reject, continue at 42
 """
 
 from __future__ import annotations

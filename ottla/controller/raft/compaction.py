@@ -1,4 +1,4 @@
-"""When a snapshot replaces the beginning of the log.
+"""Decides when a snapshot replaces the beginning of the log.
 
 The log is in memory and on disk, and a restart replays it. So once the applied part exceeds a
 number of entries or bytes, a snapshot of the state machine is written in the background. The log is

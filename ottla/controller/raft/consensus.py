@@ -1,23 +1,22 @@
-"""The seam between the metadata state machine and whatever agrees on its log.
+"""The interface between the metadata state machine and the consensus engine.
 
-The log is a sequence of opaque entries. Every node applies the same entries in the
-same order; an entry that was applied anywhere is never taken back.
+The log is a sequence of opaque entries. Every node applies the same entries in the same order; an
+entry that was applied on any node is never undone.
 
 Theory of operation
 -------------------
-One node at a time leads, in a *term* that no other leader shares. Only the leader may
-propose. A proposal has one of three outcomes, reported exactly once:
+One node at a time leads, in a *term* that no other leader shares. Only the leader may propose. A
+proposal has one of three outcomes, reported exactly once:
 
 * applied: the entry is committed, durable on a majority, and applied here;
 * refused: it is certain that the entry will never be applied;
-* unknown: leadership ended while it was under way; it may or may not be applied later,
-  so a retry must be recognisable (``MetadataBatch.client_id`` and ``sequence``).
+* unknown: leadership ended while the entry was in flight. It may still be applied later, so a retry
+  must be recognisable (``MetadataBatch.client_id`` and ``sequence``).
 
-Believing to lead is not leading: a deposed leader learns late. What must not be stale
-goes through the log -- :meth:`Consensus.barrier` commits an empty entry of the present
-term first.
+A deposed leader learns late that it no longer leads. So a read that must not be stale goes through
+the log: :meth:`Consensus.barrier` first commits an empty entry of the current term.
 
-Everything here is called, and calls back, on the thread that runs the engine.
+All methods and callbacks run on the engine's thread.
 """
 
 from __future__ import annotations

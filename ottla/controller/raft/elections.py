@@ -1,30 +1,30 @@
 """Raft elections: votes, pre-votes and leader stickiness.
 
-pysyncobj runs the candidate's side: its timer runs out, the term rises, the vote goes to
-itself. Around it stand three rules of ours:
+pysyncobj runs the candidate's side: when its timer expires, it increments the term and votes for
+itself. We add three rules:
 
 * **Votes are attributed.** A majority is a set of voters, not a number of messages.
-* **Pre-vote** (dissertation, 9.6). Before it raises its term, a node asks whether it would win. One
-  that was cut off, or whose log is behind, disturbs no other when it returns.
-* **Stickiness** (dissertation, 4.2.3). A voter with a message from a leader within the shortest
-  election timeout, or is a leader that a majority answered within it, ignores candidates.
+* **Pre-vote** (dissertation, 9.6). Before it increments its term, a node asks whether it would win.
+  So a node that was isolated, or whose log is behind, does not disrupt the others when it returns.
+* **Stickiness** (dissertation, 4.2.3). A voter ignores candidates if it has heard from a leader
+  within the minimum election timeout. So does a leader that has heard from a majority in that time.
 
 A quorum of one voter wins both rounds at its first tick.
 
-A voter that knows better does not wait for the election timeout. These are about *when* a node
-asks; what it is answered, and so what is safe, does not depend on them:
+In some cases a voter campaigns before the election timeout. The following rules affect only *when*
+a node requests votes. They do not affect the responses, and therefore not safety:
 
-* **A link that ends is a signal.** When the one to the leader does, a voter is not bound to that
-  leader any more, and asks at random within the *campaign delay*. If the leader is alive for the
-  others, they go on ignoring us. A voter that knows no leader asks as soon when it is linked with a
-  majority: so a cluster that starts elects at once.
-* **Asking is cheap,** so a voter that won no trial asks again soon. It was perhaps too early: the
-  others did not know yet of the end of their links; or a later one asked whose log is behind ours.
-* **A voter that supports another holds back,** long enough for that one to win. So two that ask for
-  trial votes at almost the same time seldom go on to split the real ones; who did asks again soon.
+* **A closed link is a signal.** When its link to the leader closes, a voter is no longer bound to
+  that leader, and campaigns at a random time within the *campaign delay*. Voters that still hear
+  from the leader keep ignoring it. A voter without a leader campaigns just as soon once it is
+  connected to a majority, so a starting cluster elects a leader at once.
+* **Pre-votes are cheap,** so a voter that lost one retries soon. It may have been too early: the
+  others had not yet noticed their closed links, or a later candidate has a log that is behind ours.
+* **A voter that supports another waits** long enough for that one to win. So two nodes that request
+  pre-votes at almost the same time seldom split the real vote; if they do, they retry soon.
 
-Every request is answered, unless it is ignored for stickiness; the answer carries the voter's
-term, so that a candidate with an old one catches up and asks again.
+Every request gets a response, unless stickiness ignores it. The response carries the voter's term,
+so that a candidate with an old term catches up and retries.
 """
 
 from __future__ import annotations

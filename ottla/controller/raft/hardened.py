@@ -1,27 +1,29 @@
-"""pysyncobj's ``SyncObj`` with the parts replaced that could lose or invent entries.
+"""pysyncobj's ``SyncObj``, with replacements for the parts that could lose or invent entries.
 
-What stays is its frame: the tick with the election timer, the candidate's step, becoming
-leader with an empty entry, the leader's commit loop over a majority (entries of its own
-term only), and giving up leadership without a majority. Everything else that matters is
-overridden, through the mangled names by which pysyncobj calls its own private methods:
+We keep its skeleton: the tick with the election timer, the candidate's step, becoming leader with
+an empty entry, the leader's majority commit loop (for entries of its own term only), and stepping
+down without a majority. Everything else that matters is overridden, using the mangled names of
+pysyncobj's private methods:
 
-================================ ================================================================
-``__onMessageReceived``          never called: :mod:`elections`, :mod:`following`, :mod:`leading`
-``__sendAppendEntries``          :mod:`leading`: bounded windows, no split entries, no busy loop
-``__applyLogEntries``            durable first; counted at once; a failing state machine stops us
-``__doApplyCommand``             never called: commands are bytes, there are no code versions
-``__tryLogCompaction``           snapshots by size; the log is cut only after they are durable
-``__loadDumpFile``               never called: snapshots are loaded before the node exists
-``__generateRaftTimeout``        randomness is handed in
-``__onReadonlyNodeDisconnected`` keeps no state of observers that left
-``_checkCommandsToApply``        proposals are appended when they are made, never forwarded
-``_applyCommand``                never called, for the same reason
-================================ ================================================================
+================================  ==================================================================
+``__onMessageReceived``           never called: :mod:`elections`, :mod:`following`, :mod:`leading`
+``__sendAppendEntries``           :mod:`leading`: bounded windows, no split entries, no busy loop
+``__applyLogEntries``             syncs first, counts each entry at once, and stops the node if the
+                                  state machine fails
+``__doApplyCommand``              never called: commands are bytes, and there are no code versions
+``__tryLogCompaction``            takes snapshots by size, and truncates the log only after they are
+                                  durable
+``__loadDumpFile``                never called: snapshots are loaded before the node exists
+``__generateRaftTimeout``         uses an injected source of randomness
+``__onReadonlyNodeDisconnected``  keeps no state for observers that left
+``_checkCommandsToApply``         proposals are appended when they are made, never forwarded
+``_applyCommand``                 never called, for the same reason
+================================  ==================================================================
 
-The order of one tick is pysyncobj's: campaign, commit, apply, send, compact.
+A tick keeps pysyncobj's order: campaign, commit, apply, send, compact.
 
-This class also is :class:`ottla.controller.raft.state.RaftState` for the modules that hold the
-rules: the fields are pysyncobj's, and here is the only place that names them.
+This class also implements :class:`ottla.controller.raft.state.RaftState` for the modules with the
+rules. The fields are pysyncobj's, and only this module refers to them by name.
 """
 # Overrides bear pysyncobj's names, and mangled ones at that.
 # ruff: noqa: N802

@@ -1,23 +1,22 @@
 """The journal: all persistent state of a quorum node, in one append-only file.
 
-It holds the entries of the log that no snapshot contains yet, the term, the vote, and (at
-leisure) the commit index. All of it is in memory too; the file is read once, when it is opened.
+It holds the log entries that are not in a snapshot yet, the term, the vote, and (written lazily)
+the commit index. All of that is also in memory; the file is read once, when it is opened.
 
 Rules
 -----
-* Changes are only noted until :meth:`Journal.sync`, which writes them as one group with one
-  fdatasync. The engine calls it before any message leaves and before any entry is applied;
-  nothing else may look at an entry and act on it.
-* A failed write or sync stops the node. It is never tried again: after a failed fsync the
-  kernel may call lost pages clean (PostgreSQL, 2018).
-* The file is replaced as a whole, atomically, when a snapshot has made its beginning
-  superfluous, *and whenever it is opened*. The latter cuts a torn tail, brings the log in
-  line with the snapshot, and puts on the disk what the last process may have left in the
-  page cache only.
+* Changes are buffered until :meth:`Journal.sync`, which writes them as one group with one
+  fdatasync. The engine calls it before it sends any message or applies any entry; no other code may
+  act on an entry.
+* A failed write or sync stops the node. It is never retried, because after a failed fsync the
+  kernel may mark lost pages as clean (PostgreSQL, 2018).
+* The whole file is replaced atomically when a snapshot has made its beginning obsolete, *and
+  whenever it is opened*. Rewriting it on opening truncates a torn tail, aligns the log with the
+  snapshot, and persists data that the previous process may have left only in the page cache.
 
-Positions: ``base_index`` is the last entry before the log, known by its term only; a snapshot
-contains it (a log that has never been compacted begins after entry 1 of term 0, which
-is the same empty entry on every node). Ranges exclude their end::
+Positions: ``base_index`` is the last entry before the log. A snapshot contains it, and only its
+term is kept here. (A log that has never been compacted begins after entry 1 of term 0, which is the
+same empty entry on every node.) Ranges exclude their end::
 
     base_index = 40      entries 41 42 43      last_index = 43     end_index = 44
 

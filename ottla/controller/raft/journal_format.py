@@ -1,4 +1,4 @@
-"""The bytes of the journal file.
+"""The format of the Raft journal file.
 
 ::
 
@@ -8,17 +8,17 @@
     payload = record*                        what one sync made durable
 
 A group is what one :meth:`Journal.sync` wrote, in one append. The next group is written only after
-that sync succeeded. Hence, after a crash, *at most the last group is torn*, and a sound group
-proves that everything before it was durable once. That distinguishes damage from a torn tail:
+that sync succeeded. Hence, after a crash, *at most the last group is torn*, and a valid group
+proves that everything before it was once durable. That distinguishes damage from a torn tail:
 
-    ``[group][group][torn``            truncate: no peer got an acknowledgement of it
-    ``[group][damaged][group]``        refuse: something that was promised is gone
+    ``[group][group][torn``            truncate: it was never acknowledged to a peer
+    ``[group][damaged][group]``        reject: durable data was lost
 
-A group carries its own position, so that bytes which merely look like one are not taken for
-proof. Its CRC-32C covers position, length and payload. Numbers are little-endian.
+A group includes its own position, so that bytes which merely look like a group are not mistaken for
+one. Its CRC-32C covers position, length and payload. Numbers are little-endian.
 
-Damage inside the very last group cannot be distinguished from a torn tail; no log can, without a
-second copy. Raft's second copy is the other voters.
+Damage inside the last group cannot be distinguished from a torn tail; that would take a second
+copy. In Raft, the other voters provide it.
 """
 
 from __future__ import annotations

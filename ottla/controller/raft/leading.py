@@ -1,11 +1,11 @@
 """The leader's side: which entries, or which part of a snapshot, each peer gets next.
 
-Entries are pipelined: the next index of a peer moves when entries are *sent*, up to a number
-of unacknowledged bytes, so that a slow peer fills neither its link's queue nor our memory::
+Entries are pipelined: a peer's next index advances when entries are *sent*, up to a limit of
+unacknowledged bytes, so that a slow peer fills neither its link's queue nor our memory::
 
             matched          window_start      next_index      end of the log
     ..........|.................|.................|.................|
-      equal       known or hoped    under way         to be sent
+      equal      known or assumed   in flight         to be sent
                   to be equal       (bounded)
 
 Acknowledgements advance the window and never move the next index back; only a rejection does, to
@@ -13,8 +13,8 @@ the position that the peer reports. On a new link, a peer is assumed to have eve
 the append if it does not. So nothing depends on a response that may have been lost: the next
 heartbeat gets one too.
 
-A peer that needs what the log no longer has is sent the latest snapshot, one part at a
-time, and entries from there on. A part without data stands in for the heartbeat meanwhile.
+A peer that needs entries which the log no longer has is sent the latest snapshot, one part at a
+time, and then the entries after it. Meanwhile a part without data serves as the heartbeat.
 
 Only voters count for committing, which is pysyncobj's loop; observers get the same messages.
 """

@@ -1,18 +1,18 @@
 """The messages between nodes of the quorum.
 
-Six messages, all flat, all with the sender's term on them (in a vote request it follows
-from ``campaign_term``), so that an old answer can never be taken for a new one:
+There are six flat messages. Each carries the sender's term (a vote request implies it in
+``campaign_term``), so that an old response can never be mistaken for a new one:
 
-=================== ================= ====================================================
-message             from, to          answered with
-=================== ================= ====================================================
-VoteRequest         candidate, voter  VoteResponse, or silence while a leader is alive
-AppendRequest       leader, any       AppendResponse
-SnapshotChunk       leader, any       SnapshotResponse, or AppendResponse once installed
-=================== ================= ====================================================
+=============  ================  ==================================================
+request        from, to          response
+=============  ================  ==================================================
+VoteRequest    candidate, voter  VoteResponse, or none while a leader is alive
+AppendRequest  leader, any       AppendResponse
+SnapshotChunk  leader, any       SnapshotResponse, or AppendResponse once installed
+=============  ================  ==================================================
 
-They are values: the transport encodes them field by field. A message that contradicts itself cannot
-be made (:exc:`ValueError`), so a decoder needs no checks of its own.
+Messages are values, which the transport encodes field by field. Constructing an inconsistent
+message raises :exc:`ValueError`, so a decoder needs no checks of its own.
 
 Source of the names: Ongaro and Ousterhout, "In Search of an Understandable Consensus
 Algorithm", figures 2 and 13; pre-votes: Ongaro's dissertation, section 9.6.

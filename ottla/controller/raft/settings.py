@@ -1,4 +1,4 @@
-"""The settings of one quorum node: those for operators, and those that tests make small."""
+"""The settings of one quorum node: those for operators, and limits that tests lower."""
 
 from __future__ import annotations
 

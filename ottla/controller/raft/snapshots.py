@@ -1,7 +1,7 @@
-"""Snapshots of the state machine: one file each, whole or absent.
+"""Snapshots of the state machine, each in one file that is written atomically.
 
-A snapshot is the state after one entry of the log. It replaces everything up to that entry:
-at a restart, and for a peer so far behind that the log no longer reaches back.
+A snapshot is the state after one entry of the log. It replaces all entries up to that one, both at
+a restart and for a peer that needs entries which the log no longer has.
 
 ::
 
@@ -10,12 +10,12 @@ at a restart, and for a peer so far behind that the log no longer reaches back.
 
 Rules
 -----
-* A file appears under its name only when it is complete and durable, so one that does not
-  match its checksum is damaged, and the node refuses to start on it.
-* The name says which entry it is, so a snapshot that is written in the background cannot
-  replace a newer one that was installed meanwhile. Only the newest counts; others are removed.
-* While one is written, the one before is served.
-* The file is what travels: the receiver checks the same checksum before it installs.
+* A file gets its name only when it is complete and durable. So a checksum mismatch means damage,
+  and the node does not start.
+* The name includes the entry's index, so a snapshot that is written in the background cannot
+  replace a newer one that was installed meanwhile. Only the newest is used; others are removed.
+* While a snapshot is being written, peers are sent the previous one.
+* Peers receive the file itself, and verify the same checksum before they install it.
 """
 
 from __future__ import annotations

@@ -1,9 +1,8 @@
-"""What the rules of Raft need to know and change of a node: the narrow view of the engine.
+"""The narrow interface through which Raft's rules read and change a node's state.
 
-:mod:`elections`, :mod:`following` and :mod:`leading` each hold the rules of one part of the
-protocol. They share a node's term, role and timers through this protocol and know nothing of
-pysyncobj, whose fields they are; :class:`ottla.controller.raft.hardened.HardenedSyncObj`
-implements it.
+:mod:`elections`, :mod:`following` and :mod:`leading` each hold the rules for one part of Raft. They
+share a node's term, role and timers through this interface, and do not depend on pysyncobj, which
+owns those fields. :class:`ottla.controller.raft.hardened.HardenedSyncObj` implements it.
 """
 
 from __future__ import annotations

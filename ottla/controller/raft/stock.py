@@ -1,15 +1,15 @@
-"""pysyncobj's Raft, loaded once more under globals of our own.
+"""A private instance of pysyncobj's Raft module, with some of its globals replaced.
 
-``pysyncobj.syncobj`` reads the clock, makes journals and calls pickle through names of its module.
-A second instance of that module, private to this package, has other things under these names, and
-the one that other code may import is left alone:
+``pysyncobj.syncobj`` reads the clock, creates journals and calls pickle through module globals.
+This package loads a second instance of that module and replaces them there, so the instance that
+other code may import is unaffected:
 
-============== =========================================================================
-``monotonicTime`` the clock of the engine that is running, see :func:`running_by`
-``createJournal`` takes the journal we hand it
-``pickle``        refuses: nothing is ever pickled or unpickled
-``Serializer``    makes nothing: :mod:`ottla.controller.raft.snapshots` does that work
-============== =========================================================================
+=================  =========================================================================
+``monotonicTime``  the clock of the running engine; see :func:`running_by`
+``createJournal``  returns the journal that we pass in
+``pickle``         raises: nothing is ever pickled or unpickled
+``Serializer``     does nothing: :mod:`ottla.controller.raft.snapshots` writes the snapshots
+=================  =========================================================================
 
 The version is pinned, because :mod:`ottla.controller.raft.hardened` overrides private
 methods; a test compares the file's checksum.

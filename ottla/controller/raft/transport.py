@@ -1,23 +1,23 @@
-"""The transport interface between quorum nodes, and its implementation for a quorum of one.
+"""The transport interface between quorum nodes.
 
-A *link* joins two nodes and carries messages both ways. Its implementation -- over gRPC, or in a
-simulation -- promises:
+A *link* connects two nodes and carries messages both ways. Each implementation, over gRPC or in a
+simulation, guarantees:
 
-1. **In order, at most once.** Messages of one direction of a link arrive in the order in
-   which they were sent, without repetition. Gaps only where a link ends.
-2. **A link ends as a whole.** If one direction breaks, both ends are notified, each at its own
-   time. What was sent and has not arrived is lost.
-3. **Links are numbered.** Each end numbers its links with one peer; numbers rise. A new link
-   replaces the old one, and :class:`Links` drops what still arrives from that.
-4. **Sending neither waits nor raises.** The queue is bounded; a message that does not fit
-   ends the link.
+1. **In order, at most once.** Messages in one direction of a link arrive in the order sent, without
+   duplicates. Messages are lost only when a link ends.
+2. **A link ends as a whole.** If one direction breaks, both ends are notified, though not at the
+   same time. Messages in flight are lost.
+3. **Links are numbered.** Each end gives its links to a peer increasing numbers. A new link
+   replaces the old one, and :class:`Links` drops messages that still arrive on the old one.
+4. **Sending neither waits nor raises.** The queue is bounded; a message that does not fit ends the
+   link.
 5. **The sender is authenticated**: the peer's id comes from its certificate, not from its message,
    and both ends belong to one cluster with the same voters.
-6. **What cannot be decoded ends the link.** Messages are checked where they are made.
-7. Everything reaches the engine on the thread that runs it.
+6. **A message that cannot be decoded ends the link.** Messages are validated on construction.
+7. All events reach the engine on its own thread.
 
-Messages leave through the :class:`OutgoingMessages`, which syncs the journal first: one fdatasync
-for whatever a tick has to say. No other code sends.
+All messages are sent through :class:`OutgoingMessages`, which syncs the journal first, with one
+fdatasync for all messages of a tick.
 """
 
 from __future__ import annotations
