@@ -1,7 +1,7 @@
 """The follower's half of replication for one partition, as a state machine.
 
-Inputs go in through :meth:`PartitionFollower.step`; what must happen because of them comes out as
-a list of effects. Nothing here waits, opens a file, sends a message or reads a clock.
+:meth:`PartitionFollower.step` takes an input and returns a list of effects. Nothing here waits,
+opens a file, sends a message or reads a clock.
 
 How a log is replicated
 -----------------------
@@ -11,9 +11,9 @@ cannot::
 
     link opened ──Begin──► streaming ──batches──► append, acknowledge when durable
                              ▲   │
-          Begin again ───────┤   ├─ the logs have diverged ──► cut ours ────┐
+          Begin again ───────┤   ├─ the logs have diverged ──► truncate ────┐
                              │   ├─ ours ends before the leader's begins ──►│ start empty there
-                             │   └─ not served now ──► wait a little ──┐    │
+                             │   └─ not served now ──► back off ───────┐    │
                              └─────────────────────────────────────────┴────┘
 
 Each ``Begin`` has its own number, the *generation*, which all responses to it repeat. Messages that
@@ -28,10 +28,10 @@ KIP-320). We truncate at the lower of that end and our own for the same epoch (o
 below it), and ask again::
 
     leader   [0 epoch 1][20 epoch 3           ][60 epoch 6
-    we       [0 epoch 1][20 epoch 2][30 epoch 4][50 epoch 5 .. 70)
+    follower [0 epoch 1][20 epoch 2][30 epoch 4][50 epoch 5 .. 70)
                                     the leader: epoch 3 ended at 60; ours: epoch 2 ended at 30
-    we       [0 epoch 1][20 epoch 2 .. 30)              epoch 1 ended at 20; so did ours
-    we       [0 epoch 1 .. 20)                          the same; go on from 20
+    follower [0 epoch 1][20 epoch 2 .. 30)              epoch 1 ended at 20 in both logs
+    follower [0 epoch 1 .. 20)                          the logs match; continue from 20
 
 Every response but the last removes at least one of our epochs, so this terminates.
 
@@ -56,12 +56,12 @@ because a request to delete records completes only when they are gone from every
 
 Rules for the driver
 --------------------
-1. Effects are performed in order. After ``TruncateTo`` or ``StartAt`` step :class:`LogTruncated`;
-   after ``AppendBatches`` step :class:`LogAppended` before the next message of the leader is
-   stepped. If ``AppendBatches`` comes together with ``StartAt``, it is performed when the
-   log has been cut, with the batches of that message.
+1. Perform effects in order. After ``TruncateTo`` or ``StartAt``, step :class:`LogTruncated`. After
+   ``AppendBatches``, step :class:`LogAppended` before the leader's next message. If
+   ``AppendBatches`` comes together with ``StartAt``, append that message's batches once the log has
+   been truncated.
 2. Step a :class:`Tick` when :attr:`~PartitionFollower.deadline_ms` has passed.
-3. If the disk fails there is nothing more to step.
+3. If the disk fails, step no further inputs.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """A leader's view of one follower: its progress, and when it was last caught up.
 
 A follower *was caught up at* time ``t`` if it now holds every record that the leader held at
-``t``. To know such a ``t`` the leader sets a *mark*, its own end at some fetch, and waits until
-the follower has got there::
+``t``. To find such a ``t``, the leader records its log end at some fetch as a *mark*, and waits
+until the follower reaches it::
 
     time              100   101   102   103   104   105
     leader's end       20    24    28    32    36    40

@@ -1,7 +1,7 @@
 """The leader's half of replication for one partition, as a state machine.
 
-Inputs go in through :meth:`PartitionLeader.step`; what must happen because of them comes out as
-a list of effects. Nothing here waits, opens a file, sends a message or reads a clock.
+:meth:`PartitionLeader.step` takes an input and returns a list of effects. Nothing here waits, opens
+a file, sends a message or reads a clock.
 
 What is committed
 -----------------
@@ -55,15 +55,15 @@ Rules for the driver
 --------------------
 1. Step a :class:`Tick` once after construction, and whenever :attr:`~PartitionLeader.review_at_ms`
    has passed. Effects are performed in order.
-2. A ``ProposeIsr`` is answered by ``IsrCommitted``, which is any change of the partition from the
-   metadata log, or by ``IsrRejected`` with its number. While the outcome is unknown the driver asks
-   again, with the same content; it says "refused" only when no copy of it can be applied any more.
-3. A follower's log was compared with ours, by leader epochs, before its fetch gets here.
-4. A follower fetches again after a second or so, also when there is nothing new: that is its
-   heartbeat. There is no fetch as in Kafka: the driver that pushes to it steps
-   ``FollowerFetched`` when the follower has sent something, not when the driver has.
-5. Changes of the partition are stepped as ``ReplicasChanged``, ``ServingChanged``,
-   ``IsrCommitted``, in this order: the last one has the epoch on which the leader proposes again.
+2. The result of a ``ProposeIsr`` is either ``IsrCommitted``, which is any change of the partition
+   in the metadata log, or ``IsrRejected`` with the proposal's number. While the outcome is unknown,
+   retry the same proposal. Report a rejection only when no duplicate of it can still be applied.
+3. Compare a follower's log with the leader's, by leader epochs, before stepping its fetch.
+4. A follower fetches about once per second even if there are no new records; that is its heartbeat.
+   Unlike in Kafka there is no fetch request, because the driver pushes batches. Step
+   ``FollowerFetched`` when a message arrives from the follower, not when one is sent to it.
+5. Step changes of the partition in the order ``ReplicasChanged``, ``ServingChanged``,
+   ``IsrCommitted``. The last of these carries the epoch that the leader uses for its next proposal.
 """
 
 from __future__ import annotations

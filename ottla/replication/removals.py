@@ -15,12 +15,12 @@ and a new replica is unknown to the others for a while. So the batch that lost a
 marker carries a *removal mark* (:mod:`ottla.record.rewriting`), which is replicated with it. A
 follower that is sent a marked batch empties its log and copies it from the start, unless
 
-* all that it has came from this leader, in this epoch, and
-* the leader has retained for it ever since its log was empty.
+* all of its records came from this leader, in this epoch, and
+* the leader has retained tombstones and markers for it ever since its log was empty.
 
-Then the removal was decided before the follower copied anything. Compaction removes a tombstone
-or a marker only in a later pass than the records that it applies to, so the follower has none of
-those.
+In that case the removal was decided before the follower replicated anything. Compaction removes a
+tombstone or a marker only in a later pass than the records that it applies to, so the follower has
+none of those records.
 """
 
 from __future__ import annotations
