@@ -1,7 +1,7 @@
 """This broker's current cluster image, for everything that runs on the event loop.
 
-An image is a value that never changes, so a reader of the cache may keep it across an ``await``.
-What the cache adds is waiting: for an image that satisfies a condition, with a deadline.
+An image is immutable, so a reader may keep it across an ``await``. The cache also lets a task wait,
+with a deadline, for an image that satisfies a condition.
 """
 
 from __future__ import annotations

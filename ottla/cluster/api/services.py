@@ -1,8 +1,8 @@
 """The services of a broker, as values and protocols. Both servers, Kafka's and gRPC's, call them.
 
-A server translates bytes into these values and back, and decides nothing. Everything that a request
-*means* -- defaults, limits, errors, waiting -- is in :mod:`ottla.cluster.services`, one module a
-service. ``proto/ottla/v1/*.proto`` define the semantics. The services for administrators are in
+A server translates between bytes and these values, and decides nothing. The *semantics* of a
+request (defaults, limits, errors, waiting) are implemented in :mod:`ottla.cluster.services`, one
+module per service, and specified in ``proto/ottla/v1/*.proto``. The administrative services are in
 :mod:`ottla.cluster.api.admin`.
 
 Two kinds of failure

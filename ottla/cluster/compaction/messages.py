@@ -8,7 +8,7 @@
                                    <-     GroupCompacted ...
                                    <-     JobFinished, JobStarved, JobFailed or DamageFound
 
-Each side ends when the other is gone.
+Each side stops when the other has exited.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """The compaction process: reads jobs from standard input, and reports on standard output.
 
-Examining every record is CPU-bound, and in the broker it would hold the interpreter from all other
-tasks. Here it disturbs none: the process reads no faster than its jobs allow, and runs at the
-lowest priority. In Linux's idle scheduling class, a broker thread that wakes up preempts it at
+Examining every record is CPU-bound, and inside the broker it would take the interpreter away from
+all other tasks. A separate process avoids that; it reads no faster than its jobs allow, and runs at
+the lowest priority. In Linux's idle scheduling class, a broker thread that wakes up preempts it at
 once; in any other class, that thread and its producer would wait a few milliseconds. The process
 changes no file of a log, so it can be killed at any time.
 """

@@ -4,18 +4,18 @@ The leader of the metadata quorum is the controller. If that is this broker, a r
 :class:`~ottla.cluster.controller.driver.ControllerDriver`; otherwise it goes over the network to
 that of another broker. The controller may change meanwhile::
 
-    who leads? ──none────► wait for an election
+    find the leader ──none──► wait for an election
         │
         ▼
-    ask it ──served──────────────────► wait until this broker has applied it, too; done
-        ├──refused, with a reason────► the reason is the caller's
-        ├──certainly not done────────► try the broker that it named, or wait, and retry
-        └──not known─────────────────► retry if the request is idempotent, else report that
+    send ──served────────────────────► wait until this broker has applied it too; done
+        ├──rejected, with a reason───► return the reason to the caller
+        ├──certainly not applied─────► try the broker that it named, or wait, and retry
+        └──outcome unknown───────────► retry if the request is idempotent, else report that
 
-* *Certainly not done*: no connection, or ``NOT_CONTROLLER``. Any request may be retried.
-* *Not known*: the connection broke, or the controller hangs or was deposed during the request. Only
-  the requests in ``REPEATABLE`` are retried; for the others the caller gets ``REQUEST_TIMED_OUT``
-  and must check the outcome.
+* *Certainly not applied*: no connection, or ``NOT_CONTROLLER``. Any request may be retried.
+* *Outcome unknown*: the connection broke, or the controller hangs or was deposed during the
+  request. Only the requests in ``REPEATABLE`` are retried; for the others the caller gets
+  ``REQUEST_TIMED_OUT`` and must check the outcome.
 
 Every request ends by the caller's deadline. If there was no controller until then, the error names
 the missing voters: with two of three voters down, a change is rejected in time and with a reason.

@@ -1,9 +1,9 @@
 """Transfers leadership while the data directory is not writable.
 
-Writes to this broker would only be rejected, and other leaders need not wait for its replicas any
-longer. A partition that no other broker can lead stays here, readable. When space is free again,
-the broker catches up and leads as before, but only after a delay, so that a disk that is full on
-and off does not move leaders each time. :mod:`.stall_handoff` handles a stalled disk.
+This broker would reject all writes, and other leaders should stop waiting for its replicas. A
+partition that no other broker can lead stays here, readable. When space is free again, the broker
+catches up and leads as before, but only after a delay, so that a disk that fills up repeatedly does
+not move leaders each time. :mod:`.stall_handoff` handles a stalled disk.
 """
 
 from __future__ import annotations

@@ -3,11 +3,11 @@
 Placement spreads the preferred leaders evenly. When a broker goes down, others take over its
 partitions, and keep them after it returns. So the controller elects the preferred leaders
 
-* when a broker has come back: every ``SETTLING_INTERVAL_MS``, those that have caught up by then,
-  until all replicas on brokers that serve are in sync, or it has taken too long;
-* at a long interval, whatever the reason.
+* after a broker has come back: every ``SETTLING_INTERVAL_MS`` it elects those that have caught up,
+  until all replicas on serving brokers are in sync or a time limit is reached;
+* periodically, at a long interval, regardless of the cause.
 
-Each election interrupts a partition for some milliseconds; several at a time cost one decision.
+Each election interrupts a partition for a few milliseconds; several elections share one decision.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A shard of the group coordinator: requests to groups, and waiting for changes of members."""
+"""A shard of the group coordinator: serves requests to groups, and waits for members to change."""
 
 from __future__ import annotations
 

@@ -10,8 +10,8 @@ shortens its log itself::
 
     start                    first                     end
       | records, most of them  | every current record    |
-      | out of date            | written again, and what |
-      |                        | was new meanwhile       |
+      | obsolete               | rewritten, plus records |
+      |                        | appended meanwhile      |
 
 Once everything up to the end is committed, all current state before *first* has been repeated after
 it, and that prefix is deleted. Current records are written in chunks, each read from the state

@@ -1,6 +1,6 @@
-"""What the shell expects of the machine of one shard; see :mod:`ottla.coordinator`.
+"""The interface that the shell expects of a shard's state machine; see :mod:`ottla.coordinator`.
 
-Every ``now_ms`` is milliseconds since 1970 that never go back while a machine is used.
+Every ``now_ms`` is in milliseconds since 1970, and never decreases during a state machine's life.
 """
 
 from __future__ import annotations

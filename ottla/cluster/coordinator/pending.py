@@ -1,7 +1,7 @@
-"""Requests that wait for a shard: for a response, or for a change of a member.
+"""Requests that wait on a shard, for a response or for a member to change.
 
-One :class:`WaitingRequests` bounds what waits in the whole broker. Each shard has its own
-:class:`Waiting`, which ends with its machine.
+One :class:`WaitingRequests` bounds the waiting requests of the whole broker. Each shard has its own
+:class:`Waiting`, which lasts as long as its state machine.
 """
 
 from __future__ import annotations

@@ -1,11 +1,11 @@
 """The group service of both servers: finds a group's coordinator and serves its requests.
 
-A group is coordinated by the broker that leads the partition of ``__consumer_offsets`` that the
-group's id falls on; see :mod:`ottla.cluster.coordinator.group_partitions`. Groups of one partition
-share a machine; what happens to it is in :mod:`ottla.cluster.coordinator.shard`.
+A group's id maps to a partition of ``__consumer_offsets``, whose leader coordinates the group; see
+:mod:`ottla.cluster.coordinator.group_partitions`. The groups of one partition share a state
+machine, whose lifecycle is described in :mod:`ottla.cluster.coordinator.shard`.
 
-Offsets are committed and deleted only for partitions that exist. Others do not reach the
-coordinator, and do not affect the rest of the request.
+Offsets are committed and deleted only for partitions that exist. Unknown partitions do not reach
+the coordinator, and do not affect the rest of the request.
 """
 
 from __future__ import annotations

@@ -1,13 +1,14 @@
 """One shard of a coordinator on this broker: a state machine, its log, and waiting requests.
 
-Groups and transactions are coordinated the same way. What is asked of their machines differs, and
-is in :mod:`ottla.cluster.coordinator.group_shard` and :mod:`ottla.cluster.transactions.shard`.
+Groups and transactions are coordinated the same way. Only the requests to their state machines
+differ; see :mod:`ottla.cluster.coordinator.group_shard` and
+:mod:`ottla.cluster.transactions.shard`.
 
 The states of a shard, in the leader epoch in which this broker leads the partition::
 
-              ┌──────── the log takes no records, or cannot be read ────────┐
+              ┌──────── the log is not writable, or not readable ───────────┐
               ▼                                                             │
-    read the log ──► wait until it takes records ──► lead: requests, ticks ─┘ ──► end
+    read the log ──► wait until it is writable ────► lead: requests, ticks ─┘ ──► end
 
 A request's records are appended at once, so that the log has them in the order of the state
 machine's decisions. A response that depends on the log is sent when everything appended so far is

@@ -1,6 +1,6 @@
 """Estimates how fast a disk fills up, from samples of its free space over the last day.
 
-It takes a whole day, because a topic's log grows for hours and then loses a segment at once.
+The window is a whole day because a log grows for hours and then drops a whole segment at once.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The journal's thread, as the event loop sees it: it writes entries and releases them, in order.
+"""The event loop's handle on the journal thread, which writes and releases entries in order.
 
 The journal grows on another thread, so that no round waits for that.
 """

@@ -7,15 +7,15 @@ sync per log.
 Rules
 -----
 * A request made after an append covers it: the flag ``flush_requested`` is cleared *before*
-  the log is synced, so an append that comes in between asks again.
-* A round is of those who wait when it begins. What comes while the disk works is for the next one:
-  under steady load the queue never is empty, and results would wait for a round without an end
-  (four busy partitions: 21 syncs and 117 ms a round instead of 3 syncs and 8 ms).
-* The logs of a round are synced by several threads at the same time: a disk takes their writes side
-  by side, and one flush of its cache covers many.
-* Results of a round come back in one callback on the event loop, in the order of the requests.
-* A log is asked for its flush by one thread at a time, and never after :meth:`LogSyncs.barrier`
-  returned for a log whose requests had stopped; then it may be closed.
+  the log is synced, so a concurrent append makes a new request.
+* A round covers only the requests that are waiting when it begins; later ones go into the next.
+  Under steady load the queue is never empty, so results would otherwise wait for an endless round
+  (with four busy partitions: 21 syncs and 117 ms per round instead of 3 syncs and 8 ms).
+* Several threads sync the logs of a round concurrently: a disk handles their writes in parallel,
+  and one flush of its cache covers many.
+* A round's results are delivered in one callback on the event loop, in request order.
+* A log is flushed by one thread at a time. Once its requests have stopped and
+  :meth:`LogSyncs.barrier` has returned, it is not flushed again and may be closed.
 """
 
 from __future__ import annotations

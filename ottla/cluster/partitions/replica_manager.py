@@ -6,8 +6,8 @@ reconfigure, and the partitions to start or stop leading. Only then is the image
 rest of the broker (:class:`~ottla.cluster.metadata_cache.MetadataCache`), so a partition that it
 shows as led by this broker is usable at once.
 
-    Raft ──image──► what is new? ──logs to make──► thread ──► lead, resign ──► metadata cache
-                        └──────────── nothing of ours ──────────────────────────►
+    Raft ──image──► difference ──logs to create──► thread ──► lead, resign ──► metadata cache
+                        └──────────── no local change ──────────────────────────►
 
 Of the images that arrive while one is being applied, only the newest is used, because a difference
 can span several images.

@@ -1,4 +1,4 @@
-"""What the partitions of one data directory share, whether they are led or followed."""
+"""The state that all partitions of one data directory share, whether leaders or followers."""
 
 from __future__ import annotations
 

@@ -1,8 +1,9 @@
 """Writes the tails of logs to their segments, some time after the journal has them.
 
-A pass visits the logs that have a tail. It drops from memory what the pass before it wrote, and
-writes the rest. So a batch can be read from memory for one to two intervals, and a busy log costs
-one system call per pass. A pass begins early when much was appended, which bounds the memory.
+Each pass visits the logs that have a tail. It drops from memory the batches that the previous pass
+wrote, and writes the rest. So a batch can be read from memory for one to two intervals, and a busy
+log costs one system call per pass. After large appends a pass starts early, which bounds memory
+use.
 """
 
 from __future__ import annotations

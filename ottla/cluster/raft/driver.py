@@ -1,28 +1,28 @@
 """Runs the consensus engine on its own thread, and connects it to the event loop.
 
 The engine blocks: it syncs its journal before it sends, and a snapshot of many megabytes is slow.
-So it has its own thread, and everything that it is or calls stays on that thread.
+So it has its own thread, on which the engine and everything that it calls run.
 
     event loop                         Raft thread
     ----------                         -----------
     propose(), barrier(),         ──►  inbox, a queue of functions
     receive(), connected() ...
-                                       drain it, tick the engine, note what came of it
-    the observer has the image,   ◄──  one call_soon_threadsafe for everything noted
-    futures are done
+                                       drain it, tick the engine, collect the results
+    the observer gets the image,  ◄──  one call_soon_threadsafe for all results
+    futures complete
 
 Rules
 -----
 * The image of an entry reaches the observer before the future of its proposal is done, so a task
   that awaits a proposal finds its consequences in the metadata cache.
-* The first image that the observer gets has everything that was known to be committed when the
-  engine was closed, or nearly: the journal notes it with its next change.
-* The engine ticks after each drained inbox and, unless idle, every ``TICK_INTERVAL_MS``. Whatever
-  comes wakes it at once; what came meanwhile shares the tick, and so the sync of the disk.
-* What waits of one peer is bounded: :meth:`RaftDriver.receive` refuses more, and the link ends.
-* A disk without room keeps the engine waiting; it writes and sends nothing then.
-* Any other failure of the engine ends the thread and comes out of :meth:`RaftDriver.run`, which is
-  a supervised task: the broker stops.
+* The observer's first image has nearly everything that was known to be committed when the engine
+  was closed. It may lag slightly, because the journal saves the commit index with its next change.
+* The engine ticks after it has drained the inbox and, unless idle, every ``TICK_INTERVAL_MS``. Any
+  input wakes it at once; inputs that arrive meanwhile share the tick, and so one disk sync.
+* Queued messages are bounded per peer: :meth:`RaftDriver.receive` rejects more, and the link ends.
+* While the disk is full, the engine waits, and writes and sends nothing.
+* Any other failure of the engine ends the thread and is raised by :meth:`RaftDriver.run`. That is a
+  supervised task, so the broker stops.
 """
 
 from __future__ import annotations

@@ -12,8 +12,8 @@ Links live on the event loop, the engine on its thread::
 
     Raft thread                     event loop
     -----------                     ----------
-    send(): note the message   ──►  put what was noted into the queues of the links
-            (one wake-up for all)   their writers write it
+    send(): buffer the message ──►  move buffered messages to the links' queues
+            (one wake-up for all)   the links' writers send them
     inbox                      ◄──  connected(), receive(), disconnected()
 
 A message from the engine goes to the link that is current when the event loop handles it. If the

@@ -5,14 +5,14 @@ have the same epoch, so if both logs have records of that epoch, they are the sa
 the shorter of the two. The leader looks up where that epoch ended in its own log::
 
     leader     [0 epoch 3][20 epoch 5         ][60 epoch 6 ..
-    follower   [0 epoch 3][20 epoch 5 .. 40)              the same, go on from 40
-    follower   [0 epoch 3][20 epoch 5 ............. 70)   epoch 5 ended at 60: cut there
+    follower   [0 epoch 3][20 epoch 5 .. 40)              no divergence: continue from 40
+    follower   [0 epoch 3][20 epoch 5 ............. 70)   epoch 5 ended at 60: truncate there
     follower   [0 epoch 3][20 epoch 4 ... 30)             the leader has no epoch 4, and the one
-                                                          before it ended at 20: cut there
+                                                          before it ended at 20: truncate there
 
-A leader that has written nothing in its own epoch has no entry for it, and neither for epochs in
-which its predecessors wrote what it never got. The latest epoch that it knows then ends where its
-log ends, also for a follower whose last epoch is later: everything below is common to both.
+A leader has no entry for its own epoch until it writes in it, and none for earlier epochs whose
+records it never received. Its latest known epoch then ends at its log end, even for a follower
+whose last epoch is later: both logs share everything below that offset.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """The packed messages of a ``Follow`` call, which avoid a protobuf message per partition.
 
-A response has the batches and offsets of all partitions in one field, ``packed``, and the request
-that answers it has all acknowledgements in one; ``replication.proto`` has their layout. Batches are
-copied once, into the message, and not at all out of it.
+A response has the batches and offsets of all partitions in one field, ``packed``. The follower's
+next request likewise has all acknowledgements in one field. ``replication.proto`` defines both
+layouts. Batches are copied once, into the message, and read from it without copying.
 
 Brokers before 0.3.0 know only a message per partition. A follower says that it reads packed
 responses, and packs its acknowledgements once it has received one.

@@ -1,6 +1,6 @@
 """Serves the followers of the partitions that this broker leads.
 
-Each follower has one stream here for all that it copies from this broker
+Each follower has one stream for all partitions that it replicates from this broker
 (:mod:`ottla.cluster.replication.follower_stream`).
 
 A follower must match the metadata log: a broker of this cluster with its current broker epoch

@@ -3,13 +3,13 @@
 Proposals accumulate while a request is in flight, and the next request has all of them
 (AlterPartition, KIP-497). A proposal has one of these outcomes:
 
-=========================  ================================================================
+=========================  =========================================================================
 committed                  nothing to do: the leader sees it in the metadata log
-the partition has changed  nothing either, for the same reason; the proposal was made on an
-                           older partition epoch, or leader epoch, and the change is coming
-refused                    the leader gets the refusal, waits a little and decides again
-unknown                    proposed again, with the same content
-=========================  ================================================================
+the partition has changed  nothing to do: the proposal had an older partition epoch or leader epoch,
+                           and the leader will see the change in the metadata log
+rejected                   the leader gets the rejection, backs off, and decides again
+unknown                    the same proposal is retried
+=========================  =========================================================================
 
 When a rejection is final
 -------------------------

@@ -2,12 +2,12 @@
 
     log start      acknowledged        sent to          log end offset
     v              v                   v                v
-    [ ............ | ... under way ... | ... to send ... ]
+    [ ............ | ... in flight ... | ... to send ... ]
                    on the follower's disk
 
-A copy begins once both logs have been compared and agree. The follower's acknowledgements, and its
-heartbeats with the last acknowledgement, become inputs of the partition's leader. If the leader
-rejects one, the copy ends.
+Sending begins once both logs have been compared and agree. The follower's acknowledgements, and its
+heartbeats, which repeat the last acknowledgement, become inputs of the partition's leader. If the
+leader rejects one, the partition is no longer sent.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """A token bucket that limits bytes per second.
 
-Batches are not divided, so more may be spent than the bucket holds; the debt is then waited off,
-which keeps the long-term rate. The bucket holds at most ``FILL_S`` of the rate, so an idle stream
-cannot save up for a burst.
+Batches are not split, so a sender may spend more than the bucket holds. It then waits until the
+debt is repaid, which keeps the long-term rate. The bucket holds at most ``FILL_S`` seconds of the
+rate, so an idle stream cannot save up for a burst.
 
     rate ──► [ bucket ] ──► a portion, as soon as there are PORTION_BYTES (or the bucket is full)
 """

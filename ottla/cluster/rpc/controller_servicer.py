@@ -3,8 +3,8 @@
 It is served before the gate opens, because a broker needs it to join the cluster. A rejection is
 part of the response, not a status, so any other end of a call means that the outcome is unknown.
 
-Only brokers get here (:mod:`ottla.cluster.rpc.guard`). With mutual TLS each is served only as
-itself: its requests and its session must come with its own certificate.
+Only brokers may call it (:mod:`ottla.cluster.rpc.guard`). With mutual TLS, a broker can act only
+for itself: its requests and its session must come with its own certificate.
 """
 
 from __future__ import annotations

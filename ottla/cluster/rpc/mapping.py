@@ -1,21 +1,22 @@
-"""Values as protobuf messages and back, by the names and types of their fields.
+"""Converts values to and from protobuf messages, by the names and types of their fields.
 
-A field of a dataclass, or named tuple, is the field of the same name of the message:
+Each field of a dataclass or named tuple maps to the message field with the same name:
 
-========================  ==================================================================
-of the value              of the message
-========================  ==================================================================
-number, text, bytes       itself
-``UUID``, ``Enum``        its bytes; its number
-:exc:`OttlaError`         ``Error``
-``X | None``              the field of ``X``, not set for ``None``
-dataclass, named tuple    a message; without a field of that name, more fields of the same one
-``tuple[X, ...]``         repeated; in place of a message, the only field of that message, because
-                          protobuf has no lists of lists
-``Mapping``               a map, or repeated messages with ``key`` and ``value``
-========================  ==================================================================
+======================  ===========================================================================
+Python type             protobuf field
+======================  ===========================================================================
+number, text, bytes     the same value
+``UUID``, ``Enum``      its bytes; its number
+:exc:`OttlaError`       ``Error``
+``X | None``            the field for ``X``, unset for ``None``
+dataclass, named tuple  a nested message; if there is no field of that name, its fields are inlined
+                        in the enclosing message
+``tuple[X, ...]``       repeated; where a message is expected, that message's only field, because
+                        protobuf has no lists of lists
+``Mapping``             a map, or repeated messages with ``key`` and ``value``
+======================  ===========================================================================
 
-How two types are converted is found once, when the first value comes.
+The conversion between two types is determined once, on first use.
 """
 
 from __future__ import annotations

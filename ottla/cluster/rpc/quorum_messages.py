@@ -1,4 +1,4 @@
-"""Frames of the quorum's links to protobuf and back, field by field.
+"""Converts the frames of the quorum's links to and from protobuf, field by field.
 
 A frame comes from a broker, but may still be damaged or of another version. One that is
 inconsistent, has a negative number, or has an unknown type raises :exc:`InvalidRequestError`, and

@@ -1,9 +1,9 @@
 """``ottla.v1.TransactionMarkers``: serves the coordinators and leaders on other brokers.
 
-A coordinator that got no response in time writes its markers again. The first request may still be
-on its way, and arrive when the producer has begun its next transaction: it would end that. So
-requests are numbered, and one that arrives after a later one is rejected. For the other fences,
-see :mod:`ottla.cluster.services.transaction_markers`.
+A coordinator that gets no response in time resends its markers. The first request may still be in
+flight, and would end the producer's next transaction if it arrived after that began. So requests
+are numbered, and one that arrives after a later one is rejected. For the other fences, see
+:mod:`ottla.cluster.services.transaction_markers`.
 """
 
 from __future__ import annotations

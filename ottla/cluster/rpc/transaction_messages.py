@@ -1,4 +1,4 @@
-"""Messages about transactions between brokers, to values and back."""
+"""Converts messages about transactions between brokers to and from values."""
 
 from __future__ import annotations
 

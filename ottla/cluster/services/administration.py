@@ -3,8 +3,8 @@
 Every change is one request to the controller; :mod:`ottla.controller.requests` documents the
 requests and their results. This service only adds a deadline and returns the result.
 
-The metadata quorum is described from this broker's own place in it: its links, its term. Two
-brokers may say different things, and that is often what an operator wants to know.
+The description of the metadata quorum is this broker's own view: its links and its term. Two
+brokers may disagree, and that is often what an operator wants to know.
 """
 
 from __future__ import annotations

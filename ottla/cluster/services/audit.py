@@ -1,6 +1,6 @@
 """The audit log of changes to ACLs, users and quotas: one event per change.
 
-What a caller was allowed to do with topics, groups and settings is recorded where that is decided
+Permitted operations on topics, groups and settings are logged where they are authorized
 (:mod:`ottla.cluster.access.authorizer`).
 """
 

@@ -11,8 +11,8 @@ goes to the end of the queue, so that a busy partition cannot starve the others.
 nothing for partitions where nothing happens, however many the stream has.
 
 Credit is counted in bytes of batches. A response begins while credit is positive, and its first
-batch is sent even if it is larger than what is left; the debt is carried. So a reader that grants
-little is slow, never stuck.
+batch is sent even if it exceeds the remaining credit; the debt carries over. So a reader that
+grants little credit is slow, but never stuck.
 """
 
 from __future__ import annotations

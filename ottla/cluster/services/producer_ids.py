@@ -4,9 +4,9 @@ Asking the controller for each id would cost every starting producer a round of 
 broker reserves a block of ids and issues them from memory. The rest of a block is discarded when
 the broker stops; ids are plentiful.
 
-An epoch is raised without the controller (KIP-360): the id is the caller's own, and the partitions
-refuse the older epoch from the first batch with the new one. Epochs are 16 bits; a producer that
-has used them up gets a new id.
+An epoch is bumped without the controller (KIP-360): the caller already owns the id, and a partition
+rejects the older epoch once it has a batch with the new one. Epochs have 16 bits; a producer that
+has exhausted them gets a new id.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Selects the quotas that apply to a client: those of the most specific matching entity.
 
-Kafka's order of precedence (KIP-55). The first entity that has a quota of a key gives it, so the
-two rates of one client may come from different entities:
+The order of precedence is Kafka's (KIP-55). Each quota key is taken from the first entity that sets
+it, so a client's two rates may come from different entities:
 
 1. this user with this client id;
 2. this user with any other client id (the default);

@@ -1,22 +1,22 @@
 """One read of one partition's committed batches for a consumer, from memory or disk.
 
-What is in the page cache is read on the event loop, which takes microseconds. What is not would
-stall all clients for as long as the disk takes, so the log says "would wait" and the same read is
-done again on a thread. A consumer that reads old data is slow; those who read the newest are not.
+Data in the page cache is read on the event loop, which takes microseconds. Reading other data there
+would stall all clients until the disk responds, so the log reports that it would block, and the
+read is repeated on a thread. So a consumer of old data does not slow down consumers of new data.
 
 The usual read, of a few batches from memory, is a plain function call. Only a read that needs more
 (the disk, memory for a large batch, reading ahead, skipping batches) continues as a coroutine.
 
-A consumer that allows it may read from a follower (KIP-392), up to the high watermark that the
-follower knows of. That comes a little later than the leader's, and it is the only difference:
+A consumer that allows it may read from a follower (KIP-392), up to the follower's high watermark.
+The only difference is that this lags slightly behind the leader's:
 
-=========================  ===================================================================
-the offset asked for is    the answer of a follower
-=========================  ===================================================================
-below the log start        OFFSET_OUT_OF_RANGE; the leader's log may start earlier, or later
-not known to be committed  nothing yet, as at the end of a leader's log
-beyond the end of the log  OFFSET_NOT_AVAILABLE: the follower is behind the replica read before
-=========================  ===================================================================
+=========================  ====================================================================
+the requested offset is    a follower's response
+=========================  ====================================================================
+below the log start        OFFSET_OUT_OF_RANGE; the leader's log may start earlier or later
+not known to be committed  no records yet, as at the end of a leader's log
+beyond the end of the log  OFFSET_NOT_AVAILABLE: this follower lags behind the previous replica
+=========================  ====================================================================
 """
 
 from __future__ import annotations

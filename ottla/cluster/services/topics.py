@@ -1,11 +1,11 @@
-"""Topics: the controller changes them, this service waits until the change can be used.
+"""Topics: has the controller change them, and waits until the change is usable.
 
 The controller knows a new topic before it is writable: the brokers must apply it, create logs and
 start leading. A client that creates a topic or adds partitions wants to use them, so the response
 is sent when this broker knows a leader for every partition. A topic that takes longer than the
 caller's timeout still exists, but its result is ``REQUEST_TIMED_OUT``.
 
-The controller decides which changes are allowed, and how large: nothing of that is checked here.
+The controller decides which changes are allowed and limits their size; this service checks neither.
 
 Descriptions come from this broker's image and from its own logs; no other broker is asked.
 """

@@ -1,8 +1,8 @@
-"""Appends as spans, in the traces of their producers. Only a broker that traces imports this.
+"""Records appends as spans in their producers' traces. Imported only if tracing is enabled.
 
-What a request appends to one partition is one span, from the append to its acknowledgement. Its
-parent is the first sampled record's (:mod:`ottla.record.trace_context`); without one there is no
-span. Spans are made when the results are known, so a request that is given up leaves none open.
+Each partition of a request gets one span, from the append to its acknowledgement. Its parent is the
+trace context of the first sampled record (:mod:`ottla.record.trace_context`); without one there is
+no span. Spans are created when the results are known, so an abandoned request leaves none open.
 """
 
 from __future__ import annotations

@@ -1,21 +1,22 @@
-"""Transaction markers, from a coordinator into the partitions that this broker leads.
+"""Writes a coordinator's transaction markers to the partitions that this broker leads.
 
 A marker is a control batch after the transaction's records. It is appended like a producer's batch,
 and committed when all in-sync replicas have it. Its effect is derived from the log
 (:mod:`ottla.storage.log.producer_state`), so it survives restarts and leader changes.
 
-A producer of the first transaction protocol keeps its epoch, so a late copy of a marker would end
-its *next* transaction. Each way in which a copy can be late has a fence:
+With transaction protocol version 1 a producer keeps its epoch, so a late duplicate of a marker
+would end its *next* transaction. Each kind of late duplicate has a fence:
 
-=====================================  ============================================================
-the copy                               is rejected by
-=====================================  ============================================================
-comes from a deposed coordinator       the coordinator epoch of the producer's last marker; and the
-                                       metadata, for when expiry or retention has dropped that
-was sent to an earlier leadership      the leadership that it names: the repetition went to another
-                                       broker, and this one leads again
-was sent to this leadership, given up  the number of its request, which the repetition has passed
-=====================================  ============================================================
+=================================  ===============================================================
+the duplicate                      is rejected because of
+=================================  ===============================================================
+comes from a deposed coordinator   the coordinator epoch of the producer's last marker; or the
+                                   metadata, if expiry or retention has removed that epoch
+was sent to an earlier leadership  the leadership that it names: the retry went to another broker,
+                                   and this one leads again
+was sent to this leadership,       its request number, which is lower than that of the retry
+and then abandoned
+=================================  ===============================================================
 
 Only the group coordinator writes to a partition of ``__consumer_offsets``, and it must learn the
 outcome of transactional offset commits. So it is handed those markers.

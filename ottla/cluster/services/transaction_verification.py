@@ -9,10 +9,10 @@ coordinator to add the partition.
 The coordinator may have a marker written between its response and the append. The verification is
 then void, and the record is rejected::
 
-    leader ──── does web-0 take part? ───► coordinator
+    leader ──── is web-0 included? ──────► coordinator
            ◄─── yes ──────────────────────
-           ◄─── marker for web-0 ─────────      the producer gave up, or took too long
-    the record is refused
+           ◄─── marker for web-0 ─────────      the producer aborted, or timed out
+    the record is rejected
 
 Once its first record is in the log, the log itself says that the transaction is open, and the
 coordinator is not asked.

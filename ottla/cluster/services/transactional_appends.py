@@ -1,13 +1,14 @@
 """Decides which transactional batches a leader appends.
 
-==============================================  ==================================================
-a batch of a transaction                        is
-==============================================  ==================================================
-whose request names no transactional id         refused: it has no coordinator
-of a producer with a transaction open here      appended
-that begins one here                            appended if the coordinator says that the partition
-                                                takes part (:mod:`~.transaction_verification`)
-==============================================  ==================================================
+==========================================  =======================================================
+a transactional batch                       is
+==========================================  =======================================================
+whose request has no transactional id       rejected: it has no coordinator
+whose producer has a transaction open here  appended
+that begins a transaction here              appended if the coordinator confirms that the partition
+                                            is part of the transaction
+                                            (:mod:`~.transaction_verification`)
+==========================================  =======================================================
 
 A producer that uses a new epoch for every transaction starts each at sequence 0. If the first batch
 that a partition sees has another sequence, an earlier batch was lost in transit and will be resent,

@@ -1,1 +1,1 @@
-"""The shell around the state machine of transactions: its log, its markers, its service."""
+"""The shell around the transaction state machine: its log, markers and service."""

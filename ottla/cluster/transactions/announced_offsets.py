@@ -5,7 +5,7 @@ the group coordinator. The group coordinator asks the transaction coordinator wh
 part of the transaction, which is how this module knows. It asks once per transaction, so later
 offsets count as arrived while the group has the same leader.
 
-Nothing is stored, and nothing is kept longer than somebody can ask.
+Nothing is stored on disk, and an entry is kept only while it can still be queried.
 """
 
 from __future__ import annotations
