@@ -1,1 +1,1 @@
-"""The seeded world: simulated ends of the ports, whole clusters in them, faults, checkers."""
+"""Deterministic simulation: whole clusters on simulated I/O, with injected faults and checkers."""

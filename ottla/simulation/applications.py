@@ -1,8 +1,8 @@
-"""Clients whose work is one coroutine, and what starts them again when they die.
+"""Simulated clients that run as one coroutine, and the applications that restart them.
 
-A client asks brokers, each of which answers, refuses, or is silent; after a silence the request may
-still be served, even much later. An *application* has one client after another: it is killed,
-leaves in good order, or hangs for so long that a successor is started, with which it then competes.
+A broker may respond to a client's request, reject it, or not respond; in the last case the request
+may still be served, even much later. An *application* runs one client after another. Each client is
+killed, shuts down cleanly, or hangs until a successor is started, and then competes with it.
 """
 
 from __future__ import annotations

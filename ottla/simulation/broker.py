@@ -1,6 +1,6 @@
-"""The production broker without its client servers: what runs in a simulated process.
+"""The production broker, without its client-facing servers, as it runs in a simulated process.
 
-It starts and stops as :mod:`ottla.broker.lifecycle` says. What it finds around it is simulated: the
+It starts and stops as described in :mod:`ottla.broker.lifecycle`. Its environment is simulated: the
 disk, the clock, threads, connections to other brokers, and random numbers.
 """
 

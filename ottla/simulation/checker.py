@@ -1,7 +1,7 @@
 """Checks a finished history: every acknowledged record is present, once, and in order.
 
-Everything has healed and all replicas agree. What is in the logs now is compared with what
-producers got acknowledged and what consumers read on the way.
+It runs after all faults have healed and all replicas agree. The final logs are compared with the
+acknowledgements that producers received and the records that consumers read during the run.
 """
 
 from __future__ import annotations

@@ -1,13 +1,13 @@
 """Producers and consumers of the simulated cluster.
 
-A producer is idempotent: it numbers its batches for each partition, has one of them under way, and
-sends that again, as it is, until it is answered. One that asks for all in-sync replicas never
-accepts a gap: the broker's complaint about one would mean that an acknowledged batch is gone. One
-with ``acks=1`` accepts it, and begins again with another producer id.
+A producer is idempotent: it numbers its batches per partition, has one in flight, and retries it
+unchanged until it gets a response. With ``acks=all`` it never accepts a sequence gap, because that
+error would mean that an acknowledged batch was lost. With ``acks=1`` it accepts the gap, and starts
+again with a new producer id.
 
-A consumer reads a partition from its leader, below the high watermark, from the beginning on; or,
-of a topic that transactions write to, below the last stable offset. The records of aborted
-transactions are then left out by the broker, or by the consumer, as Kafka's clients do.
+A consumer reads a partition from its leader, from the beginning up to the high watermark. In a
+transactional topic it reads up to the last stable offset, and the records of aborted transactions
+are filtered out either by the broker or, as in Kafka's clients, by the consumer.
 """
 
 from __future__ import annotations

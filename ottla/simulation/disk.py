@@ -2,30 +2,29 @@
 
 Theory of operation
 -------------------
-Every file knows how much of it is *stable*: its length at the last sync, less what was cut
-off since. Every directory knows its names twice: as the program sees them, and as they are
-*durable*; what lies between is a list of pending changes in the order they were made.
+Each file tracks its *stable* length: its length at the last sync, less anything truncated since.
+Each directory keeps two sets of names, those that the program sees and those that are *durable*,
+and an ordered list of the pending changes between them.
 
-:meth:`SimulatedDisk.crash` decides, with the seed, what the power failure left:
+:meth:`SimulatedDisk.crash` uses the seed to decide what survives a power failure:
 
     content    [ stable ........ ][ not synced ............ ]
     kept       [ stable ........ ][ nothing | a part | all | torn: sectors whole, zeroed, garbled ]
-               or what an unsynced truncation had cut off is back
+               or the data that an unsynced truncation removed reappears
 
-and of the pending changes of names: none, the first few, all, or any of them that are
-possible without the others. A rename happens or does not; it never loses both names.
+Of a directory's pending changes, it keeps none, the first few, all, or any subset that is possible
+without the others. A rename is atomic: it never loses both names.
 
-Operations that change something are counted. ``crash_at_operation=N`` raises
-:exc:`SimulatedCrash` before operation N or, by the seed, when it is half done, and after it
-whatever is tried raises again, so that no ``finally`` of the dying program reaches the disk.
-A test that wants to see every crash point runs once to learn :attr:`~SimulatedDisk.operations`
-and then once for each number.
+Operations that change the disk are counted. ``crash_at_operation=N`` raises :exc:`SimulatedCrash`
+before operation N or, depending on the seed, halfway through it. Every later operation raises too,
+so that no ``finally`` block of the dying program reaches the disk. To cover every crash point, a
+test runs once to get :attr:`~SimulatedDisk.operations`, and then once for each operation.
 
 Rules for tests
 ---------------
-1. After a crash call :meth:`~SimulatedDisk.crash`; handles and locks of before are dead.
-2. The root and the current directory exist and are durable. Everything else must be made,
-   and *its parent* synced, or it is gone after a crash, with all that is in it.
+1. After a crash, call :meth:`~SimulatedDisk.crash`. Earlier handles and locks are then invalid.
+2. The root and the current directory exist and are durable. Any other file or directory must be
+   created *and its parent synced*, or a crash removes it with all its contents.
 """
 
 from __future__ import annotations

@@ -1,11 +1,11 @@
-"""One fault in a healthy cluster, which must deal with it within a bound while the fault lasts.
+"""Drills: a single fault in a healthy cluster, which must react in time while the fault lasts.
 
-The nemesis cannot check such bounds: its faults overlap, and it undoes them before it looks.
+The nemesis cannot check such deadlines: its faults overlap, and it heals them before it checks.
 
-======================  ===========================================================================
-``StalledHandsOver``    a leader whose syncs never return stops leading, and turns clients away
-``MarkersFollow``       once a hanging leader is replaced, transactions end at its successor
-======================  ===========================================================================
+====================  =============================================================================
+``StalledHandsOver``  a leader whose syncs never return stops leading, and rejects clients
+``MarkersFollow``     once a hanging leader is replaced, its successor gets the transaction markers
+====================  =============================================================================
 """
 
 from __future__ import annotations

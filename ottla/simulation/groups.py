@@ -1,7 +1,8 @@
-"""Consumers that commit offsets, each for a group of its own.
+"""Consumers that commit offsets, each in its own group.
 
-What a coordinator has acknowledged, every later one knows. An attempt without an answer may still
-be served, also after a later one: from then on its offset is as good as the last.
+Every later coordinator must know the commits that an earlier one acknowledged. A commit that got no
+response may still be applied, even after a later commit, so from then on its offset is as valid as
+the last acknowledged one.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What the clients of one world did and saw, for the checker at its end.
+"""Records what the clients of one simulation wrote and read, for the final checks.
 
 Values are unique, so a value identifies its record: ``producer:number``.
 """

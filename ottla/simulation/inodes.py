@@ -1,8 +1,8 @@
-"""Files and directories of a simulated disk: what they hold, and what of it is durable.
+"""The files and directories of a simulated disk: their contents, and which part is durable.
 
-A file's *stable* prefix is what a sync promised and no truncation took back. Behind it,
-a crash may leave any of several *versions* of the rest: the present one, or one that was
-cut off since the last sync. A truncation that was not synced may not have happened.
+A file's *stable* prefix has been synced and not truncated since. After it, a crash may leave any of
+several *versions* of the rest: the current one, or one that was truncated since the last sync,
+because a crash can undo an unsynced truncation.
 """
 
 from __future__ import annotations

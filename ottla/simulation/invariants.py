@@ -1,7 +1,7 @@
 """The invariants of a simulated cluster, each checked where it could be violated.
 
-Each check has the name that docs/simulation.md explains, mostly that of the published models of
-the same protocols (Raft's paper; the TLA+ models of Kafka's replication and of KIP-966).
+docs/simulation.md explains each check by name. Most names come from the published models of the
+same protocols (the Raft paper, and the TLA+ models of Kafka's replication and of KIP-966).
 """
 
 from __future__ import annotations

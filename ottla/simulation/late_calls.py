@@ -1,8 +1,7 @@
 """Calls between brokers that arrive late or twice, also after their sender was deposed or died.
 
-A request can wait in a socket's buffer long after its caller has given up. Such a request has a
-connection of its own here, which no later fault of its sender affects. It is lost if its receiver
-dies.
+A request can wait in a socket buffer long after its caller has given up. Here such a request gets
+its own connection, which later faults of its sender do not affect. It is lost if its receiver dies.
 """
 
 from __future__ import annotations

@@ -1,11 +1,12 @@
-"""All that was ever written to one partition, by which leader, and how much of it is committed.
+"""Records every batch written to a partition, its leader, and how much of the log is committed.
 
-*Log matching* is checked batch by batch: a leader epoch puts one batch at an offset, and always
+*Log matching* is checked batch by batch: in one leader epoch, an offset gets only one batch, always
 after the same predecessor. By induction, two logs that have the same epoch at the same offset are
-equal up to there. So everything else may compare epochs instead of contents.
+equal up to there. So all other checks can compare epochs instead of contents.
 
-Compaction rewrites batches, so of a compacted partition the ledger keeps the originals. A copy may
-lack records of its original, and a whole replica must have the same :class:`~.table.Table`.
+Compaction rewrites batches, so the ledger keeps the original batches of a compacted partition. A
+replica's batch may lack records of the original, but the replica as a whole must have the same
+:class:`~.table.Table`.
 """
 
 from __future__ import annotations

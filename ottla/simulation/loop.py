@@ -1,15 +1,15 @@
-"""An asyncio event loop whose time is that of a world: production code runs on it, tasks and all.
+"""An asyncio event loop on virtual time, which runs production code and its tasks.
 
-Each process has a loop of its own. It gets its turn when an event of the world is its: a timer, a
-message, the end of a disk operation. In a turn everything runs that can run now, in asyncio's
-order, and takes no time. Timers ring by the clock of the process, and timers of several processes
-that ring in the same millisecond do so in an order that the seed draws.
+Each process has its own loop, which gets a turn whenever an event for that process occurs: a timer,
+a message, or a completed disk operation. A turn runs everything that is ready, in asyncio's order,
+and takes no virtual time. Timers follow the process's clock. If timers of several processes fire in
+the same millisecond, the seed determines their order.
 
-To kill a process is to :meth:`~SimulatedLoop.close` its loop: its tasks are cancelled, and what
-they still send by then is lost.
+Killing a process calls :meth:`~SimulatedLoop.close` on its loop: its tasks are cancelled, and
+anything that they still send is lost.
 
-Tasks are numbered, and hashed by their number: asyncio keeps them in sets, whose order would differ
-from run to run otherwise.
+Tasks are numbered and hashed by their number, because asyncio keeps them in sets, whose order would
+otherwise differ from run to run.
 """
 
 from __future__ import annotations

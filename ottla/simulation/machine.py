@@ -1,6 +1,6 @@
-"""What a simulated broker runs on: a disk, a clock, a place in the network.
+"""The machine that a simulated broker runs on: a disk, a clock and a network address.
 
-And what is the same for all machines of a world.
+Also defines :class:`Machinery`, which all machines of a simulation share.
 """
 
 from __future__ import annotations

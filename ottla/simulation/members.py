@@ -1,13 +1,13 @@
-"""Members of consumer groups (KIP-848), and what must be true of them.
+"""Simulated members of consumer groups (KIP-848), and their invariants.
 
-A member sends heartbeats, is assigned partitions, and works on them between two heartbeats. When
-that takes longer than its session it has been replaced, and finds out by its next commit.
+A member sends heartbeats, is assigned partitions, and processes them between heartbeats. If that
+takes longer than its session timeout, it is replaced, and finds out at its next commit.
 
-=============================  ====================================================================
-``OneOwner``                   a partition is assigned to no member while another has it, whose
-                               session lasts; nor to two members in the same epoch
-``CommittedOffsetIsKept``      who takes over a partition begins where its group has committed last
-=============================  ====================================================================
+=========================  =====================================================================
+``OneOwner``               a partition is never assigned to a member while another member with a
+                           live session owns it, nor to two members in the same epoch
+``CommittedOffsetIsKept``  a partition's new owner starts at the group's last committed offset
+=========================  =====================================================================
 """
 
 from __future__ import annotations

@@ -1,41 +1,39 @@
 """Chooses the faults, their times, and the brokers that they hit.
 
-Every so often the nemesis draws a fault, does it, and a while later undoes it. It never takes more
-than the cluster promises to survive: what is *wiped* is not the only copy, and never two voters at
-once; all brokers lose power only in a way that brings all back. In the end it undoes
-all.
+At intervals the nemesis picks a random fault, injects it, and heals it a while later. It never
+exceeds what the cluster guarantees to survive: it never *wipes* the only replica, or two voters at
+once, and after a power loss of all brokers, all of them come back. At the end it heals every fault.
 
-==================  ======================================================================
-kill                one broker; it comes back after milliseconds or seconds
-power loss          all brokers at once; they come back one by one
-crash               one broker, in the middle of an operation of its disk
-fresh truncation    one broker is cut off, and loses power soon after it has truncated a log
-pause               one broker hangs, for less or more than its session
-partition           one broker is cut off from the others, both ways
-one-way partition   from one broker nothing gets through to another, or to any
-lost controller     no message passes between one broker and the controller
-lost answers        leaders that propose an in-sync set get no answer
-swizzle             brokers are cut off one after another and joined in another order
-slow network        all messages of one broker take long
-slow disk           all syncs of one broker take long
-clock jump          the wall clock of one broker is set
-full disk           writes of one broker fail, until it is started again with more room
-stop                one broker stops in good order and is started again
-wipe                one broker comes back with an empty disk; a voter must be readmitted then
-wrong files         one broker comes back with an older copy of its data, with logs that lost their
-                    ends, without some of its files, or with flipped bits; or all brokers start,
-                    and one is like that
-restored backup     one broker comes back with an older copy of its whole data directory, as the
-                    first one of all or while the others go on
+==================  ==============================================================================
+kill                one broker is killed, and restarts after milliseconds or seconds
+power loss          all brokers lose power at once, and restart one by one
+crash               one broker crashes in the middle of a disk operation
+fresh truncation    one broker is isolated, and loses power soon after it has truncated a log
+pause               one broker hangs, for less or more than its session timeout
+partition           one broker is isolated from the others, in both directions
+one-way partition   one broker's messages do not reach another broker, or any broker
+lost controller     no messages pass between one broker and the controller
+lost answers        leaders that propose an in-sync set get no response
+swizzle             brokers are isolated one after another, and reconnected in a different order
+slow network        all messages of one broker are delayed
+slow disk           all syncs of one broker are slow
+clock jump          one broker's wall clock jumps forward or back
+full disk           one broker's writes fail until it is restarted with more free space
+stop                one broker shuts down cleanly and is restarted
+wipe                one broker restarts with an empty disk; a voter must then be readmitted
+wrong files         one broker restarts with an older copy of its data, truncated logs, missing
+                    files or flipped bits; sometimes all other brokers restart too
+restored backup     one broker restarts with an older copy of its whole data directory, either
+                    before all other brokers start or while they keep running
 preferred leaders   an operator elects the preferred leaders
-reassignment        an operator moves a partition to other brokers, or cancels that
+reassignment        an operator moves a partition to other brokers, or cancels the move
 deleted records     a client deletes committed records from the beginning of a partition
-contested election  two voters need the third, which dies when it has voted
-long absence        one broker stays away for longer than records, markers and producers are kept
-hanging disk        syncs of one broker do not return: for some seconds, or until it is reset
-late calls          calls of one broker arrive late or twice, or their responses are lost
+contested election  two voters need the vote of the third, which dies after it has voted
+long absence        one broker is down for longer than records, markers and producers are retained
+hanging disk        one broker's syncs hang, for a few seconds or until it is reset
+late calls          one broker's calls arrive late or twice, or their responses are lost
 late markers        a coordinator is deposed while it retries a marker; the retries arrive later
-==================  ======================================================================
+==================  ==============================================================================
 """
 
 from __future__ import annotations

@@ -1,19 +1,19 @@
-"""Messages between processes: late, lost, held up, but never out of order within a link.
+"""The simulated network: messages may be delayed or lost, but are never reordered within a link.
 
-Two ways to talk
-----------------
-* A :class:`Link` joins two processes and carries messages both ways, in order and at most once:
-  what :mod:`ottla.controller.raft.transport` asks for, and what a gRPC stream is. While the way is
-  blocked, messages wait; if it stays blocked, the link ends. Each end notices that at a time of
-  its own, or never notices that it happened before it is gone itself.
-* A *call* is one request and one answer, either of which may be lost. The caller gives up after
-  a time of its own; the request may be served all the same, also later.
+Two ways to communicate
+-----------------------
+* A :class:`Link` connects two processes and carries messages both ways, in order and at most once,
+  like a gRPC stream and as :mod:`ottla.controller.raft.transport` requires. While the path is
+  blocked, messages wait; if it stays blocked, the link ends. Each end detects that at a different
+  time, or dies before it does.
+* A *call* is one request and one response, either of which may be lost. The caller has its own
+  timeout; the request may still be served, even after that.
 
-When a process dies its links end: at once for the other ends if only the process died, after a
-silence if the whole machine did.
+When a process dies, its links end. Its peers see that at once if only the process died, and after a
+timeout if the whole machine did.
 
-Faults: a direction between two processes may be *blocked* (both directions are a partition), and a
-process may be *slow*, which adds to the delay of all that it sends and receives.
+Faults: one direction between two processes may be *blocked* (blocking both is a partition), and a
+process may be *slow*, which delays everything that it sends and receives.
 """
 
 from __future__ import annotations

@@ -3,8 +3,8 @@
 A :class:`BrokerMachine` has a disk and survives everything but being wiped. A
 :class:`BrokerProcess` is one run: an event loop with a broker on it.
 
-Ways to die: *killed* (memory is gone, and by the seed what was not synced with it), *crashed* in
-the middle of an operation of the disk, *stopped* in good order, or *failed*, because the disk did.
+A process is either *killed* (it loses its memory and, depending on the seed, unsynced data),
+*crashed* in the middle of a disk operation, *stopped* cleanly, or *failed* because its disk failed.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
-"""The operator's decisions after all faults have ended, where no rule may decide.
+"""A simulated operator, who elects leaders that the controller may not, after all faults end.
 
-The controller can come to count on nobody for a partition, though one copy has everything: a broker
-that loses its disk is taken for in sync, and for the next leader, until its silence shows.
+The controller can be left without an eligible replica for a partition, although one replica has
+every record: a broker that loses its disk still counts as in sync, and as the next leader, until
+its missing heartbeats are detected.
 """
 
 from __future__ import annotations

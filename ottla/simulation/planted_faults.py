@@ -1,7 +1,7 @@
 """Deliberately planted bugs, to verify that the simulation finds them.
 
-Each is a variant of a part, put in the part's place by :class:`~ottla.simulation.node.Machinery`;
-the part itself is not touched. All have been made in real systems.
+Each is a faulty variant of a component, which :class:`~ottla.simulation.machine.Machinery`
+substitutes for the real one without changing it. All of these bugs have occurred in real systems.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""Planted bugs of coordinators, and of leaders with transactional records.
+"""Planted bugs in coordinators, and in how leaders handle transactional records.
 
-As those in :mod:`ottla.simulation.planted_faults`, which lists all.
+:mod:`ottla.simulation.planted_faults` explains and lists all planted bugs.
 """
 
 from __future__ import annotations

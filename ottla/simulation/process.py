@@ -1,11 +1,11 @@
-"""Something that runs in the world, and can be stopped by force: a broker's process, or a client.
+"""A simulated process, broker or client, which can be killed or paused.
 
-A process schedules what it does through itself. When it dies, what it had scheduled does not
-happen any more; while it is paused it is put off, and happens when it goes on, in the same order.
-That is what ``kill -9`` and ``SIGSTOP`` do.
+All work of a process is scheduled through it. If it dies, its scheduled work is dropped, as with
+``kill -9``. While it is paused, as with ``SIGSTOP``, its work is deferred, and runs in the same
+order when it resumes.
 
-Each process has a clock of its own. The monotonic one runs up to a tenth too fast or too slow and
-starts anywhere; the wall clock is the world's, plus an offset.
+Each process has its own clocks. The monotonic clock starts at an arbitrary value and runs up to 10%
+fast or slow; the wall clock is the world's time plus an offset.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""When a cluster has recovered, and what must be true then."""
+"""Decides when a cluster has recovered, and checks the invariants that must hold then."""
 
 from __future__ import annotations
 

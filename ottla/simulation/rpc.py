@@ -1,8 +1,8 @@
-"""gRPC between simulated brokers: the part of it that they use, on links of the simulated network.
+"""The subset of gRPC that brokers use, implemented on links of the simulated network.
 
-A channel has one connection, and all its calls share that: messages are encoded, arrive late and in
-order, and all calls end when the connection does. A channel connects when it is first used; whether
-an attempt or a connection failed, it waits a little before the next attempt.
+All calls on a channel share its one connection: messages are encoded and arrive in order after a
+delay, and all calls end when the connection does. A channel connects on first use, and backs off
+briefly after a failed attempt or a broken connection.
 
 ::
 

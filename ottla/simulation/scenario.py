@@ -1,13 +1,13 @@
-"""One seed, from the first broker's start to the last check.
+"""Runs one seed, from the first broker's start to the last check.
 
-1. The shape is drawn: three brokers that vote or five, two of which do not; one to three topics
-   with their replicas; producers, consumers, how often something goes wrong.
-2. The cluster forms, topics are created, clients begin.
-3. Some seeds have a drill: one fault alone, with a deadline. Then the nemesis does its work for
-   some ten to twenty virtual seconds.
-4. Everything heals. Within a bounded time every partition must have a leader and all its replicas
-   in sync, every producer its answer, every consumer everything: :data:`RECOVERY_MAX_MS`.
-5. The logs are compared with each other and with what clients got acknowledged and read.
+1. The seed determines the setup: three voters, with or without two observers; one to three topics
+   and their replicas; the producers and consumers; and the frequency of faults.
+2. The cluster forms, topics are created, and clients start.
+3. Some seeds run a drill: a single fault, with a deadline. Then the nemesis injects faults for
+   about ten to twenty virtual seconds.
+4. All faults heal. Within :data:`RECOVERY_MAX_MS`, every partition must have a leader and all its
+   replicas in sync, every producer must have its response, and every consumer all records.
+5. The logs are compared with each other, and with what clients had acknowledged and read.
 """
 
 from __future__ import annotations

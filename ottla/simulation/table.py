@@ -1,4 +1,4 @@
-"""What a compacted log means: the last committed value of each key.
+"""The table that a compacted log represents: the last committed value of each key.
 
 Replicas compact at different times, so their bytes differ. Their tables must not.
 """

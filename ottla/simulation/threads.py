@@ -1,7 +1,7 @@
-"""Replaces threads in a simulated broker with work that is done a moment later.
+"""Replaces the threads of a simulated broker with work that is scheduled on virtual time.
 
-Each :class:`SimulatedThread` does one thing after another, at times that the seed draws; a slow
-disk makes it slow.
+Each :class:`SimulatedExecutor` or :class:`SimulatedWorker` runs its jobs one after another, with
+delays that the seed determines. A slow disk lengthens the delays.
 """
 
 from __future__ import annotations

@@ -1,9 +1,10 @@
-"""A producer with a transactional id, and a client that moves amounts between partitions with it.
+"""A transactional producer, and a client that uses it to transfer amounts between partitions.
 
-Both versions of transactions are there. In the second (KIP-890) every end raises the epoch, so that
-whatever comes late is fenced. In the first a late copy of a request could be taken for one of the
-next transaction, as in Kafka; so the producer keeps its epoch only once all requests that it gave
-up have been served or lost. Late markers must be harmless in both versions.
+Both versions of the transaction protocol are simulated. In version 2 (KIP-890), ending a
+transaction bumps the epoch, which fences all late requests. In version 1, as in Kafka, a late
+duplicate of a request could be mistaken for part of the next transaction. So the producer keeps its
+epoch only once all its abandoned requests have been served or lost. Late markers must be harmless
+in both versions.
 """
 
 from __future__ import annotations

@@ -1,16 +1,17 @@
-"""What transactions wrote, and whether readers of committed records see all of each, or nothing.
+"""Checks that read_committed consumers see either all of a transaction's records or none.
 
-A value names one record of one transaction. So every record that is read says what its producer had
-asked for by then:
+Each value identifies one record of one transaction. So every record that is read can be checked
+against what its producer had requested by then:
 
-===========================  ======================================================================
-``ReadsAreCommitted``        no consumer reads a record before its producer has asked to commit it,
-                             nor one that was aborted
-``TransactionsAreWhole``     at the end all records of a transaction are there, or none
-``FencedWritesNothing``      a producer that has a successor writes nothing, and commits nothing
-``OnlySuccessorsFence``      in the second version, a producer without one goes on after a timeout
-``ProcessedOnce``            each record of the input was processed once, by all that is committed
-===========================  ======================================================================
+========================  =======================================================================
+``ReadsAreCommitted``     no consumer reads an aborted record, or a record whose producer has not
+                          yet requested the commit
+``TransactionsAreWhole``  at the end, all records of a transaction are present, or none
+``FencedWritesNothing``   a producer that has a successor writes and commits nothing
+``OnlySuccessorsFence``   in protocol version 2, a producer without a successor continues after a
+                          transaction timeout
+``ProcessedOnce``         the committed output shows each input record processed exactly once
+========================  =======================================================================
 """
 
 from __future__ import annotations

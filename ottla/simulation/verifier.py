@@ -1,4 +1,4 @@
-"""Reads the logs of a simulated broker again and again, as its verifier and its readers do."""
+"""Rereads a simulated broker's logs continually, as a real broker's verifier and readers do."""
 
 from __future__ import annotations
 

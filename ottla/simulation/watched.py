@@ -1,4 +1,4 @@
-"""Partitions of a simulated broker: the real ones, which report what they do to the checks."""
+"""The real partitions of a simulated broker, extended to report their actions to the checks."""
 
 from __future__ import annotations
 

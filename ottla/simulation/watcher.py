@@ -1,6 +1,6 @@
-"""What the simulated brokers report to the checks as it happens.
+"""Receives the events that simulated brokers report to the checks while they run.
 
-The reports are made where the fact is created, not where another component receives it: an
+An event is reported where it originates, not where another component receives it: an
 acknowledgement is reported when the leader decides to send it.
 """
 

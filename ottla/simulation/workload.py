@@ -1,9 +1,9 @@
-"""Groups and transactions of one world: their topics, clients, and what must be true at the end.
+"""The group and transaction workload of a simulation: its topics, clients and final checks.
 
-Some clients move amounts between the partitions of a topic, in transactions. A group processes what
-they have committed, record by record, and writes what comes of it in transactions, too. Another
-group only commits offsets. Further clients update and delete the keys of a compacted topic, in
-transactions. All of these clients are killed, hang, leave and come back.
+Some clients transfer amounts between the partitions of a topic, in transactions. A group processes
+their committed records one by one, and writes its results in transactions too. Another group only
+commits offsets. Further clients update and delete the keys of a compacted topic, in transactions.
+All of these clients are killed, hang, leave and come back.
 """
 
 from __future__ import annotations

@@ -1,16 +1,16 @@
-"""Virtual time, and what happens in it: one seed gives one history.
+"""Virtual time and its event queue: the same seed always gives the same history.
 
 Theory of operation
 -------------------
-A world is a heap of events. The earliest is taken, the clock is set to its time, and it is run;
-it may put more events on the heap. Events of the same millisecond come in an order that the seed
-draws, so that nothing can rely on it. All randomness comes from :attr:`World.random`; nothing here
-reads a clock, hashes a string or starts a thread.
+A world is a heap of events. Each step takes the earliest event, sets the clock to its time, and
+runs it, which may add more events. The seed determines the order of events in the same millisecond,
+so that no code can rely on it. All randomness comes from :attr:`World.random`; nothing here reads a
+clock, hashes a string or starts a thread.
 
-Every event is noted twice: the last few hundred for people, and all of them in a checksum, the
-:attr:`World.digest`. Two runs with equal digests took the same course.
+Events are recorded twice: the last few hundred in readable form, and all of them in a checksum,
+:attr:`World.digest`. Two runs with equal digests had the same history.
 
-A promise that is broken is a :exc:`Violation`, raised where it is noticed. It ends the world.
+A broken invariant raises :exc:`Violation` where it is detected, which ends the simulation.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Restarts a broker with stale or damaged files, without its knowledge.
 
-What belongs to the metadata quorum is left as it is, but where a whole directory is restored: then
-a voter has forgotten what it promised since the backup.
+The metadata quorum's files are left unchanged, unless a whole directory is restored. In that case a
+voter loses the votes and acknowledged entries that came after the backup.
 """
 
 from __future__ import annotations
