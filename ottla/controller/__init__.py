@@ -1,1 +1,1 @@
-"""The cluster's metadata: a state machine behind a consensus seam."""
+"""The cluster's metadata: a state machine behind a consensus interface."""

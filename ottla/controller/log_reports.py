@@ -16,33 +16,35 @@ only if a holder has it, because a later leader may have committed older records
 A log that was not in sync may have missed a deletion. The election then notes where the sound
 holders begin (``deleted_before``), so that the deleted records do not come back with it.
 
-When enough have reported
--------------------------
-* A holder is *complete*: closed in good order, or in sync since its broker registered. No other
-  needs to be waited for.
+When the election takes place
+-----------------------------
+A leader is elected as soon as one of these conditions holds:
+
+* A holder is *complete*: its log was closed cleanly, or has been in sync since its broker
+  registered. No other report is needed.
 * A holder is damaged, but knows the epoch and offset at which its log ended when it stopped
-  cleanly, and another replica's log ends in that epoch and no earlier. That log has all that the
-  holder had, and counts as a sound holder's.
-* All holders, and all brokers that serve, have reported, and one of the holders can open its log.
-* Two holders have reported, one of them sound, and the others have not for
-  ``LEADERLESS_WAIT_MAX_MS``: their machines may be gone for good.
-* A single holder has reported, which is sound, and the others have not for
-  ``SINGLE_HOLDER_WAIT_MAX_MS``. That is longer, because a disk can lose the end of a log without a
-  trace, and no other copy is there to show it. A topic that commits records with a single replica
-  (``min.insync.replicas=1``) does not wait longer.
-* The topic allows unclean elections, and no holder came for ``UNCLEAN_WAIT_MS``: the most complete
-  of those that are there.
+  cleanly, and another replica's log ends in that epoch and no earlier. That log has every record
+  that the holder had, and counts as a sound holder's.
+* All holders and all serving brokers have reported, and one of the holders can open its log.
+* Two holders have reported, one of them sound, and the others have not reported for
+  ``LEADERLESS_WAIT_MAX_MS``: their machines may be permanently gone.
+* A single holder has reported, it is sound, and the others have not reported for
+  ``SINGLE_HOLDER_WAIT_MAX_MS``. That wait is longer, because a disk can silently lose the end of a
+  log, and no other replica is there to reveal it. A topic that commits records with a single
+  replica (``min.insync.replicas=1``) does not wait longer.
+* The topic allows unclean elections, and no holder has reported for ``UNCLEAN_WAIT_MS``: the most
+  complete of the available logs is elected.
 
-A holder that comes back later with more than the leader keeps what it truncates.
+Otherwise the partition waits for a holder, or for an operator's decision (``ElectLeaders``). A
+holder that returns later with records that the leader lacks saves them before it truncates.
 
-Otherwise the partition waits, for a holder or for an operator's decision (``ElectLeaders``).
+A broker also reports a log that it cannot serve although the partition has a leader. That replica
+leaves the in-sync and eligible sets, and can then be rebuilt. The last holder stays in them, but
+does not lead.
 
-A broker also reports a log that it cannot serve though the partition has a leader: it leaves both
-sets, and can then be copied again. The last holder stays, and does not lead.
-
-Reports are not in the metadata log. A controller remembers them while there is no leader; a new one
-gets them again, for brokers repeat them. Each is void as soon as the partition has another leader
-epoch, or its broker another epoch.
+Reports are not in the metadata log. A controller keeps them while the partition has no leader, and
+brokers repeat them for a new controller. A report expires when the partition's leader epoch or its
+broker's epoch changes.
 """
 
 from __future__ import annotations

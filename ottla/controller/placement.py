@@ -1,28 +1,28 @@
-"""Which brokers replicate a new partition. Pure, and the same for the same arguments.
+"""Chooses the brokers that replicate a new partition. A pure, deterministic function.
 
-Goals, the first outranking the second and so on:
+Goals, in order of priority:
 
-1. No broker twice in a partition, none that is draining, and the first replica, which will lead,
-   serves. (Here a broker that is stopping in good order does not serve any more.)
-2. The replicas of a partition are in as many racks as possible and, within a rack, on as many
-   machines as possible: what fails together should not hold them all. A broker that names no
-   rack is in the rack that is its host, so that without any configuration a machine is a rack.
-3. Every serving broker leads as many partitions as every other (give or take one).
-4. Replicas are on brokers that serve, and different partitions have different neighbours, so
-   that the load of a failed broker falls on many.
+1. A partition has no broker twice and no draining broker, and its first replica, which will lead,
+   is on a serving broker. (A broker in a controlled shutdown does not count as serving here.)
+2. A partition's replicas are in as many racks as possible and, within a rack, on as many machines
+   as possible, so that one failure does not take them all. A broker without a rack uses its host as
+   its rack, so by default each machine is a rack.
+3. All serving brokers lead the same number of partitions, give or take one.
+4. Replicas are on serving brokers, and different partitions use different combinations of brokers,
+   so that a failed broker's load is spread over many.
 
-How: brokers stand in a *ring* in which neighbours differ in rack and machine where possible.
+Brokers are arranged in a *ring* in which neighbours differ in rack and machine where possible.
 
     racks  a: 1 4 7    b: 2 5 8    c: 3 6 9          ring  1 2 3 4 5 6 7 8 9
 
-    partition 0:  1  2 3         leaders go round the ring, one step a partition;
-    partition 1:  2  3 4         the followers come next on the ring, passing over
-    partition 2:  3  4 5         those whose rack or machine the partition has
+    partition 0:  1  2 3         leaders go round the ring, one step per partition;
+    partition 1:  2  3 4         the followers come next on the ring, skipping brokers
+    partition 2:  3  4 5         whose rack or machine the partition already uses
     ...
-    partition 9:  1  3 5         a second time round, followers start one step further
+    partition 9:  1  3 5         on the second lap, followers start one step further
 
-``rotation`` is where on the ring the first partition starts. A caller gives something that
-differs from topic to topic, or every topic of one partition would be led by the same broker.
+``rotation`` is the ring position of the first partition. Callers vary it from topic to topic;
+otherwise the same broker would lead every single-partition topic.
 """
 
 from __future__ import annotations

@@ -1,16 +1,15 @@
 """Plans the replica moves that give every broker its share. A pure function.
 
-A plan is a list of reassignments that an operator looks at before they begin. Moving a replica
-copies all of its records, so the plan moves as few as it finds, for one of these reasons, in this
-order:
+A plan is a list of reassignments that an operator reviews before they begin. Moving a replica
+copies all of its records, so the plan moves as few as it can. The reasons for a move, in order:
 
-1. *Draining*: a broker that drains has to lose everything.
-2. *Racks*: the replicas of a partition are in fewer racks, or on fewer machines, than they could
-   be (:mod:`ottla.controller.placement` says what a rack is).
-3. *Replicas*: a broker has at least two more than another one that could take one of them. No
-   such move puts replicas nearer together than they are.
-4. *Leaders*: a broker is the preferred leader of at least two more partitions than another one.
-   That is put right by the order of the replicas alone, which costs nothing.
+1. *Draining*: a draining broker must give up all its replicas.
+2. *Racks*: a partition's replicas are in fewer racks, or on fewer machines, than they could be
+   (:mod:`ottla.controller.placement` defines racks).
+3. *Replicas*: a broker has at least two more replicas than another broker that could take one of
+   them. Such a move never reduces a partition's spread over racks and machines.
+4. *Leaders*: a broker is the preferred leader of at least two more partitions than another. This is
+   fixed by reordering replicas, which copies no data.
 
 Only serving brokers that are not draining receive replicas. Replicas on a fenced broker stay: it
 will probably return, and otherwise it is drained first. A partition that is being reassigned is

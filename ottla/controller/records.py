@@ -4,9 +4,10 @@ A *record* states one fact; a *batch* is the records of one proposal, which appl
 at all. ``proto/ottla/v1/metadata_record.proto`` is the format. The functions here make records;
 :mod:`ottla.controller.state` is the only place that reads them.
 
-Bytes that do not decode are no error of a caller: they are in the log, every replica would have to
-guess, and guesses differ. So they are assertions, which stop the node before its state can differ
-from the others'. What a newer version wrote stops it too, with an error that says which.
+Bytes that cannot be decoded are not a caller's error: they are already in the log, and replicas
+that guessed their meaning could diverge. So they fail an assertion, which stops the node before its
+state can differ from the others'. A record from a newer version stops it too, with an error that
+says so.
 """
 
 from __future__ import annotations

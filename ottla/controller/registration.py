@@ -18,13 +18,13 @@ after an unclean shutdown, it is removed only where records are acknowledged fro
 (:mod:`ottla.controller.elections`). A copy of an earlier directory counts as the known one; the
 broker itself reports what it may lack (:mod:`ottla.controller.log_reports`).
 
-A broker that votes in the metadata quorum has its votes in that directory too. The first
-registration *admits* the directory; a voter that comes with another is refused, for it may have
-voted in the present term and not know it. :func:`~ottla.controller.cluster.readmit_voter` is the
-way back. A copy of one gets here only when it was readmitted, or when a majority
-of the voters has copies, because the whole cluster was restored or moved: then all are admitted.
+A voter in the metadata quorum also stores its votes in that directory. The first registration
+*admits* the directory. A voter with a different directory is rejected, because it may have voted in
+the current term without knowing it; :func:`~ottla.controller.cluster.readmit_voter` lets it back
+in. A voter with a copy of its directory gets this far only if it was readmitted, or if a majority
+of the voters has copies because the whole cluster was restored or moved; then all are admitted.
 
-A broker of an older version, which cannot read what the log may hold by now, is refused too.
+A broker is also rejected if its version is too old to read what the metadata log may contain.
 """
 
 from __future__ import annotations

@@ -4,8 +4,8 @@ A request with several topics has one result per topic, in the same order. An er
 nothing was done for that topic, and does not affect the others. A request about one thing is
 rejected as a whole, with an exception.
 
-These are plain values. The servers (gRPC, Kafka) translate into them and back, and limit what they
-let in; the errors documented here are raised here.
+These are plain values. The gRPC and Kafka servers translate to and from them, and limit their
+input; the errors documented here are raised by the controller.
 """
 
 from __future__ import annotations

@@ -8,16 +8,15 @@ finds the serving brokers that have been silent too long, and are to be fenced:
   how a killed broker is noticed at once.
 
 A new controller has no heartbeats yet. It gives a broker whose Raft link is up the whole session
-timeout to open a session, and one without a link, which is most likely as dead as the controller
-before, only the takeover grace.
+timeout to open a session. A broker without a link most likely died with the previous controller,
+and gets only the takeover grace.
 
-A session belongs to one broker epoch. A broker opens it before it is
-unfenced, so sessions and unfenced brokers are noted separately; who is to be fenced is always one
-that is unfenced. Sessions have numbers, so that a late end of an old one does not end its
-successor.
+A session belongs to one broker epoch. A broker opens it before it is unfenced, so sessions and
+unfenced brokers are tracked separately; only unfenced brokers are ever due for fencing. Sessions
+are numbered, so that the late end of an old one does not end its successor.
 
-Times are milliseconds of one clock that never goes back; the caller reads it. What this forgets
-when the controller changes is nothing but the times of heartbeats.
+Times are milliseconds of a monotonic clock, which the caller reads. A controller change loses only
+the times of heartbeats.
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
-"""The state that the metadata log stands for, and the only way it changes: replay.
+"""The state that the metadata log represents, and replay, the only way to change it.
 
-A :class:`MetadataState` is a value. It never changes, so any thread may hold one, decide on it
-and compare it with a later one. :class:`Replay` takes a state and a batch of records and makes
-the next state; what the records do not touch is shared between the two: all topics but those
-named, all brokers if no broker changed. A batch costs one copy of each *index* it touches (topics
-by name, partitions of one topic), not a copy of what is in it.
+A :class:`MetadataState` is immutable, so any thread may hold one, decide on it, and compare it with
+a later one. :class:`Replay` builds the next state from a state and a batch of records. The two
+states share whatever the records do not touch: all other topics, and all brokers if none changed. A
+batch costs one shallow copy of each *index* that it touches (topics by name, partitions of one
+topic).
 
 Replay rejects nothing. Decisions were validated on this very state (identified by its version, see
 :mod:`ottla.controller.state_machine`), so a record that does not fit is our bug: an assertion stops

@@ -11,20 +11,20 @@ Races
 Between a decision and its replay, other batches may be applied, and the controller may have been
 deposed. Three checks make that harmless; none depends on how the proposer behaves:
 
-1. *The version.* Each batch names the version of the state that it was decided on, and every
-   batch that changes the state raises the version by one. A batch whose base is not the present
-   version is applied as nothing and answered ``CONFLICT``. So whatever a decision read -- the
-   name is free, the broker is fenced, the id is unused -- is still true when its records are
-   replayed, and no record has to be checked a second time.
-2. *The epoch.* ``ControllerElected`` is the one batch that depends on no state. From then on
-   batches of any other epoch are answered ``NOT_CONTROLLER``. (An election raises the version too,
-   so they would conflict in any case; the epoch says why.)
-3. *The retry.* A batch that was applied already is recognised by client and sequence and
-   answered as it was the first time (:mod:`ottla.controller.recent_responses`).
+1. *The version.* Each batch names the version of the state that it was decided on, and every batch
+   that changes the state increments the version. A batch whose base is not the current version has
+   no effect, and results in ``CONFLICT``. So whatever a decision read (the name is free, the broker
+   is fenced, the id is unused) is still true when its records are replayed, and no record has to be
+   checked again.
+2. *The epoch.* ``ControllerElected`` is the only batch that depends on no state. After it, batches
+   of any other epoch result in ``NOT_CONTROLLER``. (An election also increments the version, so
+   they would conflict anyway; the epoch gives the reason.)
+3. *The retry.* A batch that was already applied is recognised by client and sequence, and gets its
+   original result (:mod:`ottla.controller.recent_responses`).
 
-A proposer that does one decision at a time never sees ``CONFLICT``; one that does several decides
-again and is right in the end. It may also chain: a batch decided on version 7 makes version 8, so
-the next of the same decision names 8 as its base and need not wait for the answer of the first.
+A proposer that makes one decision at a time never sees ``CONFLICT``; one that makes several decides
+again, and is eventually correct. It may also chain batches: a batch decided on version 7 produces
+version 8, so the decision's next batch can name 8 as its base without waiting for the first result.
 
 Threads: ``apply``, ``snapshot`` and ``restore`` run on the engine's thread. ``state`` and
 ``image`` may be read on any, because they are values that never change and each is replaced by

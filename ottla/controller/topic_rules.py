@@ -1,12 +1,11 @@
 """The topic settings that the controller uses: how many must be in sync, and what may be lost.
 
-Three settings decide on elections (:mod:`ottla.controller.elections`). Each is looked up in the
-topic first, then in the default that the cluster has for all brokers, which the metadata log
-holds, then in the configuration of the broker that is the controller. The leader of a partition
-looks them up in its own configuration in the last place. If brokers differ there, a leader may
-commit with fewer replicas in sync than the controller assumes, and an eligible replica lack a
-committed record. So the last place must have the same value on all brokers; the cluster's default,
-which cannot differ, is the better one to use.
+Three settings affect elections (:mod:`ottla.controller.elections`). Each is looked up in the topic,
+then in the cluster-wide default in the metadata log, and finally in the configuration of the broker
+that is the controller. A partition's leader falls back to its own configuration instead. If
+brokers' configurations differ, a leader may commit with fewer in-sync replicas than the controller
+assumes, and an eligible replica may lack a committed record. So all brokers must be configured with
+the same value; better still, use the cluster-wide default, which cannot differ.
 """
 
 from __future__ import annotations

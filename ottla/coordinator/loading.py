@@ -1,11 +1,10 @@
-"""How a shard is restored from its log.
+"""Restores a shard from its log.
 
-Records are taken one by one, in order. Those of one key replace each other; of the order of
-different keys nothing is expected (see :meth:`~ottla.coordinator.shard.GroupShard.live_records`).
-So offsets may come before the group that they are of, which is why groups of which there is
-nothing else are made at the end. A classic group is one record, of which only the last counts. If
-the log should have a classic group and a consumer group of the same id, which no
-coordinator writes, the consumer group stays.
+Records are replayed in order. Records with the same key replace each other, and different keys may
+come in any order (see :meth:`~ottla.coordinator.shard.GroupShard.live_records`). So offsets may
+precede their group, and groups that have only offsets are created at the end. A classic group is a
+single record, of which the last one applies. No coordinator writes a classic group and a consumer
+group with the same id; if the log has both, the consumer group is kept.
 """
 
 from __future__ import annotations

@@ -3,10 +3,9 @@
 They take effect when their transaction is committed, and never if it is aborted. Until then they
 are in the log as records of the producer's transaction, so that the next coordinator finds them.
 
-Of two commits for a partition the later one counts, whichever of them was in a transaction. A
-transaction may end long after its offsets were written, so that what is committed or deleted
-meanwhile takes the place of what is pending, too, and is written once more as a record of that
-transaction::
+The later of two commits for a partition wins, whichever of them was in a transaction. A transaction
+may end long after its offsets were written. So a commit or deletion in the meantime also replaces
+the pending offset, and is written again as a record of that transaction::
 
     commit 5 in transaction A     ┌ 5 is pending
     commit 9                      │ 9 counts; 9 is pending in A

@@ -9,8 +9,8 @@ Three kinds of group share the values here:
 
 * *classic* groups (``JoinGroup``, ``SyncGroup``, ``Heartbeat``, ``LeaveGroup``): members elect a
   leader among them, which assigns; the coordinator carries its assignments and never looks inside;
-* *consumer* groups (``ConsumerHeartbeat``, KIP-848): the coordinator assigns, and answers every
-  member what is its own in the answers to its heartbeats;
+* *consumer* groups (``ConsumerHeartbeat``, KIP-848): the coordinator assigns, and sends each member
+  its assignment in heartbeat responses;
 * groups without members, which only have offsets.
 
 Times are milliseconds, end offsets are exclusive. ``None`` for a group instance id: the member is

@@ -1,7 +1,7 @@
-"""``copy.replace`` of Python 3.13, for both kinds of values.
+"""Python 3.13's ``copy.replace``, for both dataclasses and structs.
 
-What users get into their hands is a dataclass. What stays inside a broker is a ``msgspec.Struct``,
-whose methods are compiled: dataclasses write and compile theirs at every start.
+Public values are dataclasses. Values internal to a broker are ``msgspec.Struct``, whose methods are
+precompiled, whereas dataclasses generate and compile theirs at every start.
 """
 
 from __future__ import annotations

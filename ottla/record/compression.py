@@ -3,20 +3,19 @@
 Only the records of a batch are compressed, never its header, so a broker that passes batches on
 needs no codec at all. Where one is needed, three rules apply.
 
-**LZ4 frames have independent blocks.** The Java client refuses linked ones, which are what
+**LZ4 frames have independent blocks.** The Java client rejects the linked blocks that
 ``cramjam.lz4.compress`` writes; hence the compressor object and ``block_linked=False``.
 
-**Snappy comes in two shapes.** Java, kafka-python and aiokafka wrap raw blocks in the framing of
-the *xerial* library: sixteen bytes of header, then blocks of 32 KiB with their lengths. librdkafka
-writes one raw block. Java's ``SnappyInputStream`` and librdkafka look for xerial's magic bytes and
-take anything else for a raw block, and so do we. (The two cannot be confused: as a raw block, the
-magic would go on with a reference to output that does not exist.) Written is xerial's framing:
-Java and librdkafka read either, but what Java writes is the one form that no reader of Kafka's
-records can do without.
+**Snappy has two formats.** Java, kafka-python and aiokafka wrap raw blocks in the framing of the
+*xerial* library: a 16-byte header, then blocks of 32 KiB with their lengths. librdkafka writes one
+raw block. Java's ``SnappyInputStream`` and librdkafka look for xerial's magic bytes and treat
+anything else as a raw block, and so do we. (The two cannot be confused: read as a raw block, the
+magic bytes would refer to output that does not exist.) We write xerial's framing: Java and
+librdkafka read both, but every reader of Kafka's records must support the format that Java writes.
 
-**Expansion is bounded.** Two kilobytes of zstd can hold sixty-four megabytes. Output goes into a
-buffer of fixed size, and what does not fit is refused. The buffer is first a guess, then an
-anonymous memory map of the permitted size, of which only the pages written to become real.
+**Expansion is bounded.** Two kilobytes of zstd can hold 64 megabytes. Output goes into a fixed-size
+buffer, and a batch that does not fit is rejected. The first buffer has an estimated size; the
+second is an anonymous memory map of the maximum size, whose pages are allocated only when written.
 """
 
 from __future__ import annotations

@@ -1,14 +1,14 @@
 """Scans the keys of a batch for compaction, as fast as Python can.
 
-:func:`~ottla.record.records.iterate_records` makes an object of each record. Compaction looks at
-the records of a log, mostly to leave them where they are; so :func:`scan_keys` finds where each
-record ends, what its key is, and whether it is a *tombstone*, a record without a value, which says
-that its key was deleted. The rest of a record is stepped over. Where compaction knows the offsets
-that it keeps, :func:`record_ends` is all that it needs, in a quarter of the time.
+:func:`~ottla.record.records.iterate_records` creates an object per record, but compaction leaves
+most records unchanged. So :func:`scan_keys` finds only each record's end, its key, and whether it
+is a *tombstone* (a record without a value, which deletes its key), and skips the rest. If
+compaction already knows which offsets it keeps, :func:`record_ends` is enough, and takes a quarter
+of the time.
 
-Keys are compared, never shown. One that is longer than ``KEY_BYTES_MAX`` is therefore replaced by a
-digest that is one byte longer than any key that is not: equal digests mean equal keys, and what a
-table of keys takes in memory is known from their number.
+Keys are only compared, never displayed. So a key longer than ``KEY_BYTES_MAX`` is replaced by a
+digest that is one byte longer than any unhashed key. Equal digests mean equal keys, and the memory
+of a table of keys is bounded by their number.
 """
 
 from __future__ import annotations

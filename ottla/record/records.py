@@ -6,10 +6,10 @@ A record is a length and then, within exactly that length:
     key length (varint, -1 null)  key                         value length, value: likewise
     header count (varint)         headers: name length, name in UTF-8, value length, value
 
-Nothing in it is trusted. Records number at most what the header says, which is at most
-``RECORDS_PER_BATCH_MAX``; each must end where its length says; offsets rise and stay within the
-batch; decompression is bounded; nothing may be left over. Whatever is wrong ends the iteration
-with one of two errors, so a damaged batch cannot crash or stall who reads it.
+None of it is trusted. There may be no more records than the header states, and at most
+``RECORDS_PER_BATCH_MAX``; each must end where its length says; offsets must increase and stay
+within the batch; decompression is bounded; and no bytes may be left over. Any violation ends the
+iteration with one of two errors, so a damaged batch cannot crash or stall its reader.
 """
 
 from __future__ import annotations

@@ -1,12 +1,11 @@
-"""Batches made from batches, on the rare paths that read records or recompress them.
+"""Rewrites batches, on the rare paths that read or recompress records.
 
-Offsets, epochs, sequence numbers and everything else that the header says are kept; only length
-and checksum follow from the change. A batch that is right already is returned as it is, so that
-``rewritten is batch`` is true if nothing had to be done.
+Offsets, epochs, sequence numbers and all other header fields are kept; only the length and checksum
+are recomputed. A batch that needs no change is returned as it is, so ``rewritten is batch`` tells
+whether anything changed.
 
-Offsets of a log have no holes. Where compaction removes whole batches, or damage does, a *gap*
-takes their place: a batch without records and without a producer, which readers pass over. So it
-always shows when something was lost.
+A log's offsets have no holes. If compaction or damage removes whole batches, a *gap* replaces them:
+a batch without records or a producer, which readers skip. So lost data is always detectable.
 
     before    [ 0 .. 9 ][ 10 .. 14 ][ 15 .. 29 ][ 30 .. 41 ]
     after     [ 0 .. 9 ][ gap: 10 .. 29        ][ 30 .. 41 ]

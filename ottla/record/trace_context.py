@@ -1,8 +1,8 @@
 """Finds the trace that records belong to, without taking a batch apart.
 
-W3C's ``traceparent`` has one length, so as a header it always begins with the same bytes: the
-length of its name, the name, the length of its value. One search finds the first that is sampled.
-A value that holds these very bytes is mistaken for a header, which costs a span and nothing else.
+W3C's ``traceparent`` has a fixed length, so as a header it always begins with the same bytes: the
+length of its name, the name, and the length of its value. One search finds the first sampled one. A
+record value that contains these bytes is mistaken for a header, which only costs an extra span.
 """
 
 from __future__ import annotations

@@ -5,8 +5,9 @@ A signed number is folded so that small magnitudes stay small (0, -1, 1, -2... b
 another follows. Lengths and offset deltas are at most five bytes (*varint*, 32 bits), timestamp
 deltas at most ten (*varlong*, 64 bits).
 
-The builder and the iterator meet millions of small non-negative numbers a second, so both look
-them up: :data:`SMALL_ENCODED` and :data:`ONE_BYTE_DECODED`. The functions here are for the rest.
+The builder and the iterator handle millions of small non-negative numbers per second, so both use
+lookup tables: :data:`SMALL_ENCODED` and :data:`ONE_BYTE_DECODED`. The functions here handle the
+other numbers.
 """
 
 from __future__ import annotations

@@ -1,14 +1,14 @@
 """Classifies file system errors as transient or fatal.
 
-========================  ==========================  ===========================================
-what the system says      means                       then
-========================  ==========================  ===========================================
-``ENOSPC``, ``EDQUOT``    no room                     nothing was written; there may be room later
-``EMFILE``, ``ENFILE``    no descriptor for a file    nothing was done; there may be one later
-anything else             the disk fails              what it holds is not known
-any of a failed *sync*    records may be lost that    no later sync reports it
-                          were in the page cache
-========================  ==========================  ===========================================
+======================  =========================  ========================================
+error                   meaning                    consequence
+======================  =========================  ========================================
+``ENOSPC``, ``EDQUOT``  no free space              nothing was written; a retry may succeed
+``EMFILE``, ``ENFILE``  no free file descriptor    nothing was done; a retry may succeed
+any other               the disk has failed        its contents are unknown
+any error of a *sync*   records in the page cache  no later sync reports it
+                        may be lost
+======================  =========================  ========================================
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Futures whose exception may never be retrieved.
 
-The task that waits for a future may be cancelled in the very moment in which it fails, as happens
-to many when a broker stops. The event loop then complains that the exception was never retrieved,
-though nothing is wrong: the task it was meant for has ended.
+A task that waits for a future may be cancelled just as the future fails, which is common when a
+broker stops. The event loop then warns that the exception was never retrieved, although nothing is
+wrong: the waiting task has ended.
 """
 
 from __future__ import annotations

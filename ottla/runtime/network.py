@@ -1,4 +1,4 @@
-"""What this machine knows of the network around it."""
+"""Information about this machine's network."""
 
 from __future__ import annotations
 

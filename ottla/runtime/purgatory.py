@@ -8,18 +8,18 @@ poll waits until one of its partitions has changed. Both are a *waiter*: some
     fail(key, error)     wakes all waiters of ``key`` with the error: the partition moved away
     the deadline         wakes the waiter with ``EXPIRED``
 
-Each key has its waiters in a heap by threshold, so that ``advance`` looks at those it wakes and at
-one more. A waiter that ends otherwise stays in the heaps of its other keys as a cancelled entry; a
-heap with more of these than waiters is cleared of them, which costs each a constant amount of work.
-One timer of the event loop serves all deadlines. There is no task per waiter.
+Each key keeps its waiters in a heap by threshold, so ``advance`` examines only those that it wakes
+and one more. A waiter that ends for another reason stays in the heaps of its other keys as a
+cancelled entry. A heap is purged when it has more cancelled entries than waiters, at constant
+amortized cost. One event loop timer serves all deadlines; there is no task per waiter.
 
 Rules for callers
 -----------------
-1. Everything is called on the event loop's thread. Look whether the condition holds already,
-   then watch, without awaiting in between: nothing can be missed.
-2. ``done`` is called within :meth:`Purgatory.advance` and the like. It must not wait, raise, or
-   call back into the purgatory; setting a future's result is what it is for.
-3. A waiter that is not needed any more must be cancelled; :meth:`Purgatory.wait` does.
+1. Call everything on the event loop's thread. Check whether the condition already holds and then
+   watch, without awaiting in between, so that no change is missed.
+2. ``done`` is called from :meth:`Purgatory.advance` and similar methods. It must not wait, raise,
+   or call back into the purgatory; it is meant to set a future's result.
+3. Cancel a waiter that is no longer needed; :meth:`Purgatory.wait` does that.
 
 The idea, and the name, are Kafka's.
 """

@@ -10,7 +10,7 @@ A task may end in two good ways: its owner cancels it (:meth:`stop_task`), or it
 
 * an exception;
 * returning, if it was started with :meth:`run_until_stopped`;
-* ending as cancelled without a request for that: it awaited something that was.
+* being cancelled without a request, because it awaited something that was cancelled.
 """
 
 from __future__ import annotations

@@ -1,12 +1,12 @@
-"""Messages to bytes and back, at any version.
+"""Encodes and decodes Kafka's messages, at any version.
 
-For each class and version that is met, a reader or a writer is compiled once, in about a
-millisecond, and kept (:mod:`ottla.wire.reader`, :mod:`ottla.wire.writer`). Which versions exist
-stands in :data:`ottla.wire.messages.catalogue.APIS`; to ask for another is a bug of the caller,
-since headers are looked at first (:mod:`ottla.wire.frames`).
+A reader or writer for each class and version is compiled on first use, in about a millisecond, and
+cached (:mod:`ottla.wire.reader`, :mod:`ottla.wire.writer`).
+:data:`ottla.wire.messages.catalogue.APIS` lists the versions. Requesting any other is a bug in the
+caller, because headers are checked first (:mod:`ottla.wire.frames`).
 
-Nothing is written by hand, not even for Produce and Fetch: what is compiled is what a hand would
-write, and one path is tested for all (docs/design-decisions.md).
+No codec is handwritten, not even for Produce and Fetch: the generated code is what one would write
+by hand, and one tested path serves all messages (docs/design-decisions.md).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A message at one version: which fields are sent, how, and what stands in for the others."""
+"""A message's layout at one version: which fields are sent and how, and the others' defaults."""
 
 from __future__ import annotations
 

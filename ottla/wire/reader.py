@@ -1,15 +1,15 @@
 """Compiles the reader of a class at a version.
 
-A reader walks over a buffer once. It trusts nothing: a count is compared with the bytes that
-remain, before anything is made of it, and with a budget of elements for the whole message; lengths
-are compared with what remains; null is accepted only where the protocol has it. Records are
-slices of the buffer; strings and other bytes are copied out of it, so that a group's
-assignment that is kept for days does not keep the frame that brought it.
+A reader makes one pass over a buffer, and trusts nothing. Before it allocates, it checks each count
+against the remaining bytes and against an element budget for the whole message. It checks lengths
+against the remaining bytes, and accepts null only where the protocol allows it. Records are slices
+of the buffer; strings and other bytes are copied, so that a group assignment that is kept for days
+does not keep its whole frame in memory.
 
-The function made has the form ``read(b, p, end, left)``: the buffer (``end`` is its length), a
-position in it, and the budget; it returns the message and the position after it. It may raise
-``IndexError``, ``struct.error`` and ``UnicodeDecodeError`` if the buffer ends early or holds no
-text, which its caller turns into :exc:`ottla.wire.malformed.MalformedError`.
+The generated function is ``read(b, p, end, left)``: the buffer (``end`` is its length), a position
+in it, and the budget. It returns the message and the position after it. It may raise
+``IndexError``, ``struct.error`` or ``UnicodeDecodeError`` for a truncated buffer or invalid text,
+which its caller converts to :exc:`ottla.wire.malformed.MalformedError`.
 """
 
 from __future__ import annotations

@@ -7,9 +7,9 @@ its default). A class below ``ottla.wire.messages`` is one such table, :attr:`Me
 with the union of the fields of all versions as its attributes, so that a handler is written once
 and ignores versions unless they differ in meaning. The codec is compiled from the table.
 
-The classes are written out, slots and ``__init__`` and all, instead of being decorated with
-``dataclass``: that costs nothing when they are imported, where the decorator takes half a
-millisecond a class, which is the whole start of a broker for three hundred of them.
+The classes are written out in full, with slots and ``__init__``, instead of using ``dataclass``.
+That costs nothing at import, whereas the decorator takes half a millisecond per class: for three
+hundred classes, as long as a broker's whole startup.
 """
 
 from __future__ import annotations

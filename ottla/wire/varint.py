@@ -1,9 +1,9 @@
 """Unsigned variable-length integers and tagged fields, which flexible versions use (KIP-482).
 
-Seven bits a byte, the lowest first; the top bit says that another byte follows. Lengths and counts
-are written plus one, so that zero stands for null. Behind the fields of each structure stand the
-tagged ones: how many, then for each its number, its length and its bytes, so that one that is
-not known can be stepped over.
+Each byte holds seven bits, the lowest first; the top bit means that another byte follows. Lengths
+and counts are written plus one, so that zero means null. A structure's tagged fields follow its
+other fields: their count, then each one's number, length and bytes, so that unknown ones can be
+skipped.
 """
 
 from __future__ import annotations

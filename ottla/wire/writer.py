@@ -1,13 +1,12 @@
 """Compiles the writer of a class at a version.
 
-A writer reads attributes by name, so that one object serves all versions: what a version does not
-have is not looked at, and null is written as empty where only other versions have null. Small
-things are gathered in a ``bytearray``; records from :data:`BY_REFERENCE_BYTES_MIN` on are handed
-on as they are, for a socket can send many buffers in one call, and copying megabytes is what a
-broker must not do.
+A writer reads attributes by name, so one object serves all versions: fields that a version lacks
+are ignored, and null is written as empty in versions that do not allow null. Small fields are
+collected in a ``bytearray``. Records of at least :data:`BY_REFERENCE_BYTES_MIN` are passed by
+reference, because a socket can send many buffers in one call, and a broker must not copy megabytes.
 
-The function made has the form ``write(m, o, parts)``: the message, the output so far, and a list
-to which full outputs and records go; it returns the output that is being written at the end.
+The generated function is ``write(m, o, parts)``: the message, the current output buffer, and a list
+that receives finished buffers and records. It returns the buffer that is current at the end.
 """
 
 from __future__ import annotations

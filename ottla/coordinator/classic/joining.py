@@ -1,22 +1,22 @@
-"""How a client joins a classic group: which are accepted, and as which member.
+"""Handles JoinGroup for a classic group: which clients are accepted, and as which member.
 
-=====================================  =========================================================
-Who joins                              What happens
-=====================================  =========================================================
-a new client, in two steps (KIP-394)   is given an id and sent to join with it
-a new client, or with such an id       is a new member: the group rebalances
-a static member without an id          has restarted: takes its own place, with another id.
-                                       If the group is stable and its protocol stays what it is,
-                                       nothing else changes (KIP-345); the leader may learn that
-                                       it need not assign (KIP-814)
-a member, in a rebalance               has come back
-the leader                             wants a new assignment: the group rebalances
-a member that has changed its mind     the group rebalances
-any other member                       gets the present generation again
-=====================================  =========================================================
+=========================================  ========================================================
+who joins                                  result
+=========================================  ========================================================
+a new client, in two steps (KIP-394)       gets an id, and must join again with it
+a new client, in one step or with that id  becomes a member: the group rebalances
+a static member without an id              has restarted, and replaces itself with a new id. If the
+                                           group is stable and its protocol is unchanged, nothing
+                                           else changes (KIP-345); a leader may be told to skip the
+                                           assignment (KIP-814)
+a member, during a rebalance               has rejoined
+the leader                                 requests a new assignment: the group rebalances
+a member whose protocols have changed      the group rebalances
+any other member                           gets the current generation again
+=========================================  ========================================================
 
-Where this differs from Kafka: a member's earlier request, if it still waits, is answered (with
-``REBALANCE_IN_PROGRESS``), and a static member can take its own place in a full group.
+Differences from Kafka: if a member's earlier request is still waiting, it gets a response
+(``REBALANCE_IN_PROGRESS``), and a static member can replace itself in a full group.
 """
 
 from __future__ import annotations

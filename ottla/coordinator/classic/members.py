@@ -1,12 +1,12 @@
 """The members of a classic group, its leader, and their common protocols.
 
-The members in the order in which they came. The first is the leader; if it goes, or is not there
-when a generation begins, the first of those that are there takes over. Static members are found
-by their instance id, too. Beside the members there are those that were given an id and have not
-joined with it yet (KIP-394): a rebalance waits for them.
+Members are kept in the order in which they joined, and the first is the leader. If it leaves, or
+has not rejoined when a generation begins, the first member that has rejoined takes over. Static
+members are also indexed by instance id. Clients that were given an id but have not joined with it
+yet (KIP-394) are tracked too, because a rebalance waits for them.
 
-Counts are kept, not computed: who waits for the next generation, which protocols how many
-members know, and how many bytes all of them hold.
+Three counts are maintained incrementally: the members that wait for the next generation, the
+members that support each protocol, and the bytes that all members hold.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """Parses the subscriptions of a classic group's consumers, as far as the coordinator needs them.
 
-To the coordinator the metadata of a member is opaque; its only interest is which topics a group of
-protocol type ``consumer`` reads, for their offsets neither expire nor can be deleted. The format
-is Kafka's ``ConsumerProtocolSubscription``: a version, then an array of topic names, then what does
-not concern us, and is never read.
+A member's metadata is opaque to the coordinator, except for the topics that a group of protocol
+type ``consumer`` reads, because their offsets must not expire or be deleted. The format is Kafka's
+``ConsumerProtocolSubscription``: a version, an array of topic names, and further fields that are
+never read.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Sets of partitions by topic, as used throughout consumer groups.
 
-A set of partitions is a mapping of topic ids to what is there of each; a topic of which nothing is
-there is not in it. Ids of topics are hashed slowly (:class:`uuid.UUID` does so in Python), so that
-all work is done topic by topic and never partition by partition.
+A set of partitions maps each topic id to its partitions, and omits topics that have none. Hashing a
+topic id is slow (:class:`uuid.UUID` does it in Python), so all work is done per topic, never per
+partition.
 """
 
 from __future__ import annotations

@@ -1,18 +1,18 @@
 """Reconciles one member's current assignment with its target assignment (KIP-848).
 
-The *target* is the assignment of every member, as of an epoch. A member gets there by itself, in
-its own time, and the only rule that couples it to others is that a partition is given to it after
-its former owner has given it back. Three states::
+The *target* is the assignment of all members as of an epoch. Each member converges on it at its own
+pace. The only rule that couples members is that a partition is assigned only after its previous
+owner has released it. There are three states::
 
-                           has something that it shall not have
+                           has partitions that it must revoke
               STABLE ------------------------------------------> UNREVOKED_PARTITIONS
                ^  ^                                                |        |
-               |  |      its heartbeat owns that no more           |        |
+               |  |      its heartbeat no longer owns them         |        |
                |  +------------------------------------------------+        |
                |                                                            |
-               |  all that it shall have                  some of what it   |
-               |  has been given back                  shall have is still  |
-               |                                            with others     v
+               |  all its target partitions             other members still |
+               |  have been released                    own some of its     |
+               |                                        target partitions   v
                +---------------------------------------- UNRELEASED_PARTITIONS
 
 While a member has partitions to revoke, it stays in its epoch and gets an assignment without them.

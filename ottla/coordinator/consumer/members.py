@@ -1,7 +1,7 @@
 """The members of a consumer group, and the owner of each partition.
 
-A partition is *owned* by a member that was given it and has not given back since:
-that is what it has and what it is to revoke. No partition is owned by two.
+A member *owns* a partition from its assignment until the member releases it, so that includes
+partitions that it has yet to revoke. No partition has two owners.
 """
 
 from __future__ import annotations

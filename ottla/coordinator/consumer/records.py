@@ -4,8 +4,8 @@ A group has one record for its epoch and one for the epoch of its target; each m
 its profile, one for its present and one for its target assignment; and each regular
 expression has one. :mod:`ottla.wire.group_records` has the formats.
 
-:class:`ReplayedGroup` is the state of the log so far while it is read. It relates nothing to
-anything: records of different keys come in any order.
+:class:`ReplayedGroup` accumulates a group's state while the log is read. It does not check records
+against each other, because records with different keys may come in any order.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Checks the fields of a consumer group's heartbeat, before the group is looked at.
 
-The first heartbeat of a member has all fields; later ones what has changed. Kafka's
-codes are kept exactly: clients distinguish a bug of their own from a state of the group by them.
+A member's first heartbeat has all fields; later ones have only those that changed. The error codes
+are exactly Kafka's, because clients use them to tell their own bugs from states of the group.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""What an assignor is given and what it returns.
+"""The input and output of an assignor.
 
-An assignor is a function without memory: members in, partitions of each out. It is sticky if it
-begins with what the members were to have before, which is a part of what it is given.
+An assignor is a stateless function from members to their partitions. Its input includes the
+members' previous target assignments; a sticky assignor starts from those.
 """
 
 from __future__ import annotations

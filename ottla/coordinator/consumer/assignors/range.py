@@ -1,10 +1,10 @@
 """The range assignor: each subscriber gets a contiguous range of each topic's partitions.
 
-The subscribers of a topic stand in a fixed order, static members by their instance ids first, and
-get runs of as equal length as possible, the longer ones first. Topics with the same number of
-partitions and the same subscribers are therefore divided alike: the member with partition 3 of one
-has partition 3 of the other, which joins need. The price is balance (the first members get the
-remainder of every topic) and movement when members come and go.
+A topic's subscribers are sorted in a fixed order, static members first by instance id. They get
+ranges of nearly equal length, the longer ones first. Topics with the same number of partitions and
+the same subscribers are therefore divided alike: the member with partition 3 of one has partition 3
+of the other, as joins require. The price is imbalance (the first members get the remainder of every
+topic), and partitions that move when members join or leave.
 """
 
 from __future__ import annotations

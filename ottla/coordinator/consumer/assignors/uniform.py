@@ -1,15 +1,15 @@
 """The uniform assignor: members get equal numbers of partitions, and keep theirs where possible.
 
-Topics with the same subscribers are one *pool*. A group whose members all subscribe to the same has
-one pool, and then the result is exact: each member has the same number of partitions, or one more,
-and no other division of that kind moves fewer. Who has more than its share now keeps a share of one
-more, as far as there are such shares; the rest of what it has goes to those who have less.
+Topics with the same subscribers form a *pool*. If all members subscribe to the same topics, there
+is one pool and the result is optimal: the members' partition counts differ by at most one, and no
+other such assignment moves fewer partitions. A member that has more than its share keeps one extra
+partition while extras are available; its other surplus partitions go to members that have too few.
 
-With several pools, members keep what they have and still subscribe to; free partitions go to the
-member that has least, pools with the fewest subscribers first, for they have the least choice; then
-partitions move, one at a time, from the most to the least loaded member of a pool, until no such
-move makes the two more equal. Every move makes the sum of squares of the loads smaller, so that
-this ends; two members that subscribe to the same differ by one at most in the end.
+With several pools, members keep the partitions that they have and still subscribe to. Unassigned
+partitions go to the least loaded member, starting with the pools that have the fewest subscribers
+and so the least choice. Then partitions move one at a time from a pool's most loaded member to its
+least loaded, until no move improves their balance. This terminates because every move reduces the
+sum of the squared loads. In the end, two members with the same subscription differ by at most one.
 """
 
 from __future__ import annotations
