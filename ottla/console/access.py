@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Mapping
 from ipaddress import ip_address
 from typing import Final, TypeVar
@@ -70,8 +71,9 @@ async def change_user(page: Page) -> Response:
         await admin.delete_user(name)
         return page.go_to("access", done=f"{name} can no longer log in.")
     if not _is_private(page):
+        quoted = shlex.quote(name or "NAME")
         raise InvalidRequestError(
-            f"the password would be sent in plaintext; use 'ottla user add {name}'"
+            f"the password would be sent in plaintext; use `ottla user add {quoted}`"
         )
     if not name or not form.get("password"):
         raise InvalidRequestError("specify a user name and a password")

@@ -170,10 +170,11 @@ def _check_identity(state: MetadataState, request: RegisterBroker) -> None:
         )
     admitted = image.voters.get(request.broker_id)
     if request.voter and admitted not in (None, request.directory_id) and not request.copied_from:
+        # The quorum's handshake rejects such a voter first, and says how to readmit it.
         raise InconsistentVoterSetError(
             f"voter {request.broker_id} has data directory {request.directory_id.hex()}, but its "
-            f"votes are in {admitted.hex()}; restore that directory or, if it is lost, run `ottla "
-            f"cluster readmit-voter {request.broker_id}`"
+            f"votes are in {admitted.hex()}; restore that directory or, if it is lost, readmit "
+            "the voter"
         )
 
 

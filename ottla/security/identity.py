@@ -67,5 +67,6 @@ def check_broker(authentication: Mapping[str, Iterable[bytes]], claimed: BrokerI
         raise ClusterAuthorizationError(
             f"the caller claims to be broker {claimed}, but its certificate has the common name "
             f"{common_name(authentication)!r}, not {BROKER_NAME_PREFIX}{claimed}; give every "
-            "broker a certificate of its own (ottla certs create)"
+            "broker a certificate of its own from the cluster's CA (ottla certs create --out "
+            "CA_DIR --brokers N)"
         )

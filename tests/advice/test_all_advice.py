@@ -26,27 +26,11 @@ MENTIONS = {
 }
 """These name a command as the origin of something; they do not recommend it."""
 
-NOT_FOLLOWED = {
-    ("cli/cluster/admin.py", "cluster status"): "a readmitted voter that stays disconnected",
-    ("cluster/access/administration.py", "acl add"): "a denied lookup by topic id",
-    ("cluster/partitions/follower.py", "cluster elect-leaders --unclean --topic --leader"): (
-        "a leader that lost committed records without an unclean election"
-    ),
-    ("cluster/rpc/guard.py", "certs create"): "a broker with another one's certificate",
-    ("console/access.py", "user add"): "a console on a non-loopback address",
-    ("controller/features.py", "cluster remove"): "ottla.client rejects mixed versions first",
-    ("controller/registration.py", "cluster readmit-voter"): "the quorum rejects the voter first",
-    ("record/validation.py", "cluster finish-upgrade"): "a huge batch during an upgrade",
-    ("security/handshake.py", "certs renew --out"): "a certificate that expires while in use",
-    ("security/identity.py", "certs create"): "a broker with another one's certificate",
-}
-"""Advice that is only parsed, and the situation that a test would need. Do not add to this."""
-
 
 def parse(command):
     """Parse a command like ``ottla`` does, without running it."""
     text = command.removeprefix(f"{VALUE} ").replace(VALUE, "1").partition(" < ")[0]
-    words = [{"ID": "1", "DIR": "1"}.get(word, word) for word in shlex.split(text)]
+    words = [{"ID": "1", "DIR": "1", "N": "1"}.get(word, word) for word in shlex.split(text)]
     path, current = path_of(command), cli
     for name in path:
         current = current.get_command(click.Context(current), name)
@@ -99,8 +83,8 @@ def test_invalid_command_is_noticed(command):
 
 
 def test_every_recommended_command_is_followed_by_a_test():
-    assert recommended() - MENTIONS - NOT_FOLLOWED.keys() == followed()
+    assert recommended() - MENTIONS == followed()
 
 
-def test_exceptions_still_exist():
-    assert MENTIONS | NOT_FOLLOWED.keys() <= recommended()
+def test_mentions_still_exist():
+    assert recommended() >= MENTIONS

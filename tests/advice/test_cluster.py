@@ -1,5 +1,6 @@
 """Advice on replicas, leaders, voters and reassignments works in a cluster of real brokers."""
 
+import os
 import shutil
 import signal
 
@@ -10,6 +11,7 @@ from ottla.client.blocking import Admin, Producer
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.advice.user import eventually, page, read_until, running
 from tests.integration.cluster_requests import QUICK
+from tests.integration.test_wrong_copies import batch_positions
 
 pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(180)]
 
@@ -153,11 +155,46 @@ def test_offline_partition_gets_a_leader_and_lost_records_are_dumped(user, clust
     assert "only on one" in dumped
 
 
+def test_follower_with_committed_records_that_the_leader_lost_is_elected(user, cluster):
+    place(user, SPARE, 0)
+    with Producer(cluster.bootstrap) as producer:
+        for value in (b"first", b"second", b"third"):
+            producer.send_and_wait("web", value)
+    stop(user, cluster, 0)
+    cluster.brokers[SPARE].stop()
+    # Like a restored disk snapshot: nothing tells the leader that it once had more.
+    (log,) = cluster.directory_of(SPARE).glob("web-0/*.log")
+    os.truncate(log, batch_positions(log)[1])
+    for checkpoint in cluster.directory_of(SPARE).glob("*-offset-checkpoint"):
+        checkpoint.unlink()
+    cluster.brokers[SPARE].start()  # alone, or the controller elects the more complete replica
+    eventually(lambda: partition(cluster).leader == SPARE)
+    follower = cluster.brokers[0].start()
+    logged = eventually(lambda: "committed_differs" in (text := follower.stderr()) and text)
+
+    user.follow(
+        "cluster/partitions/follower.py",
+        "cluster elect-leaders --unclean --topic --leader",
+        logged,
+        "--yes",
+        ID=0,
+    )
+
+    eventually(lambda: sorted(partition(cluster).in_sync_replicas) == [0, SPARE])
+    assert "third" in user.run("consume", "web", "--from-beginning", "--max", 3)
+
+
+def wipe(cluster, broker_id):
+    """Launch a broker with an empty data directory."""
+    broker = cluster.brokers[broker_id]
+    broker.kill()
+    shutil.rmtree(cluster.directory_of(broker_id))
+    broker.launch()
+    return broker
+
+
 def test_voter_that_lost_its_directory_is_readmitted(user, cluster):
-    wiped = cluster.brokers[2]
-    wiped.kill()
-    shutil.rmtree(cluster.directory_of(2))
-    wiped.launch()
+    wiped = wipe(cluster, 2)
 
     found = eventually(lambda: user.finding("lost its data"))
     command = user.copy("health/cluster_checks.py", "cluster readmit-voter", found)
@@ -167,9 +204,27 @@ def test_voter_that_lost_its_directory_is_readmitted(user, cluster):
     assert command == user.copy("console/templates/brokers.html", "cluster readmit-voter", brokers)
     logs = "\n".join(broker.stderr() for broker in cluster.brokers)
     assert command == user.copy("cluster/raft/handshake.py", "cluster readmit-voter", logs)
+    assert "its votes are in" not in logs  # the controller's rejection, which has no command
     user.run(*command, "--yes")
 
     wiped.wait_ready()
+
+
+def test_status_shows_when_a_readmitted_voter_connects(user, cluster):
+    def connected_voters(text):
+        shown = user.follow("cli/cluster/admin.py", "cluster status", text, status=None)
+        return next(row for row in shown.splitlines() if row.startswith("quorum")).split()[-1]
+
+    user.connect_to(cluster.brokers[0].grpc_address)
+    wiped = wipe(cluster, 2)
+    eventually(lambda: user.finding("lost its data"))
+    wiped.kill()
+    readmitted = user.run("cluster", "readmit-voter", 2, "--yes")
+    assert connected_voters(readmitted) == "0,1"
+
+    wiped.start()
+
+    eventually(lambda: connected_voters(readmitted) == "0,1,2")
 
 
 def test_drained_broker_is_removed(user, cluster):

@@ -1,8 +1,11 @@
 """Advice on settings, certificates, starting brokers and connectors works."""
 
 import hashlib
+import socket
+import ssl
 from datetime import UTC, datetime, timedelta
 
+import grpc
 import pytest
 
 from ottla.connect.jars import LOCK, InstalledJars
@@ -10,7 +13,10 @@ from ottla.connect.plugin import PACKAGE, plugin_directory
 from ottla.connect.postgres import DEBEZIUM_CLASS
 from ottla.model.errors import InvalidConfigError
 from ottla.security.certificates import Authority
+from ottla.security.tls import channel_credentials, client_context
 from ottla.testing.broker_process import BrokerDidNotStartError, BrokerProcess, free_port
+from ottla.testing.cluster_processes import ClusterProcesses
+from ottla.v1 import lags_pb2, lags_pb2_grpc
 from tests.advice.user import eventually, page, read_until, running
 from tests.cli.test_certs_renew import days_left, write
 from tests.connect.fake_worker import FakeWorker
@@ -111,12 +117,9 @@ def expired_days_ago(days):
     return lambda: datetime.now(UTC) - timedelta(days=365 + days)
 
 
-def test_expiring_broker_certificate_in_the_status_is_renewed(user, tmp_path):
-    write(tmp_path, Authority.create("authority", days=3650, now=expired_days_ago(-3)))
-    kept = user.run("certs", "create", "--out", tmp_path, "--brokers", "1", "--client", "client")
-    logged = user.copy("security/expiry.py", "certs renew --out", kept, DIR=tmp_path)
-    past = Authority.create("authority", days=3650, now=expired_days_ago(-3))
-    out = tmp_path / "served"
+def write_for_loopback(out, *, now):
+    """Write certificates for a broker and a client that are valid for a year from ``now``."""
+    past = Authority.create("authority", days=3650, now=now)
     out.mkdir()
     for name, credential in (
         ("ca", past.credential),
@@ -125,6 +128,71 @@ def test_expiring_broker_certificate_in_the_status_is_renewed(user, tmp_path):
     ):
         (out / f"{name}.pem").write_bytes(credential.certificate)
         (out / f"{name}-key.pem").write_bytes(credential.key)
+
+
+def files_of(out, name):
+    return {
+        "ca": out / "ca.pem",
+        "certificate": out / f"{name}.pem",
+        "key": out / f"{name}-key.pem",
+    }
+
+
+def test_certificate_that_a_client_reports_as_expired_is_renewed(user, tmp_path):
+    def is_accepted():
+        context = client_context(**files_of(out, "client"))
+        with socket.create_connection(("127.0.0.1", broker.kafka_port), timeout=20) as plain:
+            try:
+                context.wrap_socket(plain, server_hostname="127.0.0.1").close()
+            except ssl.SSLCertVerificationError:
+                return False
+        return True
+
+    out = tmp_path / "certificates"
+    write_for_loopback(out, now=expired_days_ago(1))
+    with ClusterProcesses(size=1, certificates=out) as cluster:
+        (broker,) = cluster.brokers
+        assert not is_accepted()
+        logged = eventually(lambda: "handshake_failed" in (text := broker.stderr()) and text)
+
+        user.follow("security/handshake.py", "certs renew --out", logged, DIR=out)
+
+        eventually(is_accepted)
+
+
+def test_broker_that_calls_with_a_borrowed_certificate_gets_its_own(user, tmp_path):
+    def rejection(name):
+        """Call broker 0 as broker 1, with the certificate of ``name``."""
+        credentials = channel_credentials(**files_of(tmp_path, name))
+        with grpc.secure_channel(cluster.bootstrap, credentials) as channel:
+            request = lags_pb2.MeasureLagsRequest(broker_id=1)
+            try:
+                lags_pb2_grpc.LagsStub(channel).MeasureLags(request, timeout=20)
+            except grpc.RpcError as error:
+                return error.details()
+        return None
+
+    user.run("certs", "create", "--out", tmp_path, "--brokers", "1")
+    values = {"CA_DIR": tmp_path, "N": 2}
+    with ClusterProcesses(size=1, certificates=tmp_path) as cluster:
+        command = user.copy(
+            "cluster/rpc/guard.py", "certs create --out --brokers", rejection("client"), **values
+        )
+        assert command == user.copy(
+            "security/identity.py", "certs create --out --brokers", rejection("broker-0"), **values
+        )
+
+        user.run(*command)
+
+        assert rejection("broker-1") is None
+
+
+def test_expiring_broker_certificate_in_the_status_is_renewed(user, tmp_path):
+    write(tmp_path, Authority.create("authority", days=3650, now=expired_days_ago(-3)))
+    kept = user.run("certs", "create", "--out", tmp_path, "--brokers", "1", "--client", "client")
+    logged = user.copy("security/expiry.py", "certs renew --out", kept, DIR=tmp_path)
+    out = tmp_path / "served"
+    write_for_loopback(out, now=expired_days_ago(-3))
     with BrokerProcess(arguments=("--certs", str(out)), kafka_name="SSL") as broker:
         user.connect_to(broker.grpc_address)
         shown = user.at_terminal("cluster", "status", "--certs", str(out))

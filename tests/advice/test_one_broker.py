@@ -1,9 +1,12 @@
 """Advice on topics, groups, transactions, access control and the empty console works."""
 
 import asyncio
+import html
 import subprocess
 import time
 from contextlib import suppress
+from urllib.error import HTTPError
+from urllib.request import ProxyHandler, Request, build_opener
 
 import pytest
 
@@ -14,7 +17,10 @@ from ottla.health.collect import Collector
 from ottla.model.errors import ProducerFencedError
 from ottla.model.replacing import replace
 from ottla.testing.broker_process import BrokerProcess
+from ottla.wire.api_keys import ApiKey
+from ottla.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from tests.advice.user import OTTLA, eventually, page
+from tests.integration.kafka_frames import KafkaConnection
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(120)]
 
@@ -231,6 +237,41 @@ def test_denied_access_is_allowed(user, address):
     user.set_variable("OTTLA_NEW_PASSWORD", "secret")
     user.follow("model/unmatchable.py", "user add", noted, "bob")
     assert "note" not in user.run("acl", "add", "bob", "write", "--topic", "private")
+
+
+def test_denied_deletion_by_topic_id_is_allowed(user, address, shared):
+    user.run("topic", "create", "hidden")
+    with Admin(address) as admin:
+        (topic,) = admin.describe_topics(["hidden"])
+    user.run("acl", "add", "dora", "read", "--topic", "hidden")
+    request = DeleteTopicsRequest(
+        topics=[DeleteTopicState(name=None, topic_id=topic.topic_id)], timeout_ms=10_000
+    )
+    with KafkaConnection(shared) as kafka:
+        (denied,) = kafka.ask(ApiKey.DELETE_TOPICS, 6, request).responses
+
+        rule = ("ANONYMOUS", "delete", "--topic", "hidden")
+        user.follow("cluster/access/administration.py", "acl add", denied.error_message, *rule)
+
+        (deleted,) = kafka.ask(ApiKey.DELETE_TOPICS, 6, request).responses
+    assert (deleted.name, deleted.error_code) == ("hidden", 0)
+
+
+def test_user_that_a_plaintext_console_rejects_is_added(user, address, shared):
+    form = Request(
+        f"{shared.http_url}/access/users",
+        data=b"name=eve+lee&password=secret",
+        headers={"X-Forwarded-Proto": "http"},
+    )
+    with pytest.raises(HTTPError) as rejected:
+        build_opener(ProxyHandler({})).open(form, timeout=20)
+    with rejected.value as response:
+        shown = html.unescape(response.read().decode())
+    user.set_variable("OTTLA_NEW_PASSWORD", "secret")
+
+    user.follow("console/access.py", "user add", shown)
+
+    assert "eve lee" in user.run("user", "list")
 
 
 def test_rules_and_quotas_that_cannot_match_are_listed(user, address):

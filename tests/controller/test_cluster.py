@@ -65,7 +65,7 @@ def test_voter_with_another_directory_is_refused_and_told_the_way_back() -> None
     metadata = Metadata()
     metadata.register(1, directory=7, voter=True)
 
-    with pytest.raises(InconsistentVoterSetError, match="ottla cluster readmit-voter 1"):
+    with pytest.raises(InconsistentVoterSetError, match="restore that directory or"):
         metadata.register(1, incarnation=2, directory=8, voter=True)
 
     assert metadata.machine.image.voters == {1: directory_id(7)}

@@ -5,7 +5,7 @@ import pytest
 from ottla.client import ConfigChange, ConfigResource
 from ottla.client.blocking import Admin
 from ottla.model.errors import OttlaError
-from ottla.model.metadata_levels import FIRST_LEVEL
+from ottla.model.metadata_levels import FIRST_LEVEL, LATEST_LEVEL
 from tests.advice.conftest import user  # noqa: F401 -- a fixture
 from tests.upgrade.release import RELEASES
 from tests.upgrade.versions import NEW, Version, cluster_of
@@ -31,6 +31,9 @@ def test_finishing_the_upgrade_unblocks_new_features(release, user, tmp_path):  
         add_user = ("user", "add", "ann")
         set_quota = ("quota", "set", "--topic-prefix", "web", "producer_byte_rate=1000")
         describe = ("transaction", "describe", "pay")
+        user.run("topic", "create", "large", "--config", "max.message.bytes=10000000")
+        (tmp_path / "record").write_text("x" * 9_000_000)
+        produce = ("produce", "large", tmp_path / "record")
         with pytest.raises(OttlaError) as blocked:
             set_group_setting(cluster.bootstrap)
 
@@ -55,6 +58,9 @@ def test_finishing_the_upgrade_unblocks_new_features(release, user, tmp_path):  
                 "cluster finish-upgrade",
                 user.run(*describe, status=1),
             ),
+            user.copy(
+                "record/validation.py", "cluster finish-upgrade", user.run(*produce, status=1)
+            ),
         )
         assert all(each == first for each in others)
         user.run(*first, "--yes")
@@ -62,6 +68,7 @@ def test_finishing_the_upgrade_unblocks_new_features(release, user, tmp_path):  
         assert user.finding("metadata level") is None
         user.run(*add_user)
         user.run(*set_quota)
+        user.run(*produce)
         set_group_setting(cluster.bootstrap)
         assert "finish-upgrade" not in user.run(*describe, status=1)
 
@@ -83,7 +90,11 @@ def test_exposed_broker_and_lost_old_broker_have_remedies(release, user, tmp_pat
         remedy = user.follow("cli/cluster/status_output.py", "doctor", exposed, status=1)
         assert "inter.broker.secret.location" in remedy
         blocked = user.run("cluster", "finish-upgrade", "--yes", status=1)
+        with Admin(voter.grpc_address) as admin, pytest.raises(OttlaError) as rejected:
+            admin.raise_metadata_level(LATEST_LEVEL)
+        command = user.copy("client/admin/cluster.py", "cluster remove", blocked)
+        assert command == user.copy("controller/features.py", "cluster remove", str(rejected.value))
 
-        user.follow("client/admin/cluster.py", "cluster remove", blocked, 1)
+        user.run(*command, 1)
 
         user.run("cluster", "finish-upgrade", "--yes")
