@@ -1,9 +1,8 @@
 """The clients' settings, with the names that Kafka's Python clients use.
 
-Each area is one frozen dataclass: the field is the setting, its default is the default, and
-the text below it is its documentation. The ``*Options`` dictionaries repeat names and types,
-because that is how Python describes keyword arguments to an editor; a test holds the two
-together.
+Each area is one frozen dataclass: a field is a setting with its default, and the text below the
+field documents it. The ``*Options`` dictionaries repeat the names and types, because that is how
+Python describes keyword arguments to an editor; a test keeps the two consistent.
 
 Sizes are bytes and times milliseconds, as in the names.
 """

@@ -1,7 +1,7 @@
-"""The spans of a producer or a consumer. Only a process that traces imports this.
+"""The tracing spans of a producer or a consumer. Imported only if tracing is enabled.
 
-A record carries the span in which it was sent in its headers, ``traceparent`` by default. What a
-consumer does with it is a child of that span, and links to it.
+A record carries the context of the span that sent it in a header, ``traceparent`` by default. The
+span in which a consumer processes the record is a child of that span, and links to it.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Parses and formats ``host:port``.
 
-An IPv6 address stands in brackets, because it has colons of its own: ``[::1]:7092``.
+An IPv6 address is written in brackets, because it contains colons: ``[::1]:7092``.
 """
 
 from __future__ import annotations

@@ -4,9 +4,9 @@ A configuration starts as text by key (:mod:`ottla.config.sources`). :func:`brok
 into frozen values, one small class per area, or rejects it with *all* its problems at once, so that
 an operator does not need five starts to find five mistakes.
 
-Settings of topics stay text here (:attr:`BrokerConfig.values`). They turn into numbers together
-with what each topic sets itself, in
-:func:`~ottla.config.topic_settings.resolve_topic_settings`.
+Topic defaults remain text here (:attr:`BrokerConfig.values`).
+:func:`~ottla.config.topic_settings.resolve_topic_settings` converts them to numbers, together with
+each topic's own settings.
 """
 
 from __future__ import annotations

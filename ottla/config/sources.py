@@ -1,8 +1,8 @@
 """Reads settings from a TOML file, the environment and flags, in rising order of precedence.
 
-In the file a key may be written with its dots (``log.retention.ms = 1``) or under tables
-(``[log.retention]`` and ``ms = 1``): TOML takes the two for the same. In the environment it is
-``OTTLA_`` and the key in capitals with underscores for dots, ``OTTLA_LOG_RETENTION_MS``.
+In the file, a key may be dotted (``log.retention.ms = 1``) or under a table (``[log.retention]``
+and ``ms = 1``); TOML treats the two as the same. Its environment variable is ``OTTLA_`` plus the
+key in capitals, with underscores for dots: ``OTTLA_LOG_RETENTION_MS``.
 
 Kubernetes puts the addresses of its Services into every container's environment. Those of a Service
 named ``ottla`` or ``ottla-*`` have our prefix, and are ignored.

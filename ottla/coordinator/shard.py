@@ -1,8 +1,7 @@
-"""One partition of ``__consumer_offsets``, as a machine: its groups and their offsets.
+"""The state machine for one partition of ``__consumer_offsets``: its groups and their offsets.
 
-The broker that leads the partition coordinates the groups that belong to it. It reads the log into
-a shard, and from then on asks the shard, which touches nothing (:mod:`~ottla.coordinator.effects`
-has the rules)::
+The broker that leads the partition coordinates its groups. It replays the log into a shard, and
+then passes requests to the shard, which does no I/O (see :mod:`~ottla.coordinator.effects`)::
 
     shard = GroupShard(settings, new_member_id=...)
     shard.image_changed(image, now_ms)                 # and whenever the image changes
@@ -13,8 +12,8 @@ has the rules)::
                                                        # at it after every call
     perform(shard.resign(error))                       # at the end
 
-``now_ms`` is the wall clock, which the shell keeps from going back: what is written of it outlives
-the broker.
+``now_ms`` is wall-clock time, because stored timestamps outlive the broker process. The shell keeps
+it from going back.
 
 If a request raises an :exc:`~ottla.model.errors.OttlaError`, that is its response. A group is
 created when a client joins it or commits an offset for it. A stored group is removed when it is

@@ -1,4 +1,4 @@
-"""One ``FetchStream`` call: the client steers, batches flow.
+"""One ``FetchStream`` call: the client sends partitions and credit, and receives batches.
 
 The *reader* passes the client's messages to the service's stream, and the *writer* sends what
 becomes readable. gRPC's flow control holds the writer back if the client does not read, and credit

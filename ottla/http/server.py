@@ -6,7 +6,7 @@
 * ``/readyz``: 200 while clients should be sent here; 503 with the reason while the broker starts
   or stops, and while it reaches no majority of the voters. A load balancer waits for what is not
   ready.
-* Everything else is for the application, which is made when it is first asked for something.
+* All other paths go to the application, which is created on its first request.
 
 If the broker has a certificate, the port speaks both TLS and plaintext; the first byte of a
 connection tells which. So probes never need TLS or a login, whatever the rest requires.

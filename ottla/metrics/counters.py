@@ -1,7 +1,8 @@
 """Counters, gauges and histograms as plain numbers, which are read at a scrape.
 
-Those of ``prometheus_client`` take a lock and four calls for each increment, fifteen times for a
-batch. These are changed on the event loop alone, so they need neither; any thread may read them.
+Those of ``prometheus_client`` take a lock and four calls per increment, and a batch causes fifteen
+increments. These are changed only on the event loop, so they need neither; any thread may read
+them.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""The page for Prometheus.
+"""Renders the metrics page for Prometheus.
 
-Imported at the first scrape: ``prometheus_client`` brings an HTTP server and client with it, which
-take nearly 3 MB of a broker that nobody scrapes.
+This module is imported at the first scrape, because ``prometheus_client`` also imports an HTTP
+server and client, which would cost nearly 3 MB in a broker that is never scraped.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The state of a broker at the moment of a scrape, in no terms of Prometheus."""
+"""The state of a broker at the moment of a scrape, independent of Prometheus."""
 
 from __future__ import annotations
 

@@ -17,7 +17,7 @@ only it knows, into a batch that passes through, and the producer's checksum sti
 records all the way to the consumer. :func:`restamped` does that; code that changes anything else
 must make a new checksum, as :func:`with_log_append_time` does.
 
-Nothing here looks behind the header: see :mod:`ottla.record.records` for that.
+Nothing here reads past the header; :mod:`ottla.record.records` does.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """Turns PEM files into credentials, and reports their errors before anything starts.
 
-gRPC itself takes any bytes for a certificate and reports a bad one as a connection that fails,
-much later and in the log of the other side. So the files are first shown to OpenSSL, through the
-standard library: are they PEM, is the key without password, do key and certificate belong
-together? Every problem is an :exc:`~ottla.model.errors.InvalidConfigError` that names the file.
+gRPC accepts any bytes as a certificate, and reports a bad one only much later, as a failed
+connection in the peer's log. So the files are first loaded with OpenSSL, through the standard
+library, to check that they are PEM, that the key has no password, and that key and certificate
+match. Every problem is an :exc:`~ottla.model.errors.InvalidConfigError` that names the file.
 
 Whether others would accept a broker's certificate is decided in
 :mod:`ottla.security.certificate_checks`.

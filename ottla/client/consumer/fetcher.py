@@ -6,8 +6,8 @@ belongs. It is called whenever the partition's state changes, and leaves the par
 
     * on the stream of its leader, or of a follower in the consumer's rack
       (:mod:`ottla.client.consumer.read_replicas`);
-    * waiting for a leader (new metadata brings it back), or backing off (a timer does, or a leader
-      newer than the one that failed, whichever comes first);
+    * waiting for a leader, until new metadata arrives; or backing off, until a timer fires or a
+      newer leader replaces the one that failed;
     * being looked up: it has no position yet, or the one it had is out of range;
     * paused, or blocked by an error until the application seeks elsewhere.
 

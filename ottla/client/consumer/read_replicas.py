@@ -3,10 +3,10 @@
 A leader that knows the consumer's rack returns a preferred read replica along with its records.
 That preference applies
 
-    * while who gave it leads: a new leader is asked first, and gives a name of its own;
-    * while metadata has the follower alive and in sync;
-    * for ``metadata_max_age_ms``, then the leader is asked again: there may be a nearer one now;
-    * until the follower fails the reader.
+    * while the broker that sent it leads: a new leader is asked first, and makes its own choice;
+    * while the metadata shows the follower as alive and in sync;
+    * for ``metadata_max_age_ms``; then the leader is asked again, in case there is a nearer one;
+    * until a read from the follower fails.
 
 A leader cannot know whether a consumer can reach a follower. After a follower fails, the consumer
 avoids it for a while and reads from the leader, even if the leader keeps naming it.

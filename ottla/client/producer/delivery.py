@@ -9,7 +9,7 @@ A batch that is too large for its topic is sent in parts
 gets the outcome of its part.
 
 Batches are filled on the application's thread and completed on the event loop's. In the asyncio
-client these are the same; in the blocking one, the accumulator's lock stands between.
+client these are the same thread; in the blocking one, the accumulator's lock synchronises them.
 """
 
 from __future__ import annotations

@@ -6,13 +6,13 @@ event loop after each event or timer: it marks batches as due, fails expired one
 queue that can send to its leader's stream.
 
 A queue is not offered
-    * while its partition has no known leader: new metadata brings it back;
-    * while it backs off after a failure: a timer brings it back, or a leader that is newer than
-      the one that failed, whichever comes first;
-    * while its batches are in flight on another stream, whose broker led before: the answers, or
-      the end of that stream, bring it back. A broker that hangs gives neither, so they are waited
-      for ``ANSWER_GRACE_MS`` only: then the batches are taken back, and sent again under the
-      same numbers to the leader there is now. It has them already, or the old one's do not count.
+    * while its partition has no known leader, until new metadata arrives;
+    * while it backs off after a failure, until a timer fires or a newer leader replaces the one
+      that failed;
+    * while its batches are in flight on the stream of a former leader, until they get responses or
+      that stream ends. A broker that hangs causes neither, so after ``ANSWER_GRACE_MS`` the batches
+      are withdrawn, and resent to the current leader with the same sequence numbers. Either that
+      leader already has them, or the former leader's copies will be discarded.
 
 No task fails silently: if one ends unexpectedly, the producer and all pending records fail, and the
 next call raises.

@@ -1,6 +1,6 @@
 """Decides requests for a transactional id, and returns the new metadata for the log.
 
-A decision that changes nothing returns what was there. One that needs an unused producer id,
+A decision that changes nothing returns the existing metadata. One that needs an unused producer id,
 and was given none, returns ``None``.
 """
 

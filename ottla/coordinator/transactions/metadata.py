@@ -1,4 +1,4 @@
-"""What a coordinator knows of one transactional id, and the steps from one state to the next.
+"""A coordinator's metadata for one transactional id, and its state transitions.
 
 ::
 
@@ -10,12 +10,12 @@
 
 The record of ``PREPARE_COMMIT`` or ``PREPARE_ABORT`` decides the outcome, which never changes.
 
-An epoch that is raised fences the producer that still uses the one before. After a takeover, or an
-abort by an operator, the markers carry an epoch that no producer is ever given. With the second
-version of transactions (KIP-890) every end raises the epoch, and the markers carry the one of the
-next transaction, so that nothing of the last can come late. A timeout ends a transaction the same
-way: its producer gets the next epoch when it aborts. Epochs are 16 bits; the last one is for
-markers only, and a producer that has used up the others gets another producer id.
+Bumping the epoch fences a producer that still uses the previous one. After a takeover, or an abort
+by an operator, the markers carry an epoch that no producer is ever given. With transaction protocol
+version 2 (KIP-890), ending a transaction always bumps the epoch, and the markers carry the next
+transaction's epoch, which fences late requests of the previous one. A timeout ends a transaction
+the same way: its producer gets the next epoch when it aborts. Epochs have 16 bits; the last one is
+reserved for markers, and a producer that has exhausted the others gets a new producer id.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""One partition of ``__transaction_state``, as a machine: its transactional ids.
+"""The state machine for one partition of ``__transaction_state``: its transactional ids.
 
 It keeps the rules of :mod:`ottla.coordinator.effects`, and is used as a
 :class:`~ottla.coordinator.shard.GroupShard` is. It cannot write markers, so the shell

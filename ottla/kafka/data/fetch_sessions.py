@@ -1,4 +1,4 @@
-"""Fetch sessions: a reader of many partitions names only what changed since last time (KIP-227).
+"""Fetch sessions, in which a consumer sends only the changes since its last fetch (KIP-227).
 
 ::
 

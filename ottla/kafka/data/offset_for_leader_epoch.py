@@ -1,6 +1,7 @@
-"""``OffsetForLeaderEpoch``: where an epoch of a partition ended (KIP-320).
+"""``OffsetForLeaderEpoch``: the end offset of a partition's leader epoch (KIP-320).
 
-A reader that has records of that epoch beyond its end has read what was never committed.
+A consumer that has records of that epoch beyond this offset has read records that were never
+committed.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """``WriteTxnMarkers``: end a transaction that has no coordinator any more.
 
-Brokers of Ottla have a call of their own for it (``proto/ottla/v1/transaction_markers.proto``).
-This one is for ``kafka-transactions.sh abort``, which names a producer as ``DescribeProducers``
-showed it.
+Ottla's brokers use their own call for markers (``proto/ottla/v1/transaction_markers.proto``). This
+request serves ``kafka-transactions.sh abort``, which identifies a producer by the values from
+``DescribeProducers``.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """``FindCoordinator``: which broker coordinates a group or a transactional id, and where it is.
 
-The first one of a cluster creates the coordinators' topic, and waits for it; clients of Kafka
+The first such request in a cluster creates the coordinator's topic and waits for it; Kafka clients
 retry when they receive a retriable error.
 """
 

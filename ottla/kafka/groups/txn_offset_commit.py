@@ -1,7 +1,7 @@
 """``TxnOffsetCommit``: commits a group's offsets as part of a transaction.
 
-Version 3 and later name the member of the group for which the producer commits. Version 5 and later
-let the group take part in the transaction; before, the producer asks for that by
+From version 3 on, the request names the group member for which the producer commits. From version 5
+on, it also adds the group to the transaction; with earlier versions, the producer first sends
 ``AddOffsetsToTxn``.
 """
 

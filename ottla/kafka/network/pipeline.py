@@ -6,10 +6,10 @@
                                 └──────Begun──────► in line ───────────┘
 
 A handler is called as soon as its request is received, unless an earlier request is still being
-handled. If it returns :class:`~ottla.kafka.handling.Begun`, everything whose order matters is done:
-the request stands in line, the next one is begun, and a callback sends the response when its future
-is done. So an ordinary Produce needs no task. Anything else that a handler returns is awaited by a
-task, the worker, before the next request is begun.
+handled. If it returns :class:`~ottla.kafka.handling.Begun`, all order-sensitive work is done: the
+request is queued, the next one starts, and a callback sends the response when its future completes.
+So an ordinary Produce needs no task. Any other result of a handler is awaited by a task, the
+worker, before the next request starts.
 
 Queues are bounded. Too many waiting requests pause reading from the connection
 (:attr:`Pipeline.is_full`). Too many requests in progress or unread responses pause starting new
