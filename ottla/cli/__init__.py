@@ -1,1 +1,1 @@
-"""The command `ottla`; one module a noun."""
+"""The `ottla` command, with one module per noun."""

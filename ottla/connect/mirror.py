@@ -1,7 +1,7 @@
 """Makes the settings of MirrorMaker 2 for another cluster from its address.
 
-One connector copies records, another one the offsets of consumer groups. Topics and groups keep
-their names. The other cluster is only read: what MirrorMaker has to remember is kept here.
+One connector copies records, and another the offsets of consumer groups. Topics and groups keep
+their names. The other cluster is only read: MirrorMaker's own state is stored in this one.
 """
 
 from __future__ import annotations

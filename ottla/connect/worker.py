@@ -1,7 +1,7 @@
 """A Kafka Connect worker: its settings and its process.
 
-Java does not notice when the program that started it is killed. So a shell starts it: in the
-background, the shell reads a pipe that ends when its writer does, and then asks Java to stop.
+Java does not exit when its parent is killed. So it is started by a shell, which reads a pipe in the
+background, and tells Java to stop when the pipe's writer has exited.
 """
 
 from __future__ import annotations

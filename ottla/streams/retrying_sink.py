@@ -5,7 +5,7 @@ unavailable, the sink raises ``SinkBackpressureError``: nothing is committed, an
 pauses, stays in its group, and rereads the same records later. Records that were delivered are not
 sent twice, even if it was another sink of the application that failed::
 
-    flush: a b c d      a, b arrive; then the destination is away; pause of 1, 2, 4 ... 60 s
+    flush: a b c d      a, b arrive; then the destination is down; pause of 1, 2, 4 ... 60 s
     flush: a b c d e    sends c, d, e
 
 Only this process knows what was sent. If it is killed between a delivery and its commit, its

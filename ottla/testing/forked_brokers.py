@@ -1,12 +1,12 @@
 """Starts brokers for tests quickly, and leaves none running.
 
-Where that works (Linux), brokers are forked from a process that has imported everything, see
-:mod:`ottla.cli.server.fork_server`. There is one for each process that runs tests, started when it
-is first needed and gone with it, and its brokers with it, also if it was ``kill -9``. It has a
-session of its own, so that Ctrl-C in the terminal reaches the tests and not the brokers.
+On Linux, brokers are forked from a server that has imported everything; see
+:mod:`ottla.cli.server.fork_server`. Each test process starts one on first use. The server and its
+brokers end with that process, even after ``kill -9``. The server has its own session, so that
+Ctrl-C in the terminal reaches the tests and not the brokers.
 
-Elsewhere each broker is started from nothing, and watches its standard input, which ends with the
-process that runs the tests.
+Elsewhere each broker starts as a new program, and watches its standard input, which closes when the
+test process exits.
 """
 
 from __future__ import annotations

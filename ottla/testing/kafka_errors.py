@@ -1,19 +1,18 @@
 """Builds Kafka error responses from requests.
 
-A client notices an error only where it looks for it. That is the error code of the whole response
-where its version has one, and otherwise that of each thing that the request names: a topic, a
-partition, a group. Below a thing that failed nothing is listed. Some requests have both places, and
-then the error decides:
+A client sees an error only where it looks for it: in the top-level error code if the response's
+version has one, and otherwise in that of each topic, partition or group in the request. Nothing is
+listed below a failed item. Some responses have both places, and then the error determines which:
 
-==============  ================================================================================
-Fetch           the whole for errors of the fetch session (KIP-227), else each partition
-Metadata        each topic, whatever the error; the whole is for ``REBOOTSTRAP_REQUIRED`` alone
-OffsetFetch     each partition for errors that are about partitions, else the group
-==============  ================================================================================
+===========  =============================================================================
+Fetch        top level for errors of the fetch session (KIP-227), otherwise each partition
+Metadata     each topic; the top level is only for ``REBOOTSTRAP_REQUIRED``
+OffsetFetch  each partition for partition errors, otherwise the group
+===========  =============================================================================
 
-A fetch within a session may leave out what it asks for, since the broker knows. It gets
-``FETCH_SESSION_ID_NOT_FOUND``, as from a broker that has forgotten the session, and then the client
-names everything again: see :func:`names_what_it_asks`.
+A fetch within a session may omit its partitions, because the broker knows them. It gets
+``FETCH_SESSION_ID_NOT_FOUND``, as from a broker that has evicted the session, and the client then
+lists all partitions again: see :func:`names_what_it_asks`.
 """
 
 from __future__ import annotations

@@ -6,15 +6,14 @@ Each connection of a client has its counterpart at the broker. What passes betwe
     client ==> _Way: cut, delay ==> Conversation ==> broker
     client <== Conversation <== _Way: cut <== broker
 
-A *cut* reads no more. Bytes stay where they are, in the buffers of this system, and pass when the
-cut has healed, as TCP repeats what a network has lost. Neither side is notified, not even of the
-end of a connection; new connections are accepted, by the kernel as always, and receive nothing. A
-*delay* is how long each piece of a request is on its way; pieces that are on their way together do
-not wait for each other. A side that sends faster than the other receives, or than the delay lets
-pass, is not read meanwhile, so that memory is bounded.
+A *cut* stops reading. Bytes stay in the system's buffers and are forwarded when the cut heals, as
+TCP retransmits lost packets. Neither side is notified, not even when a connection ends; the kernel
+still accepts new connections, which receive nothing. A *delay* is the transit time of each piece of
+a request; pieces in transit together do not wait for each other. Reading pauses for a side that
+sends faster than the other side or the delay allows, so memory is bounded.
 
-While the broker does not listen, neither does the proxy, so that clients are refused as they would
-be without it; the port stays taken nevertheless.
+While the broker does not listen, neither does the proxy, so that connections are refused as they
+would be without it. The port stays reserved.
 """
 
 from __future__ import annotations
