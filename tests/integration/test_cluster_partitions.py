@@ -66,7 +66,8 @@ async def _follows(address: str, topic: str) -> None:
     async with asyncio.timeout(DEADLINE_S):
         while True:
             answer = await fetch(address, topic, 0)
-            if answer.error.code in RETRIABLE or answer.records[0].value != b"ghost":
+            values = [record.value for record in answer.records]
+            if answer.error.code in RETRIABLE or (values and values[0] != b"ghost"):
                 return
             await asyncio.sleep(0.05)
 
