@@ -118,7 +118,9 @@ class LeaderBalance:
 
 
 def _serving(image: ClusterImage) -> frozenset[BrokerId]:
-    return frozenset(broker.broker_id for broker in image.brokers.values() if not broker.fenced)
+    """Return the brokers that may lead; one with a full disk counts as shutting down."""
+    brokers = image.brokers.values()
+    return frozenset(each.broker_id for each in brokers if not (each.fenced or each.shutting_down))
 
 
 def _all_in_sync(image: ClusterImage) -> bool:

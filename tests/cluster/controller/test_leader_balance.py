@@ -59,6 +59,21 @@ def test_broker_that_caught_up_leads_again_within_seconds() -> None:
     with_cluster(scenario)
 
 
+def test_broker_whose_disk_has_free_space_again_leads_within_seconds():
+    async def scenario(cluster):
+        await balanced_cluster(cluster)
+        await let_pass(SETTLING_MAX_MS)
+        await cluster[1].membership.leave(timeout_ms=LONG_MS, stops=False)
+        await eventually(lambda: imbalance(cluster) == 1)
+
+        await cluster[1].membership.lead_again(timeout_ms=LONG_MS)
+        await catch_up(cluster)
+
+        assert await eventually(lambda: imbalance(cluster) == 0) <= SETTLING_INTERVAL_MS + 50
+
+    with_cluster(scenario)
+
+
 def test_broker_that_has_not_caught_up_leads_nothing() -> None:
     async def scenario(cluster: Cluster) -> None:
         await balanced_cluster(cluster)
