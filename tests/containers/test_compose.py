@@ -66,4 +66,4 @@ def test_broker_without_a_majority_is_unhealthy(plain: Compose) -> None:
 
     status, said = plain.container(0).exec_run(["ottla", "health", "--of-process", "1"])
 
-    assert (status, b"no majority" in said) == (1, True)
+    assert (status, b"cannot reach a majority" in said) == (1, True)
