@@ -533,6 +533,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         what="a partition is given to a member before another has given it up",
         profile=replace(_MEMBERS, machinery=Machinery(groups=TakesWhatIsInUse)),
         found_by=frozenset({"OneOwner"}),
+        seeds_max=60,
     ),
     "lost-offset": PlantedFault(
         what="an offset is said to be committed before the coordinator's log says so",
