@@ -8,7 +8,7 @@ copies nothing and happens at once.
        │ gone                │ gone, or changed by others
        └────────► dropped ◄──┘
 
-The cluster finishes started moves by itself, so the command may exit at any time. Moves that have
+The controller completes the started moves, so the command may exit at any time. Moves that have
 not started do not happen; the next command finds the started ones and waits for them.
 """
 

@@ -1,6 +1,6 @@
 """Offsets and record counts of partitions, for everything that tells users how many records.
 
-Each partition succeeds or fails by itself. One without a leader fails at once and is missing from
+Each partition succeeds or fails separately. One without a leader fails at once and is missing from
 the result; :attr:`Logs.errors` has the reason. While leadership moves, requests are retried for a
 short time.
 

@@ -50,7 +50,7 @@ class Admin(BlockingClient):
         super().__init__(start=self._admin.start, stop=self._admin.stop)
 
     def pause(self) -> None:
-        """Disconnect until the next use, if idle. This happens by itself before a fork."""
+        """Disconnect until the next use, if idle. This happens automatically before a fork."""
         self._before_fork()
 
     def _before_fork(self) -> None:

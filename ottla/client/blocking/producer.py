@@ -273,7 +273,7 @@ class Producer(BlockingClient):
         return now if before is None else now.after(before)
 
     def pause(self) -> None:
-        """Disconnect until the next use, if idle. This happens by itself before a fork."""
+        """Disconnect until the next use, if idle. This happens automatically before a fork."""
         self._before_fork()
 
     def _before_fork(self) -> None:
