@@ -12,9 +12,17 @@ from collections.abc import Iterator
 from page_tables import DOCS, run, table
 
 from ottla.config.broker_setting import BrokerSetting, Section
+from ottla.config.group_settings import OF_ONE_GROUP
 from ottla.config.settings import SETTINGS, UNIT_ROWS
+from ottla.config.share_settings import SHARE_GROUP_ONLY_ROWS
 from ottla.config.sources import environment_variable
-from ottla.config.topic_settings import INERT_SETTINGS, INT32_MAX, INT64_MAX, TOPIC_SETTINGS
+from ottla.config.topic_settings import (
+    DEAD_LETTERS_ALLOWED,
+    INERT_SETTINGS,
+    INT32_MAX,
+    INT64_MAX,
+    TOPIC_SETTINGS,
+)
 
 ABOUT_SECTION = {
     Section.TOPIC_DEFAULTS: "Defaults for topics that do not override them; [the settings of "
@@ -65,13 +73,14 @@ def _generated() -> Iterator[str]:
                 ),
             )
     yield ""
+    yield from _settings_of_groups()
     yield "## Settings of topics"
     yield ""
     yield from table(
         ("setting", "type", "default", "takes", "what it does"),
         (
             (_code(r.key), r.type.value, _code(r.default), _takes(r.takes), r.documentation)
-            for r in TOPIC_SETTINGS.values()
+            for r in (*TOPIC_SETTINGS.values(), DEAD_LETTERS_ALLOWED)
         ),
     )
     yield ""
@@ -90,6 +99,25 @@ def _generated() -> Iterator[str]:
             for r in INERT_SETTINGS.values()
         ),
     )
+
+
+def _settings_of_groups() -> Iterator[str]:
+    yield "## Settings of groups"
+    yield ""
+    overrides = ", ".join(_code(key) for key, row in OF_ONE_GROUP.items() if key != row.key)
+    yield (
+        f"A group can override these broker settings, whose keys start with `group.`: {overrides}. "
+        "The following settings exist only for individual share groups:"
+    )
+    yield ""
+    yield from table(
+        ("setting", "default", "takes", "what it does"),
+        (
+            (_code(r.key), _code(r.default), _takes(r.kind.takes), r.documentation)
+            for r in SHARE_GROUP_ONLY_ROWS
+        ),
+    )
+    yield ""
 
 
 def _dynamic_of_its_own() -> str:

@@ -32,6 +32,7 @@ class Section(Enum):
     ACCESS = "Access control"
     TOPICS = "New topics"
     GROUPS = "Consumer groups"
+    SHARE_GROUPS = "Share groups"
     TRANSACTIONS = "Transactions"
     TOPIC_DEFAULTS = "Defaults of topic settings"
     REPLICATION = "Replication"

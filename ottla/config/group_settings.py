@@ -11,6 +11,12 @@ from typing import Final
 from msgspec import Struct
 
 from ottla.config.broker_setting import BrokerSetting, Section
+from ottla.config.share_settings import (
+    OF_ONE_SHARE_GROUP,
+    ShareSettings,
+    share_contradictions,
+    share_settings,
+)
 from ottla.config.topic_settings import INT32_MAX
 from ottla.config.values import Number
 from ottla.model.limits import (
@@ -164,8 +170,8 @@ OF_ONE_GROUP: Final[Mapping[str, BrokerSetting]] = {
         "group.consumer.heartbeat.interval.ms",
         "group.consumer.session.timeout.ms",
     }
-}
-"""What can be set for single groups, by its key there, with the setting that counts otherwise."""
+} | dict(OF_ONE_SHARE_GROUP)
+"""The settings of one group, by key, each with the row that applies if it is not set."""
 
 
 def _default(key: str) -> int:
@@ -193,6 +199,9 @@ class GroupSettings(Struct, frozen=True, kw_only=True):
     consumer_assignors: tuple[str, ...] = ("uniform", "range")
     """The assignors that members may request; the first is the default."""
     consumer_assignment_interval_ms: int = _default("group.consumer.assignment.interval.ms")
+
+    share: ShareSettings = ShareSettings()
+    """The broker's; :meth:`of_group` leaves them unchanged."""
 
     def of_group(self, configs: Mapping[str, str]) -> GroupSettings:
         """Return these settings with the overrides ``configs`` of one group."""
@@ -241,6 +250,7 @@ def groups_config(number: Callable[[str], int]) -> GroupsConfig:
             offset_metadata_characters_max=number("offset.metadata.max.bytes"),
             offsets_retention_ms=number("offsets.retention.minutes") * _MINUTE_MS,
             offsets_retention_check_interval_ms=number("offsets.retention.check.interval.ms"),
+            share=share_settings(number),
         ),
         offsets_commit_timeout_ms=number("offsets.commit.timeout.ms"),
         topic_partitions=number("offsets.topic.num.partitions"),
@@ -268,3 +278,4 @@ def group_contradictions(config: GroupSettings) -> Iterator[tuple[str, str]]:
             f"group.consumer.session.timeout.ms is {session_ms}: every session would expire"
         )
         yield "group.consumer.heartbeat.interval.ms", sentence
+    yield from share_contradictions(config.share, "group.")

@@ -31,7 +31,7 @@ _COMPACTION: Final = "One process compacts logs, one partition at a time."
 _COPYING: Final = "Leaders push records to followers as they are appended; followers do not fetch."
 _WAITING: Final = "Waiting requests leave nothing behind that needs purging."
 _BUFFERS: Final = "The operating system sizes the socket buffers automatically."
-_SHARE_GROUPS: Final = "This version has no share groups."
+_SHARE_GROUPS: Final = "The state of share groups is stored in `__consumer_offsets`."
 _SYNCED: Final = "Writes are synced at once, or according to flush.messages and flush.ms."
 
 _ANY: Final = Number(maximum=INT32_MAX)

@@ -28,6 +28,7 @@ from ottla.config.compaction_settings import COMPACTION_ROWS
 from ottla.config.group_settings import GROUP_ROWS
 from ottla.config.inert_settings import INERT_ROWS, RENAMED
 from ottla.config.inter_broker_settings import INTER_BROKER_ROWS
+from ottla.config.share_settings import SHARE_ROWS
 from ottla.config.topic_settings import (
     INT32_MAX,
     INT64_MAX,
@@ -512,6 +513,7 @@ SETTINGS: Final[Mapping[str, BrokerSetting]] = {
         *_OWN_ROWS,
         *COMPACTION_ROWS,
         *GROUP_ROWS,
+        *SHARE_ROWS,
         *TRANSACTION_ROWS,
         *ACCESS_ROWS,
         *INTER_BROKER_ROWS,

@@ -6,7 +6,7 @@ of leader, a record that was acquired is available again.
 
 Two epochs fence stale writers. The coordinator remembers the highest *leader epoch* that has read
 or written a partition's state, and rejects lower ones. The *state epoch* changes when the state is
-reset or deleted, and is never reused.
+read, reset or deleted, and is never reused.
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ class ShareStateWrite(Struct, frozen=True):
     leader_epoch: LeaderEpoch
     state_epoch: int
     sequence: int
-    """Rises with each write in a leader epoch, so that a late or repeated write changes nothing."""
+    """Rises with each write in a state epoch, so that a late or repeated write changes nothing."""
     start_offset: Offset
     ranges: Sequence[StoredRange]
     dead_records: int

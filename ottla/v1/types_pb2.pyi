@@ -117,7 +117,12 @@ class Error(_message.Message):
         UNSUPPORTED_ASSIGNOR: _ClassVar[Error.Code]
         STALE_MEMBER_EPOCH: _ClassVar[Error.Code]
         TRANSACTION_ABORTABLE: _ClassVar[Error.Code]
+        INVALID_RECORD_STATE: _ClassVar[Error.Code]
+        SHARE_SESSION_NOT_FOUND: _ClassVar[Error.Code]
+        INVALID_SHARE_SESSION_EPOCH: _ClassVar[Error.Code]
+        FENCED_STATE_EPOCH: _ClassVar[Error.Code]
         INVALID_REGULAR_EXPRESSION: _ClassVar[Error.Code]
+        SHARE_SESSION_LIMIT_REACHED: _ClassVar[Error.Code]
     NONE: Error.Code
     UNKNOWN_SERVER_ERROR: Error.Code
     OFFSET_OUT_OF_RANGE: Error.Code
@@ -204,7 +209,12 @@ class Error(_message.Message):
     UNSUPPORTED_ASSIGNOR: Error.Code
     STALE_MEMBER_EPOCH: Error.Code
     TRANSACTION_ABORTABLE: Error.Code
+    INVALID_RECORD_STATE: Error.Code
+    SHARE_SESSION_NOT_FOUND: Error.Code
+    INVALID_SHARE_SESSION_EPOCH: Error.Code
+    FENCED_STATE_EPOCH: Error.Code
     INVALID_REGULAR_EXPRESSION: Error.Code
+    SHARE_SESSION_LIMIT_REACHED: Error.Code
     CODE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     RETRIABLE_FIELD_NUMBER: _ClassVar[int]

@@ -82,3 +82,36 @@ def test_group_needs_a_name(metadata: Metadata) -> None:
 
 def test_nothing_is_written_while_older_brokers_may_read_the_log() -> None:
     assert alter(Metadata(of_first_version=True), **{SESSION: "50000"}) == "INVALID_REQUEST"
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "stored"),
+    [
+        ("share.record.lock.duration.ms", "43200000", "43200000"),
+        ("share.auto.offset.reset", "Earliest", "earliest"),
+        ("share.auto.offset.reset", "by_duration:p1dt2h", "by_duration:P1DT2H"),
+        ("errors.deadletterqueue.topic.name", " dlq.jobs", "dlq.jobs"),
+    ],
+)
+def test_share_setting_is_stored_in_canonical_form(metadata, key, value, stored):
+    assert alter(metadata, **{key: value}) == "NONE"
+
+    assert metadata.machine.image.group_configs == {"readers": {key: stored}}
+
+
+@pytest.mark.parametrize(
+    ("key", "value"),
+    [
+        ("share.record.lock.duration.ms", "43200001"),
+        ("share.record.lock.duration.ms", "999"),
+        ("share.heartbeat.interval.ms", "45000"),
+        ("share.auto.offset.reset", "none"),
+        ("share.auto.offset.reset", "by_duration:PT"),
+        ("share.auto.offset.reset", "by_duration:-PT1H"),
+        ("share.max.size", "10"),
+        ("errors.deadletterqueue.topic.name", "payments"),
+        ("errors.deadletterqueue.topic.name", "dlq.a b"),
+    ],
+)
+def test_invalid_share_setting_is_rejected(metadata, key, value):
+    assert alter(metadata, **{key: value}) == "INVALID_CONFIG"

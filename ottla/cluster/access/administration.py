@@ -31,6 +31,7 @@ from ottla.cluster.api.services import (
     TopicsService,
 )
 from ottla.cluster.services.topics import why_unknown
+from ottla.config.share_settings import DEAD_LETTER_TOPIC
 from ottla.controller.requests import (
     CreatedTopic,
     NewPartitions,
@@ -44,6 +45,7 @@ from ottla.model.administration import (
     BrokerDescription,
     ChangeKind,
     ConfigChange,
+    ConfigOperation,
     ConfigResource,
     ConfigResourceType,
     PlannedMove,
@@ -182,11 +184,32 @@ class AuthorizedConfigsService:
         validate_only: bool,
         replaces: bool = False,
     ) -> list[Result[None]]:
-        refusals = self._refusals(Operation.ALTER_CONFIGS, resources)
+        refusals = [
+            refusal or self._dead_letter_refusal(*resource)
+            for refusal, resource in zip(
+                self._refusals(Operation.ALTER_CONFIGS, resources), resources, strict=True
+            )
+        ]
         altered = await self._inner.alter_configs(
             allowed(refusals, resources), validate_only=validate_only, replaces=replaces
         )
         return merged(refusals, altered)
+
+    def _dead_letter_refusal(
+        self, resource: ConfigResource, changes: Sequence[ConfigChange]
+    ) -> OttlaError | None:
+        """Brokers write dead letters with their own rights, so naming the topic requires WRITE."""
+        if resource.type is not ConfigResourceType.GROUP:
+            return None
+        topics = (
+            change.value.strip()
+            for change in changes
+            if change.key == DEAD_LETTER_TOPIC and change.operation is not ConfigOperation.DELETE
+        )
+        refusals = (
+            self._authorizer.refusal_of_topic(Operation.WRITE, topic) for topic in topics if topic
+        )
+        return next(filter(None, refusals), None)
 
     def _refusals(
         self, operation: Operation, resources: Sequence[tuple[ConfigResource, Sequence[V]]]

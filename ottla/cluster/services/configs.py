@@ -34,7 +34,7 @@ from ottla.config.topic_settings import (
     INERT_SETTINGS,
     TOPIC_SETTINGS,
     TopicSetting,
-    foreign_setting,
+    unlisted_setting,
 )
 from ottla.controller.requests import (
     AlterBrokerConfigs,
@@ -152,8 +152,8 @@ class BrokerConfigsService:
         return topic
 
     def _of_topic(self, configs: Mapping[str, str]) -> Iterator[DescribedConfig]:
-        foreign = filter(None, map(foreign_setting, sorted(configs)))
-        for setting in (*_TOPIC_SETTINGS, *foreign):
+        unlisted = filter(None, map(unlisted_setting, sorted(configs)))
+        for setting in (*_TOPIC_SETTINGS, *unlisted):
             key = setting.key
             synonyms = list(self._synonyms(setting.synonym))
             if key in configs:
@@ -177,7 +177,7 @@ class BrokerConfigsService:
                 source = ConfigSource.DYNAMIC_GROUP_CONFIG
                 synonyms.insert(0, ConfigSynonym(key, own[key], source))
             synonyms.append(ConfigSynonym(row.key, row.default, ConfigSource.DEFAULT_CONFIG))
-            yield _entry(replace(SETTINGS[row.key], key=key), synonyms, read_only=False)
+            yield _entry(replace(row, key=key), synonyms, read_only=False)
 
     def _of_broker(self, name: str) -> Iterator[DescribedConfig]:
         if name == _ALL_BROKERS:
