@@ -1,7 +1,8 @@
-"""Generate ``ottla/v1`` from ``proto/ottla/v1``, or check that it is fresh.
+"""Generate ``ottla/v1`` from the ``.proto`` files, or check that it is fresh.
 
-The path of a ``.proto`` file mirrors the import path of the code made from it, so
-that the generated modules import one another without rewriting.
+There are two import roots: ``proto`` for the public API, and ``proto/internal`` for what only
+brokers use. Below its root, the path of a file mirrors the import path of the generated code, so
+the generated modules import one another without rewriting.
 
 Both compilers put a check on top of their modules that refuses every library older than
 themselves, whether or not the code would run with it. People have other packages beside Ottla that
@@ -21,7 +22,7 @@ import tempfile
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-SOURCES = ROOT / "proto"
+SOURCES = (ROOT / "proto", ROOT / "proto" / "internal")
 GENERATED = ROOT / "ottla" / "v1"
 
 
@@ -57,14 +58,16 @@ def main() -> int:
 
 
 def _generate(target: Path) -> None:
-    protos = sorted(str(path.relative_to(SOURCES)) for path in SOURCES.rglob("*.proto"))
+    protos = sorted(
+        str(path.relative_to(root)) for root in SOURCES for path in root.glob("ottla/v1/*.proto")
+    )
     plugin_path = Path(sys.executable).parent
     subprocess.run(
         [
             sys.executable,
             "-m",
             "grpc_tools.protoc",
-            f"-I{SOURCES}",
+            *(f"-I{root}" for root in SOURCES),
             f"--plugin=protoc-gen-mypy_grpc={plugin_path / 'protoc-gen-mypy_grpc'}",
             f"--python_out={target}",
             f"--pyi_out={target}",

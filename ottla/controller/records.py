@@ -1,7 +1,7 @@
 """Encodes the records of the metadata log, and defines their results.
 
 A *record* states one fact; a *batch* is the records of one proposal, which apply together or not
-at all. ``proto/ottla/v1/metadata_record.proto`` is the format. The functions here make records;
+at all. ``metadata_record.proto`` is the format. The functions here make records;
 :mod:`ottla.controller.state` is the only place that reads them.
 
 Bytes that cannot be decoded are not a caller's error: they are already in the log, and replicas

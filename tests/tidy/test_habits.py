@@ -241,7 +241,7 @@ def test_modules_import_each_other_in_no_circle() -> None:
 def test_no_text_has_the_marks_of_two_changes_that_met() -> None:
     texts = [
         path
-        for pattern in ("*", ".ci/*", "docs/*.md", "proto/ottla/v1/*")
+        for pattern in ("*", ".ci/*", "docs/*.md", "proto/**/*")
         for path in ROOT.glob(pattern)
         if path.is_file()
     ]

@@ -1,4 +1,4 @@
-"""The controllers of other brokers, over gRPC; see ``proto/ottla/v1/controller.proto``.
+"""The controllers of other brokers, over gRPC; see ``proto/internal/ottla/v1/controller.proto``.
 
 gRPC reports ``UNAVAILABLE`` both for a call that was never sent and for one whose response was
 lost. Non-idempotent requests depend on that difference, so the caller connects first and sends on

@@ -56,7 +56,7 @@ _OF_THE_SENDER: Final = (
 
 
 class ControllerServicer(controller_pb2_grpc.ControllerServicer):
-    """Translates; see ``proto/ottla/v1/controller.proto`` for what each method means."""
+    """Translates; see ``proto/internal/ottla/v1/controller.proto`` for what each method means."""
 
     def __init__(
         self, controller: ControllerDriver, sessions: BrokerSessionsShell, *, broker_id: BrokerId

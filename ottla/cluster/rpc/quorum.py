@@ -107,7 +107,7 @@ def _decoded(message: quorum_pb2.QuorumFrame | None) -> Frame:
 
 
 class QuorumServicer(quorum_pb2_grpc.QuorumServicer):
-    """Hands calls to the links; see ``proto/ottla/v1/quorum.proto``."""
+    """Hands calls to the links; see ``proto/internal/ottla/v1/quorum.proto``."""
 
     def __init__(self, links: QuorumLinks) -> None:
         """Serve incoming calls of ``links``."""

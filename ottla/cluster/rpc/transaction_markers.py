@@ -1,4 +1,4 @@
-"""Calls to other brokers for transactions; see ``proto/ottla/v1/transaction_markers.proto``.
+"""Calls to other brokers for transactions; see ``transaction_markers.proto``.
 
 A coordinator has leaders write markers, and leaders ask coordinators whether partitions are part of
 a transaction. Marker requests are numbered (:mod:`ottla.cluster.rpc.transaction_markers_servicer`),

@@ -1,6 +1,6 @@
 """``WriteTxnMarkers``: end a transaction that has no coordinator any more.
 
-Ottla's brokers use their own call for markers (``proto/ottla/v1/transaction_markers.proto``). This
+Ottla's brokers use their own call for markers (``transaction_markers.proto``). This
 request serves ``kafka-transactions.sh abort``, which identifies a producer by the values from
 ``DescribeProducers``.
 """

@@ -1,0 +1,87 @@
+"""The interface for publishing plain records at any broker; see ``PubSub.Publish``.
+
+It is implemented in :mod:`ottla.cluster.publish`. The caller is
+:data:`~ottla.cluster.api.access.CALLER`, whose ACLs and quotas apply as they do to a produce
+request. A request succeeds or fails as a whole, but a failed one may be committed in part.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable
+from typing import Final, Protocol
+
+from msgspec import Struct
+
+from ottla.model.ids import Offset
+from ottla.record.builder import Headers
+
+PUBLISH_RECORDS_MAX: Final = 10_000
+"""Records in one request. This bounds the work per request, and keeps a response under 200 kB."""
+
+
+class RecordToPublish(Struct, frozen=True, gc=False):
+    """One record; without ``timestamp_ms``, it gets the broker's time."""
+
+    key: bytes | None = None
+    value: bytes | None = None
+    headers: Headers = ()
+    timestamp_ms: int | None = None
+
+
+class Publication(Struct, frozen=True):
+    """One request. ``PublishRequest`` in ``proto/ottla/v1/pubsub.proto`` explains the fields."""
+
+    topic: str
+    records: Iterable[RecordToPublish]
+    """Iterated once, within the service's share of the event loop. So pass a generator if decoding
+    takes time; an :exc:`OttlaError` that it raises fails the request before anything is appended.
+    """
+    publisher: str = ""
+    sequence: int = 0
+    timeout_ms: int = 0
+    partition: int | None = None
+    partition_count: int = 0
+
+
+class Published(Struct, frozen=True):
+    """Where the records of one request are committed."""
+
+    positions: list[tuple[int, Offset]]
+    """The partition and offset of each record, in the order of the request."""
+    partition_count: int
+    """How many partitions the topic has now."""
+
+
+class PublishStream(Protocol):
+    """Requests that are appended in order. After one has failed, no later record overtakes it."""
+
+    async def submit(self, publication: Publication) -> asyncio.Future[Published]:
+        """Queue a request, and return its commit as a future. Call it for one request at a time.
+
+        It waits while too much is unacknowledged. It raises, or the future fails, with the errors
+        of :meth:`PublishService.publish`.
+        """
+
+    def close(self) -> None:
+        """Withdraw the records that were not sent to a leader yet."""
+
+
+class PublishService(Protocol):
+    """Chooses partitions, forwards to their leaders, and retries through a failover."""
+
+    async def publish(self, publication: Publication) -> Published:
+        """Append the records, and return when all are committed.
+
+        Raises:
+            InvalidRequestError: no records, too many, or a field out of range.
+            TopicAuthorizationError: the caller may not write to the topic.
+            UnknownTopicOrPartitionError: there is no such topic or partition.
+            OutOfOrderSequenceError: the number is too old, or was used for other records.
+            ThrottlingQuotaExceededError: too much is queued; nothing was appended.
+            RequestTimedOutError: not committed in time; the records may still be committed.
+            OttlaError: any error with which a leader rejects records.
+        """
+
+    def open_stream(self) -> PublishStream:
+        """Begin an ordered sequence of requests."""
