@@ -1,0 +1,48 @@
+"""What the members of a share group and a partition's leader tell each other about records."""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import Final
+
+from msgspec import Struct
+
+RETRY_AFTER_MAX_MS: Final = 24 * 60 * 60 * 1000
+"""The longest wait that a client may request for a released record. Retention may delete a record
+that waits for longer; schedule a new record instead.
+"""
+
+CAUSE_CHARACTERS_MAX: Final = 1_000
+"""The cause of a dead letter is truncated to this length, because it is stored with the state."""
+
+
+class AcknowledgeType(IntEnum):
+    """The outcome of a delivery; see ``share_groups.proto``. Kafka has all but ``RETURN``."""
+
+    GAP = 0
+    ACCEPT = 1
+    RELEASE = 2
+    REJECT = 3
+    RENEW = 4
+    RETURN = 5
+
+
+class Acknowledgement(Struct, frozen=True, gc=False):
+    """The outcome of consecutive records."""
+
+    first_offset: int
+    end_offset: int
+    type: int
+    """An :class:`AcknowledgeType`, unless the client sent an invalid number."""
+    retry_after_ms: int | None = None
+    """With ``RELEASE``: replaces the group's back-off."""
+    reason: str = ""
+    """With ``RELEASE`` and ``REJECT``: the cause that a dead letter states."""
+
+
+class AcquiredRange(Struct, frozen=True, gc=False):
+    """Consecutive records that were delivered equally often."""
+
+    first_offset: int
+    end_offset: int
+    delivery_count: int
