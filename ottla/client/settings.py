@@ -134,6 +134,8 @@ class ConsumerOptions(ConnectionOptions, total=False):
     client_rack: str | None
     key_deserializer: Deserializer | None
     value_deserializer: Deserializer | None
+    key_type: object
+    value_type: object
     allow_auto_create_topics: bool
 
 
@@ -295,10 +297,14 @@ class ProducerSettings(ConnectionSettings):
     in the Java client; ``ottla.client.crc32_partitioner`` matches librdkafka's default."""
 
     key_serializer: Serializer | None = None
-    """Converts keys to bytes. ``None``: keys must be bytes."""
+    """Converts keys to bytes. ``None``: bytes are sent as they are, text as UTF-8, and other keys
+    as JSON.
+    """
 
     value_serializer: Serializer | None = None
-    """Converts values to bytes. ``None``: values must be bytes."""
+    """Converts values to bytes. ``None``: bytes are sent as they are, text as UTF-8, and other
+    values as JSON.
+    """
 
     allow_auto_create_topics: bool = True
     """Whether a missing topic is created automatically, if the brokers allow that."""
@@ -461,6 +467,15 @@ class ConsumerSettings(ConnectionSettings):
     value_deserializer: Deserializer | None = None
     """Converts the bytes of values to application values. ``None``: values stay bytes."""
 
+    key_type: object = None
+    """The type of keys, instead of ``key_deserializer``; see ``value_type``."""
+
+    value_type: object = None
+    """The type of values, instead of ``value_deserializer``. ``str``: UTF-8 text. Any other type is
+    read from JSON and validated: ``dict``, ``list[int]``, a dataclass, a ``msgspec.Struct``, a
+    pydantic model, or ``object`` for any JSON.
+    """
+
     allow_auto_create_topics: bool = True
     """Whether a missing topic that the application names is created automatically. A topic that is
     deleted while the consumer reads it is not recreated.
@@ -478,6 +493,11 @@ class ConsumerSettings(ConnectionSettings):
             raise InvalidConfigError("group_id is empty; specify a name, or omit it")
         if self.group_instance_id is not None and not self.group_instance_id:
             raise InvalidConfigError("group_instance_id is empty; specify a name, or omit it")
+        for part in ("key", "value"):
+            if None not in (getattr(self, f"{part}_type"), getattr(self, f"{part}_deserializer")):
+                raise InvalidConfigError(
+                    f"{part}_type and {part}_deserializer are mutually exclusive; specify only one"
+                )
         _check_member("group_assignor", self.group_assignor, (None, "uniform", "range"))
         _check_range("auto_commit_interval_ms", self.auto_commit_interval_ms, 1, DAY_MS)
         _check_range("max_poll_interval_ms", self.max_poll_interval_ms, 1, DAY_MS)

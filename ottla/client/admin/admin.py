@@ -26,6 +26,7 @@ import grpc
 
 from ottla.client.addresses import Address
 from ottla.client.admin import convert as admin_convert
+from ottla.client.admin import queue_creation
 from ottla.client.admin.access import AccessAdmin
 from ottla.client.admin.cluster import ClusterAdmin
 from ottla.client.admin.groups import GroupAdmin
@@ -220,6 +221,27 @@ class Admin(ClusterAdmin, GroupAdmin, TransactionAdmin, AccessAdmin):
             }
 
         return await self._usable().call_each(wanted, str, attempt)
+
+    # --- Queues -------------------------------------------------------------------------------
+
+    async def create_queue(
+        self,
+        name: str,
+        *,
+        partitions: int = 0,
+        replication_factor: int = 0,
+        configs: Mapping[str, str] | None = None,
+    ) -> bool:
+        """Create the missing parts of a queue, and return whether there were any.
+
+        A queue is the topic ``name``, the settings of the share group ``name``, and the topic
+        ``dlq.name`` for its dead letters. ``configs`` has settings of the group (``share.*`` and
+        ``errors.deadletterqueue.*``) and of the topic. The arguments apply only to parts that are
+        created, so every worker may call this at startup. Errors: those of :meth:`create_topics`
+        and :meth:`alter_configs`; InvalidRequestError if a consumer group has that name.
+        """
+        wanted = NewTopic(name, partitions, replication_factor, configs or {})
+        return await queue_creation.create_queue(self, self._usable(), wanted)
 
     # --- Configuration ------------------------------------------------------------------------
 

@@ -92,6 +92,23 @@ class Admin(BlockingClient):
         """Describe the topics named, or all of them."""
         return self._call(self._admin.describe_topics, names, include_internal=include_internal)
 
+    def create_queue(
+        self,
+        name: str,
+        *,
+        partitions: int = 0,
+        replication_factor: int = 0,
+        configs: Mapping[str, str] | None = None,
+    ) -> bool:
+        """Create the missing parts of a queue, and return whether there were any."""
+        return self._call(
+            self._admin.create_queue,
+            name,
+            partitions=partitions,
+            replication_factor=replication_factor,
+            configs=configs,
+        )
+
     def describe_configs(
         self, resources: Iterable[ConfigResource], *, keys: Iterable[str] = ()
     ) -> dict[ConfigResource, list[ConfigEntry]]:

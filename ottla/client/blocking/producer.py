@@ -21,7 +21,7 @@ from ottla.client.loop_thread import LoopThread
 from ottla.client.producer.accumulator import ProducerStatistics, TopicQueues
 from ottla.client.producer.delivery import RecordHandle, RecordMetadata, wait_for_outcome
 from ottla.client.producer.session import ProducerSession
-from ottla.client.serialization import check_timestamp, checked_headers, to_bytes
+from ottla.client.serialization import GivenHeaders, check_timestamp, checked_headers, to_bytes
 from ottla.client.settings import (
     BOOTSTRAP_DEFAULT,
     ProducerOptions,
@@ -31,7 +31,6 @@ from ottla.client.settings import (
 from ottla.client.tracing import client_spans
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
-from ottla.record.builder import Headers
 
 PAUSE_TIMEOUT_S: Final = 1.0
 """How long a fork waits for records that were just sent. A healthy cluster needs milliseconds, and
@@ -123,7 +122,7 @@ class Producer(BlockingClient):
         value: Any = None,  # noqa: ANN401  # whatever value_serializer takes
         *,
         key: Any = None,  # noqa: ANN401  # whatever key_serializer takes
-        headers: Headers = (),
+        headers: GivenHeaders = (),
         partition: int | None = None,
         timestamp_ms: int | None = None,
     ) -> DeliveryHandle:
@@ -141,8 +140,7 @@ class Producer(BlockingClient):
             key = to_bytes("key", key, self._key_serializer)
         if type(value) is not bytes or self._value_serializer is not None:
             value = to_bytes("value", value, self._value_serializer)
-        if headers:
-            headers = checked_headers(headers)
+        headers = checked_headers(headers) if headers else ()
         if timestamp_ms is None:
             timestamp_ms = time.time_ns() // 1_000_000
         else:
@@ -182,7 +180,7 @@ class Producer(BlockingClient):
         value: Any = None,  # noqa: ANN401  # whatever value_serializer takes
         *,
         key: Any = None,  # noqa: ANN401  # whatever key_serializer takes
-        headers: Headers = (),
+        headers: GivenHeaders = (),
         partition: int | None = None,
         timestamp_ms: int | None = None,
     ) -> RecordMetadata:

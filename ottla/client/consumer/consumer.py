@@ -17,6 +17,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Iterable, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
+from dataclasses import replace
 from types import TracebackType
 from typing import Final, Self, Unpack
 
@@ -38,6 +39,7 @@ from ottla.client.group_offsets import (
     stable_offsets,
 )
 from ottla.client.offset_lookup import EARLIEST, LATEST
+from ottla.client.serialization import deserializer_for
 from ottla.client.settings import (
     BOOTSTRAP_DEFAULT,
     ConsumerOptions,
@@ -81,7 +83,13 @@ class Consumer:
         bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
         **options: Unpack[ConsumerOptions],
     ) -> None:
-        self._settings = read_settings(ConsumerSettings, bootstrap_servers, options)
+        settings = read_settings(ConsumerSettings, bootstrap_servers, options)
+        self._settings = replace(
+            settings,
+            key_deserializer=deserializer_for(settings.key_type, "key_type")
+            or settings.key_deserializer,
+            value_deserializer=deserializer_for(settings.value_type) or settings.value_deserializer,
+        )
         for topic in topics:
             check_topic_name(topic)
         self._topics = tuple(dict.fromkeys(topics))

@@ -22,10 +22,10 @@ class ConsumerRecord(NamedTuple):
     """
 
     key: Any
-    """``bytes`` or ``None``, or the result of ``key_deserializer``."""
+    """``bytes`` or ``None``, or as ``key_type`` or ``key_deserializer`` specifies."""
 
     value: Any
-    """``bytes`` or ``None``, or the result of ``value_deserializer``."""
+    """``bytes`` or ``None``, or as ``value_type`` or ``value_deserializer`` specifies."""
 
     headers: tuple[tuple[str, bytes | None], ...]
     """In the producer's order; names may repeat."""

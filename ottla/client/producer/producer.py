@@ -37,7 +37,7 @@ from ottla.client.producer.accumulator import ProducerStatistics
 from ottla.client.producer.delivery import RecordHandle, RecordMetadata
 from ottla.client.producer.session import ProducerSession
 from ottla.client.producer.transactions import TransactionManager
-from ottla.client.serialization import check_timestamp, checked_headers, to_bytes
+from ottla.client.serialization import GivenHeaders, check_timestamp, checked_headers, to_bytes
 from ottla.client.settings import (
     BOOTSTRAP_DEFAULT,
     ProducerOptions,
@@ -47,7 +47,6 @@ from ottla.client.settings import (
 from ottla.client.tracing import client_spans
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
-from ottla.record.builder import Headers
 
 
 class Producer:
@@ -125,7 +124,7 @@ class Producer:
         value: Any = None,  # noqa: ANN401  # whatever value_serializer takes
         *,
         key: Any = None,  # noqa: ANN401  # whatever key_serializer takes
-        headers: Headers = (),
+        headers: GivenHeaders = (),
         partition: int | None = None,
         timestamp_ms: int | None = None,
     ) -> RecordHandle:
@@ -138,7 +137,7 @@ class Producer:
             topic: the topic to write to.
             value: the record's value; ``None`` is a tombstone in compacted topics.
             key: records with equal keys go to the same partition.
-            headers: pairs of a name and bytes or ``None``; names may repeat.
+            headers: a dictionary, or pairs of a name and bytes, text or ``None``.
             partition: overrides the partitioner's choice.
             timestamp_ms: milliseconds since 1970; the default is now.
 
@@ -156,8 +155,7 @@ class Producer:
             key = to_bytes("key", key, self._key_serializer)
         if type(value) is not bytes or self._value_serializer is not None:
             value = to_bytes("value", value, self._value_serializer)
-        if headers:
-            headers = checked_headers(headers)
+        headers = checked_headers(headers) if headers else ()
         if timestamp_ms is None:
             timestamp_ms = time.time_ns() // 1_000_000
         else:
@@ -196,7 +194,7 @@ class Producer:
         value: Any = None,  # noqa: ANN401  # whatever value_serializer takes
         *,
         key: Any = None,  # noqa: ANN401  # whatever key_serializer takes
-        headers: Headers = (),
+        headers: GivenHeaders = (),
         partition: int | None = None,
         timestamp_ms: int | None = None,
     ) -> RecordHandle:
@@ -225,8 +223,7 @@ class Producer:
             key = to_bytes("key", key, self._key_serializer)
         if type(value) is not bytes or self._value_serializer is not None:
             value = to_bytes("value", value, self._value_serializer)
-        if headers:
-            headers = checked_headers(headers)
+        headers = checked_headers(headers) if headers else ()
         if timestamp_ms is None:
             timestamp_ms = time.time_ns() // 1_000_000
         else:
@@ -252,7 +249,7 @@ class Producer:
         value: Any = None,  # noqa: ANN401  # whatever value_serializer takes
         *,
         key: Any = None,  # noqa: ANN401  # whatever key_serializer takes
-        headers: Headers = (),
+        headers: GivenHeaders = (),
         partition: int | None = None,
         timestamp_ms: int | None = None,
     ) -> RecordMetadata:

@@ -95,16 +95,16 @@ async def test_serializers_make_bytes_of_keys_and_values_and_leave_null_alone(
     assert [(r.key, r.value) for r in records] == [(b"k", b"<5>"), (None, b"<6>"), (b"gone", None)]
 
 
-async def test_text_is_refused_without_a_serializer(cluster: FakeCluster) -> None:
+async def test_value_that_json_cannot_express_is_refused_without_a_serializer(
+    cluster: FakeCluster,
+) -> None:
     async with Producer(cluster.bootstrap) as producer:
         with pytest.raises(TypeError, match="value_serializer"):
-            await producer.send("web", "text")
+            await producer.send("web", {"at": object()})
 
 
-@pytest.mark.parametrize(
-    "headers", ["text", 5, [("name", "text")], [(b"name", b"x")], [("name", 5)]]
-)
-async def test_headers_that_are_not_names_with_bytes_are_refused_at_once(
+@pytest.mark.parametrize("headers", ["text", 5, ["ab"], [(b"name", b"x")], [("name", 5)]])
+async def test_headers_that_are_not_names_with_bytes_or_text_are_refused_at_once(
     cluster: FakeCluster, headers: Any
 ) -> None:
     async with Producer(cluster.bootstrap) as producer:

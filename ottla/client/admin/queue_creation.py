@@ -1,0 +1,235 @@
+"""Creates a queue: a topic, the settings of a share group, and a dead-letter topic.
+
+No request creates all three, so each step checks whether it is needed. The group's settings are
+written in one atomic change, after the dead-letter topic exists, and only while the group lacks
+one of :data:`_MARKERS`. So a call that follows an interrupted or concurrent one completes the
+queue, and a later call changes nothing, whatever an operator has set since.
+
+The topic comes last: a broker that knows the topic then also knows that the group starts at its
+first record.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from typing import Final, Protocol
+
+from ottla.client.admin.convert import config_entry
+from ottla.client.admin.groups import GroupListing
+from ottla.client.admin.session import AdminSession
+from ottla.client.admin.values import CreatedTopic, NewTopic, TopicDescription
+from ottla.client.clock import monotonic_ms
+from ottla.model.administration import ConfigChange, ConfigEntry, ConfigResource, ConfigSource
+from ottla.model.errors import (
+    InvalidRequestError,
+    InvalidTopicError,
+    RequestTimedOutError,
+    TopicAlreadyExistsError,
+    TopicAuthorizationError,
+    UnknownTopicOrPartitionError,
+)
+from ottla.model.limits import BATCH_BYTES_MAX, GIB, TOPIC_NAME_CHARACTERS_MAX
+from ottla.model.topic_names import check_topic_name
+from ottla.v1 import configs_pb2
+
+DEAD_LETTER_PREFIX: Final = "dlq."
+DEAD_LETTER_TOPIC: Final = "errors.deadletterqueue.topic.name"
+COPY_RECORD: Final = "errors.deadletterqueue.copy.record.enable"
+OFFSET_RESET: Final = "share.auto.offset.reset"
+
+RESOLVED_PREFIX: Final = "resolved."
+"""Precedes the name of a dead-letter topic in the name of the topic that records which of its
+letters were resent or discarded."""
+
+QUEUE_NAME_CHARACTERS_MAX: Final = TOPIC_NAME_CHARACTERS_MAX - len(
+    RESOLVED_PREFIX + DEAD_LETTER_PREFIX
+)
+
+GROUP_DEFAULTS: Final = {
+    OFFSET_RESET: "earliest",
+    "share.isolation.level": "read_committed",
+    # Ten attempts over eight and a half minutes outlast the restart of a database.
+    "share.delivery.count.limit": "10",
+    "share.retry.backoff.ms": "1000",
+    "share.retry.backoff.max.ms": "300000",
+    COPY_RECORD: "true",
+}
+
+_ANY_TIME: Final = str(2**63 - 1)
+
+DEAD_LETTER_DEFAULTS: Final = {
+    "errors.deadletterqueue.group.enable": "true",
+    "cleanup.policy": "delete",
+    "retention.ms": "-1",
+    "retention.bytes": "-1",
+    # A letter has more headers than its record, and the source's limit applies after compression.
+    "max.message.bytes": str(BATCH_BYTES_MAX),
+    "segment.bytes": str(GIB),
+    "message.timestamp.before.max.ms": _ANY_TIME,
+    "message.timestamp.after.max.ms": _ANY_TIME,
+}
+"""Set explicitly, so that no default of the brokers deletes or rejects a dead letter."""
+
+_MARKERS: Final = frozenset({OFFSET_RESET, COPY_RECORD})
+"""A group that has both settings is already a queue."""
+
+_OWN_SOURCES: Final = (ConfigSource.DYNAMIC_GROUP_CONFIG, ConfigSource.DYNAMIC_TOPIC_CONFIG)
+_POLL_INTERVAL_S: Final = 0.02
+
+
+class Administers(Protocol):
+    """The methods of :class:`ottla.client.Admin` that this module uses."""
+
+    async def create_topics(
+        self, topics: Iterable[NewTopic], *, validate_only: bool = False
+    ) -> list[CreatedTopic]: ...
+
+    async def describe_topics(self, names: Iterable[str]) -> list[TopicDescription]: ...
+
+    async def describe_configs(
+        self, resources: Iterable[ConfigResource]
+    ) -> dict[ConfigResource, list[ConfigEntry]]: ...
+
+    async def alter_configs(
+        self,
+        changes: Mapping[ConfigResource, Iterable[ConfigChange]],
+        *,
+        validate_only: bool = False,
+    ) -> None: ...
+
+    async def list_groups(self) -> list[GroupListing]: ...
+
+
+def is_group_setting(key: str) -> bool:
+    """Return whether a setting of a queue belongs to its group, and not to its topic."""
+    return key.startswith("share.") or key in (DEAD_LETTER_TOPIC, COPY_RECORD)
+
+
+async def own_configs(admin: Administers, resource: ConfigResource) -> dict[str, str]:
+    """Return the settings that are set for this group or topic itself."""
+    entries = (await admin.describe_configs([resource]))[resource]
+    return {each.key: each.value for each in entries if each.source in _OWN_SOURCES}
+
+
+async def create_queue(admin: Administers, session: AdminSession, wanted: NewTopic) -> bool:
+    """See :meth:`ottla.client.Admin.create_queue`."""
+    name = wanted.name
+    _check_name(name)
+    group = ConfigResource.group(name)
+    given = {key: str(value) for key, value in wanted.configs.items()}
+    of_group = {key: value for key, value in given.items() if is_group_setting(key)}
+    topic = replace(wanted, configs={key: given[key] for key in given if key not in of_group})
+
+    present = await own_configs(admin, group)
+    is_new = not present.keys() >= _MARKERS
+    has_topic = await _exists(admin, name)
+    settings = present
+    if is_new:
+        settings = GROUP_DEFAULTS | {DEAD_LETTER_TOPIC: DEAD_LETTER_PREFIX + name}
+        settings |= of_group | present
+        await _check_group_type(admin, name)
+        await _set_missing(admin, group, settings, validate_only=True)
+    if not has_topic:
+        await _create(admin, topic, validate_only=True)
+
+    changed = is_new
+    if dead_letters := settings.get(DEAD_LETTER_TOPIC):
+        letters = NewTopic(dead_letters, 1, wanted.replication_factor, DEAD_LETTER_DEFAULTS)
+        changed |= await _create_dead_letter_topic(admin, letters, is_new=is_new)
+    if is_new:
+        await _set_missing(admin, group, settings)
+    if not has_topic:
+        changed |= await _create(admin, topic)
+    if changed:
+        await _wait_for_brokers(session, name)
+    return changed
+
+
+def _check_name(name: str) -> None:
+    check_topic_name(name)
+    if len(name) > QUEUE_NAME_CHARACTERS_MAX:
+        raise InvalidTopicError(
+            f"the queue name has {len(name)} characters; use at most {QUEUE_NAME_CHARACTERS_MAX}"
+        )
+
+
+async def _check_group_type(admin: Administers, name: str) -> None:
+    for group in await admin.list_groups():
+        if group.group_id == name and group.type != "share":
+            raise InvalidRequestError(
+                f"queue {name} needs a share group of that name, but {name} is a consumer group; "
+                "choose another name, or delete that group"
+            )
+
+
+async def _exists(admin: Administers, topic: str) -> bool:
+    try:
+        await admin.describe_topics([topic])
+    except UnknownTopicOrPartitionError:
+        return False
+    return True
+
+
+async def _create(admin: Administers, topic: NewTopic, *, validate_only: bool = False) -> bool:
+    try:
+        await admin.create_topics([topic], validate_only=validate_only)
+    except TopicAlreadyExistsError:
+        return False
+    return True
+
+
+async def _create_dead_letter_topic(admin: Administers, topic: NewTopic, *, is_new: bool) -> bool:
+    try:
+        exists = await _exists(admin, topic.name)
+    except TopicAuthorizationError:
+        if is_new:
+            raise
+        return False  # a worker needs no access to the dead letters
+    if not exists:
+        return await _create(admin, topic)
+    if is_new:
+        # A client may have created it automatically. A broker that does not know it yet is
+        # behind a concurrent call, which has set everything.
+        with suppress(UnknownTopicOrPartitionError):
+            await _set_missing(admin, ConfigResource.topic(topic.name), topic.configs)
+    return False
+
+
+async def _set_missing(
+    admin: Administers,
+    resource: ConfigResource,
+    settings: Mapping[str, str],
+    *,
+    validate_only: bool = False,
+) -> None:
+    present = await own_configs(admin, resource)
+    changes = [ConfigChange(key, value) for key, value in settings.items() if key not in present]
+    if changes:
+        await admin.alter_configs({resource: changes}, validate_only=validate_only)
+
+
+async def _wait_for_brokers(session: AdminSession, name: str) -> None:
+    """Wait until every broker has the queue; a leader without its settings would skip records."""
+    resource = configs_pb2.DescribeConfigsRequest.Resource(
+        resource=configs_pb2.ConfigResource(type="GROUP", name=name), keys=[COPY_RECORD]
+    )
+    request = configs_pb2.DescribeConfigsRequest(resources=[resource])
+    deadline_ms = monotonic_ms() + session.settings.request_timeout_ms
+    while True:
+        responses = await session.call_every(lambda broker: broker.configs.DescribeConfigs, request)
+        if all(_is_configured(response) for response in responses):
+            return
+        if monotonic_ms() >= deadline_ms:
+            raise RequestTimedOutError(
+                f"queue {name} was created, but some brokers do not have its settings yet; check "
+                "that all brokers are connected to the controller"
+            )
+        await asyncio.sleep(_POLL_INTERVAL_S)
+
+
+def _is_configured(response: configs_pb2.DescribeConfigsResponse) -> bool:
+    entries = map(config_entry, response.resources[0].entries)
+    return any(entry.source is ConfigSource.DYNAMIC_GROUP_CONFIG for entry in entries)

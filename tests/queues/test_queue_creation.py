@@ -1,0 +1,92 @@
+"""Creating a queue completes what is missing, and keeps what an operator has set."""
+
+import asyncio
+from uuid import uuid4
+
+import pytest
+
+from ottla.client import Admin, ConfigChange, ConfigOperation, ConfigResource, NewTopic
+from ottla.client.admin.queue_creation import DEAD_LETTER_DEFAULTS, GROUP_DEFAULTS, own_configs
+from ottla.model.errors import InvalidConfigError, InvalidRequestError, InvalidTopicError
+from ottla.model.ids import TopicPartition
+
+pytestmark = [pytest.mark.integration, pytest.mark.slow]
+
+LIMIT = "share.delivery.count.limit"
+
+
+@pytest.fixture
+def name():
+    return f"jobs-{uuid4().hex[:8]}"
+
+
+@pytest.fixture
+async def admin(ottla_shared_broker):
+    async with Admin(ottla_shared_broker.grpc) as admin:
+        yield admin
+
+
+async def test_concurrent_calls_create_one_complete_queue(admin, name):
+    await asyncio.gather(*(admin.create_queue(name, partitions=2) for _ in range(4)))
+
+    assert len((await admin.describe_topics([name]))[0].partitions) == 2
+    assert await own_configs(admin, ConfigResource.topic(f"dlq.{name}")) == DEAD_LETTER_DEFAULTS
+    assert await own_configs(admin, ConfigResource.group(name)) == GROUP_DEFAULTS | {
+        "errors.deadletterqueue.topic.name": f"dlq.{name}"
+    }
+
+
+async def test_second_call_keeps_changed_and_deleted_settings(admin, name):
+    group, letters = ConfigResource.group(name), ConfigResource.topic(f"dlq.{name}")
+    assert await admin.create_queue(name)
+    unset = ConfigChange("share.retry.backoff.ms", operation=ConfigOperation.DELETE)
+    await admin.alter_configs(
+        {group: [ConfigChange(LIMIT, "3"), unset], letters: [ConfigChange("retention.ms", "5000")]}
+    )
+    before = [await own_configs(admin, each) for each in (group, letters)]
+
+    assert not await admin.create_queue(name, configs={LIMIT: "7"})
+    assert [await own_configs(admin, each) for each in (group, letters)] == before
+
+
+async def test_existing_topics_and_settings_are_completed(admin, name):
+    group, letters = ConfigResource.group(name), ConfigResource.topic(f"dlq.{name}")
+    await admin.create_topics(
+        [NewTopic(name), NewTopic(letters.name, configs={"retention.ms": "5000"})]
+    )
+    await admin.alter_configs({group: [ConfigChange(LIMIT, "3")]})
+
+    assert await admin.create_queue(name)
+
+    assert (GROUP_DEFAULTS | {LIMIT: "3"}).items() <= (await own_configs(admin, group)).items()
+    assert await own_configs(admin, letters) == DEAD_LETTER_DEFAULTS | {"retention.ms": "5000"}
+
+
+@pytest.mark.parametrize("prefix", ["", "dlq."])
+async def test_missing_topic_is_created_by_the_next_call(admin, name, prefix):
+    await admin.create_queue(name)
+    await admin.delete_topics([prefix + name])
+
+    assert await admin.create_queue(name)
+    assert prefix + name in await admin.list_topics()
+
+
+@pytest.mark.parametrize("configs", [{LIMIT: "0"}, {"retention.ms": "long"}])
+async def test_invalid_setting_creates_nothing(admin, name, configs):
+    with pytest.raises(InvalidConfigError):
+        await admin.create_queue(name, configs=configs)
+
+    assert [each for each in await admin.list_topics() if name in each] == []
+    assert await own_configs(admin, ConfigResource.group(name)) == {}
+
+
+async def test_name_of_a_consumer_group_is_rejected(admin, name, ottla_topic):
+    await admin.alter_group_offsets(name, {TopicPartition(ottla_topic, 0): 0})
+
+    with pytest.raises(InvalidRequestError, match="is a consumer group"):
+        await admin.create_queue(name)
+
+
+async def test_name_too_long_for_the_dead_letter_topic_is_rejected(admin):
+    with pytest.raises(InvalidTopicError, match="at most"):
+        await admin.create_queue("x" * 247)
