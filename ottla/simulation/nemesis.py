@@ -18,7 +18,7 @@ swizzle             brokers are isolated one after another, and reconnected in a
 slow network        all messages of one broker are delayed
 slow disk           all syncs of one broker are slow
 clock jump          one broker's wall clock jumps forward or back
-full disk           one broker's writes fail until it is restarted with more free space
+full disk           one broker's writes fail until it gets more free space
 stop                one broker shuts down cleanly and is restarted
 wipe                one broker restarts with an empty disk; a voter must then be readmitted
 wrong files         one broker restarts with an older copy of its data, truncated logs, missing

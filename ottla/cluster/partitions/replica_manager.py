@@ -14,7 +14,8 @@ can span several images.
 
 Logs are created and deleted on the log thread, because that waits for the disk; everything else
 runs on the event loop. A partition whose log cannot be opened or created is *offline*: its requests
-fail with the reason, and other partitions are still served.
+fail with the reason, and other partitions are still served. If the reason is transient, such as a
+full disk, it is retried when the directory has recovered.
 
 Only data that is known to be deleted is removed: a partition that was hosted until now, or one
 whose topic was in the previous image and is not in this one. A directory of any other topic may be
@@ -55,6 +56,7 @@ from ottla.model.errors import (
     NotLeaderOrFollowerError,
     OttlaError,
     StorageError,
+    TransientStorageError,
     UnknownTopicOrPartitionError,
 )
 from ottla.model.ids import NO_BROKER, BrokerId, Offset, TopicId, TopicPartition
@@ -122,6 +124,9 @@ class ReplicaManager:
         self._partitions: dict[TopicPartition, Partition] = {}
         self._by_topic_id: dict[tuple[TopicId, int], Partition] = {}
         self._offline: dict[TopicPartition, StorageError] = {}
+        self._postponed: set[TopicPartition] = set()
+        """Those of the offline ones that wait for the end of a transient failure."""
+        self._may_resume = False
         self._copied_anew: set[TopicPartition] = set()
         self._leaderless: set[TopicPartition] = set()
         self._settings = TopicSettingsCache(settings_of)
@@ -220,6 +225,14 @@ class ReplicaManager:
         self._latest = image
         self._arrived.set()
 
+    def go_on(self) -> None:
+        """Retry what a transient failure of the directory prevented."""
+        for partition in list(self._partitions.values()):
+            partition.go_on()
+        if not self._is_first or self._carrying_out:
+            self._may_resume = True
+            self._arrived.set()
+
     async def run(self) -> None:
         """Apply images, one after another, until cancelled."""
         while True:
@@ -236,6 +249,7 @@ class ReplicaManager:
     async def _carry_out(self, image: ClusterImage) -> None:
         await self._compare_incarnation(self._me(image))
         self._forget_offline(image)
+        retried = await self._resume() if self._may_resume else frozenset[str]()
         comparison = ImageComparison(
             broker_id=self._broker_id,
             before=self._metadata.image,
@@ -245,6 +259,7 @@ class ReplicaManager:
             hosted=self._partitions,
             offline=self._offline,
             logs=self._logs,
+            retried=retried,
         )
         change = comparison.change()
         await self._remove(change.gone, image)
@@ -265,6 +280,28 @@ class ReplicaManager:
             epochs = me.previous_epoch, me.broker_epoch
             await self._on_log_thread(partial(self._logs.compare_incarnation, *epochs))
         except StorageError as error:
+            self._context.directory.fail(error)
+
+    async def _resume(self) -> frozenset[str]:
+        """Finish the recovery of the directory; return the topics of the partitions to retry."""
+        self._may_resume = False
+        try:
+            wall_ms = self._context.clock.wall_ms()
+            await self._on_log_thread(partial(self._logs.resume, wall_ms=wall_ms))
+            await self._context.flusher.before_creation()
+        except StorageError as error:
+            self._context.directory.fail(error)
+            return frozenset()
+        postponed, self._postponed = self._postponed, set()
+        for topic_partition in postponed:
+            if isinstance(self._offline.get(topic_partition), TransientStorageError):
+                del self._offline[topic_partition]
+        return frozenset(topic_partition.topic for topic_partition in postponed)
+
+    def _postpone(self, partitions: Iterable[TopicPartition], error: StorageError) -> None:
+        """Retry these partitions when the directory has recovered, if ``error`` is transient."""
+        if isinstance(error, TransientStorageError):
+            self._postponed.update(partitions)
             self._context.directory.fail(error)
 
     def _forget_offline(self, image: ClusterImage) -> None:
@@ -374,6 +411,7 @@ class ReplicaManager:
                 )
             except StorageError as error:
                 self._offline[topic_partition] = reason
+                self._postponed.add(topic_partition)
                 self._context.directory.fail(error)
                 continue
             self._copied_anew.add(topic_partition)
@@ -389,7 +427,7 @@ class ReplicaManager:
             await self._forget(partitions)
             await self._context.flusher.before_creation()
         except StorageError as error:
-            self._offline.update(dict.fromkeys(partitions, error))
+            self._not_accepted(partitions, error)
             return
         for assigned in accepted:
             topic_partition = assigned.topic_partition
@@ -401,7 +439,7 @@ class ReplicaManager:
                     partial(self._logs.accept_loss, wanted, wall_ms=wall_ms)
                 )
             except StorageError as error:
-                self._offline[topic_partition] = error
+                self._not_accepted([topic_partition], error)
                 continue
             reason = self._offline.pop(topic_partition)
             emit(
@@ -411,6 +449,12 @@ class ReplicaManager:
                 log_end_offset=log.log_end_offset,
                 reason=str(reason),
             )
+
+    def _not_accepted(self, partitions: Sequence[TopicPartition], error: StorageError) -> None:
+        """Keep the logs offline; for a retry, their damage must remain the reason."""
+        if not isinstance(error, TransientStorageError):
+            self._offline.update(dict.fromkeys(partitions, error))
+        self._postpone(partitions, error)
 
     def _forget_damaged(self, topic_partition: TopicPartition) -> None:
         """Let the damaged log go: there is a whole copy in its place."""
@@ -443,6 +487,7 @@ class ReplicaManager:
             topic_partition = assigned.topic_partition
             if isinstance(log, StorageError):
                 self._offline[topic_partition] = log
+                self._postpone([topic_partition], log)
                 emit(PARTITION_OFFLINE, partition=topic_partition, reason=str(log))
                 continue
             if log.config != settings.log:

@@ -28,6 +28,14 @@ class HeldParts:
     def __init__(self, data_directory: Path, *, file_system: FileSystem) -> None:
         self._directory = data_directory / HELD_DIRECTORY
         self._file_system = file_system
+        self.postponed: Final[dict[LogKey, Sequence[Part]]] = {}
+        """Parts that did not fit on a full disk. Only the pinned journal has them."""
+
+    def hold_postponed(self) -> None:
+        """Hold the parts that did not fit earlier."""
+        for key, parts in list(self.postponed.items()):
+            self.hold(key, parts)
+            del self.postponed[key]
 
     def read_all(self) -> dict[LogKey, list[Part]]:
         """Return the parts of each log."""
@@ -38,6 +46,14 @@ class HeldParts:
                     if part.key.hex() == name:
                         held.setdefault(part.key, []).append(part)
         return held
+
+    def read(self, key: LogKey) -> list[Part]:
+        """Return the parts of one log."""
+        path = self._directory / key.hex()
+        if not self._file_system.exists(path):
+            return []
+        parts = parts_in(memoryview(self._file_system.read(path)))
+        return [part for part in parts if part.key == key]
 
     def hold(self, key: LogKey, parts: Sequence[Part]) -> None:
         """Keep the parts of a log, durably, in place of those that were kept."""
@@ -110,4 +126,5 @@ class JournalRecovery:
         except OSError as error:
             if error.errno not in NO_ROOM or self.damage is not None:
                 raise
+            self._held.postponed[key] = self.parts_of(key)
             self._journal.pin()  # the other logs are served, and retention can make room

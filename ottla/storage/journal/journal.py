@@ -104,8 +104,12 @@ class Journal:
         self._measure()
 
     def pin(self) -> None:
-        """Keep the journal as it is until the next start, because a full disk has no other copy."""
+        """Keep the journal as it is, because a full disk has no other copy of some of its parts."""
         self._is_pinned = True
+
+    def unpin(self) -> None:
+        """Allow writes and releases again, because those parts are now held elsewhere."""
+        self._is_pinned = False
 
     def write(self, body: bytes) -> bool:
         """Make an entry durable; ``False``: there is no room for it.
@@ -131,9 +135,7 @@ class Journal:
         """Make the entries below ``number`` void, durably. Raises :exc:`OSError`."""
         assert self._first_needed <= number <= self.next_number, (number, self)
         if self._is_pinned:
-            raise OSError(
-                errno.ENOSPC, "there was no free space at startup, so also restart the broker"
-            )
+            raise OSError(errno.ENOSPC, "there was no free space at startup")
         self._append(b"", number)
         self._first_needed = number
         while self._used[0].end_number <= number:

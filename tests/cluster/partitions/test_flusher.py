@@ -256,6 +256,56 @@ async def test_records_of_a_log_that_cannot_be_opened_are_held_until_it_can():
     assert disk.list(DIRECTORY / "journal.held") == []
 
 
+async def until_hosted(world, topic_partition=WEB):
+    """Let maintenance find that the disk has space again."""
+    for _ in range(2):
+        world.clock.passed_ms += 5_000
+        await world.maintenance.run_due()
+    await until(lambda: topic_partition in world.replicas.partitions)
+    await until(lambda: world.replicas.partitions[topic_partition].is_leader)
+
+
+async def full_at_startup(*, holds_parts):
+    disk = without_unsynced_records(await crashed_after(three_more))
+    disk.fail("append", errno.ENOSPC, name_suffix=".log")
+    if not holds_parts:
+        disk.fail("make_directory", errno.ENOSPC, name_suffix="journal.held")
+    return disk
+
+
+@pytest.mark.parametrize("holds_parts", [True, False])
+async def test_log_that_a_full_disk_kept_from_opening_is_served_without_a_restart(holds_parts):
+    async with running(await full_at_startup(holds_parts=holds_parts)) as world:
+        assert WEB in world.replicas.offline
+
+        await until_hosted(world)
+
+        assert (await world.appended()).base_offset == 4
+
+
+@pytest.mark.parametrize("holds_parts", [True, False])
+async def test_log_that_was_opened_late_survives_the_next_crash(holds_parts):
+    disk = await full_at_startup(holds_parts=holds_parts)
+    async with running(disk) as world:
+        await until_hosted(world)
+        await world.appended()
+        assert disk.list(DIRECTORY / "journal.held") == []
+    disk.crash()
+
+    assert await end_after_start(disk) == 5
+
+
+async def test_log_that_a_full_disk_kept_from_being_created_is_served_without_a_restart():
+    async with running() as world:
+        world.disk.fail("append", errno.ENOSPC, name_suffix="partition.metadata.tmp")
+        await world.create_topic("web")
+        assert WEB in world.replicas.offline
+
+        await until_hosted(world)
+
+        assert (await world.appended()).base_offset == 0
+
+
 async def with_accepted_loss(damaged_batch):
     """Two batches are synced, one of them is damaged, and the journal has three more."""
 
