@@ -15,56 +15,29 @@ from __future__ import annotations
 import random
 import zlib
 from collections.abc import Callable, Mapping, Sequence
-from functools import lru_cache
-from struct import Struct
+
+from ottla.record.key_hash import (
+    KEY_BYTES_REMEMBERED_MAX,
+    KEYS_REMEMBERED,
+    murmur2,
+    partition_for_key,
+)
+
+__all__ = [
+    "KEYS_REMEMBERED",
+    "KEY_BYTES_REMEMBERED_MAX",
+    "Partitioner",
+    "crc32_partitioner",
+    "murmur2",
+    "next_sticky_partition",
+    "partition_for_key",
+    "partitioner_of",
+]
 
 Partitioner = Callable[[bytes | None, Sequence[int], Sequence[int]], int]
 """``partitioner(key, all_partitions, available_partitions) -> partition``, as in kafka-python and
 aiokafka. Called for every record that names no partition; must return a member of
 ``all_partitions``. ``available_partitions`` are those that have a leader at the moment."""
-
-KEYS_REMEMBERED = 16_384
-"""Hashes kept: keys repeat, and a lookup costs a tenth of hashing 16 bytes in Python. At most
-some megabytes for keys of ordinary length; longer keys are hashed each time."""
-
-KEY_BYTES_REMEMBERED_MAX = 256
-
-_SEED = 0x9747B28C
-_MULTIPLIER = 0x5BD1E995
-_MASK = 0xFFFFFFFF
-
-
-@lru_cache(maxsize=KEY_BYTES_REMEMBERED_MAX)
-def _words(count: int) -> Struct:
-    """Return the format of so many 32-bit words; looking it up is cheaper than spelling it."""
-    return Struct(f"<{count}I")
-
-
-def murmur2(data: bytes) -> int:
-    """Return the 32-bit MurmurHash2 of ``data``, unsigned, with the seed the Java client uses.
-
-    Source: Austin Appleby's MurmurHash2 (public domain), as fixed for Kafka's keys by its Java
-    client's default partitioner.
-    """
-    length = len(data)
-    words = length >> 2
-    h = _SEED ^ length
-    for word in _words(words).unpack_from(data):
-        k = (word * _MULTIPLIER) & _MASK
-        h = ((h * _MULTIPLIER) ^ ((k ^ (k >> 24)) * _MULTIPLIER)) & _MASK
-    if length & 3:
-        h = ((h ^ int.from_bytes(data[words << 2 :], "little")) * _MULTIPLIER) & _MASK
-    h = ((h ^ (h >> 13)) * _MULTIPLIER) & _MASK
-    return h ^ (h >> 15)
-
-
-_murmur2_remembered = lru_cache(maxsize=KEYS_REMEMBERED)(murmur2)
-
-
-def partition_for_key(key: bytes, partition_count: int) -> int:
-    """Return the partition that the Java client's default partitioner gives ``key``."""
-    hashed = _murmur2_remembered(key) if len(key) <= KEY_BYTES_REMEMBERED_MAX else murmur2(key)
-    return (hashed & 0x7FFFFFFF) % partition_count
 
 
 def crc32_partitioner(

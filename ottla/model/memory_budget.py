@@ -28,6 +28,9 @@ GRPC_STREAM_WINDOW_BYTES_PROBED: Final = 4 * MIB
 _KEPT_BYTES_MAX: Final = 64 * MIB
 """Enough for the messages of a few busy streams."""
 
+_FORWARDING_BYTES_MAX: Final = 128 * MIB
+"""Enough for the runs of dozens of busy partitions."""
+
 
 class MemoryBudget(Struct, frozen=True):
     """The bounds of a broker that may use ``limit_bytes``."""
@@ -48,6 +51,11 @@ class MemoryBudget(Struct, frozen=True):
     def unsent_bytes(self) -> int:
         """Unsent Kafka responses of any kind, beyond which stalled clients are dropped sooner."""
         return min(KAFKA_UNSENT_BYTES_MAX, self.response_bytes)
+
+    @property
+    def forwarding_bytes(self) -> int:
+        """For batches that this broker queues for the leaders of partitions."""
+        return min(_FORWARDING_BYTES_MAX, self.limit_bytes // 16)
 
     @property
     def grpc_message_bytes(self) -> int:

@@ -17,7 +17,10 @@ CONSUMER_OFFSETS: Final = "__consumer_offsets"
 TRANSACTION_STATE: Final = "__transaction_state"
 """The log of the coordinators of transactions."""
 
-INTERNAL_TOPICS: Final = frozenset({CONSUMER_OFFSETS, TRANSACTION_STATE})
+SCHEDULED_RECORDS: Final = "__scheduled_records"
+"""Records that wait for their due time; see :mod:`ottla.record.schedule_headers`."""
+
+INTERNAL_TOPICS: Final = frozenset({CONSUMER_OFFSETS, TRANSACTION_STATE, SCHEDULED_RECORDS})
 """Brokers keep them for themselves; clients may read them."""
 
 _LEGAL = re.compile(r"[A-Za-z0-9._-]+\Z")

@@ -51,6 +51,7 @@ METHODS = {
 BETWEEN_BROKERS = {
     "Controller.Session",
     "Controller.Submit",
+    "Forwarding.Forward",
     "Lags.MeasureLags",
     "Quorum.Link",
     "Replication.Follow",

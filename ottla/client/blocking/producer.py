@@ -20,6 +20,7 @@ from ottla.client.group_offsets import ConsumerGroupMetadata, OffsetAndMetadata
 from ottla.client.loop_thread import LoopThread
 from ottla.client.producer.accumulator import ProducerStatistics, TopicQueues
 from ottla.client.producer.delivery import RecordHandle, RecordMetadata, wait_for_outcome
+from ottla.client.producer.scheduling import Delay, DueTime, Later, ScheduleId, send_cancellation
 from ottla.client.producer.session import ProducerSession
 from ottla.client.serialization import GivenHeaders, check_timestamp, checked_headers, to_bytes
 from ottla.client.settings import (
@@ -31,6 +32,7 @@ from ottla.client.settings import (
 from ottla.client.tracing import client_spans
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
+from ottla.model.topic_names import SCHEDULED_RECORDS
 
 PAUSE_TIMEOUT_S: Final = 1.0
 """How long a fork waits for records that were just sent. A healthy cluster needs milliseconds, and
@@ -125,6 +127,9 @@ class Producer(BlockingClient):
         headers: GivenHeaders = (),
         partition: int | None = None,
         timestamp_ms: int | None = None,
+        delay: Delay | None = None,
+        not_before: DueTime | None = None,
+        schedule_id: ScheduleId | None = None,
     ) -> DeliveryHandle:
         """Queue a record for sending. The returned handle reports its acknowledgement.
 
@@ -141,6 +146,11 @@ class Producer(BlockingClient):
         if type(value) is not bytes or self._value_serializer is not None:
             value = to_bytes("value", value, self._value_serializer)
         headers = checked_headers(headers) if headers else ()
+        if delay is not None or not_before is not None or schedule_id is not None:
+            later = Later(delay, not_before, schedule_id, partition, timestamp_ms)
+            key, value, headers = later.wrap(self._settings, queues, key, value, headers)
+            topic, partition = SCHEDULED_RECORDS, 0
+            queues = accumulator.topic(topic) or self._call(session.load_topic, topic)
         if timestamp_ms is None:
             timestamp_ms = time.time_ns() // 1_000_000
         else:
@@ -183,6 +193,9 @@ class Producer(BlockingClient):
         headers: GivenHeaders = (),
         partition: int | None = None,
         timestamp_ms: int | None = None,
+        delay: Delay | None = None,
+        not_before: DueTime | None = None,
+        schedule_id: ScheduleId | None = None,
     ) -> RecordMetadata:
         """Send a record without lingering, and wait for its position in the log.
 
@@ -195,9 +208,16 @@ class Producer(BlockingClient):
             headers=headers,
             partition=partition,
             timestamp_ms=timestamp_ms,
+            delay=delay,
+            not_before=not_before,
+            schedule_id=schedule_id,
         )
         self._call_nowait(self._usable().send_soon, handle)
         return handle.result()
+
+    def cancel_scheduled(self, topic: str, schedule_id: ScheduleId) -> None:
+        """Cancel a scheduled record; see :meth:`ottla.client.Producer.cancel_scheduled`."""
+        self._call(send_cancellation, self._usable(), self._settings, topic, schedule_id).result()
 
     def flush(self, timeout_s: float | None = None) -> None:
         """Send all buffered records now, and wait until each is acknowledged or has failed.

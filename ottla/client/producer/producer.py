@@ -35,6 +35,7 @@ from ottla.client.errors import BufferFullError, ClientClosedError, TopicNotLoad
 from ottla.client.group_offsets import ConsumerGroupMetadata, OffsetAndMetadata
 from ottla.client.producer.accumulator import ProducerStatistics
 from ottla.client.producer.delivery import RecordHandle, RecordMetadata
+from ottla.client.producer.scheduling import Delay, DueTime, Later, ScheduleId, send_cancellation
 from ottla.client.producer.session import ProducerSession
 from ottla.client.producer.transactions import TransactionManager
 from ottla.client.serialization import GivenHeaders, check_timestamp, checked_headers, to_bytes
@@ -47,6 +48,7 @@ from ottla.client.settings import (
 from ottla.client.tracing import client_spans
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
+from ottla.model.topic_names import SCHEDULED_RECORDS
 
 
 class Producer:
@@ -127,6 +129,9 @@ class Producer:
         headers: GivenHeaders = (),
         partition: int | None = None,
         timestamp_ms: int | None = None,
+        delay: Delay | None = None,
+        not_before: DueTime | None = None,
+        schedule_id: ScheduleId | None = None,
     ) -> RecordHandle:
         """Queue a record for sending. Await the returned handle for its acknowledgement.
 
@@ -140,6 +145,10 @@ class Producer:
             headers: a dictionary, or pairs of a name and bytes, text or ``None``.
             partition: overrides the partitioner's choice.
             timestamp_ms: milliseconds since 1970; the default is now.
+            delay: seconds, or a ``timedelta``, after which the record is written to ``topic``.
+                The handle then acknowledges that the record is scheduled.
+            not_before: the same as a ``datetime`` with a time zone, or milliseconds since 1970.
+            schedule_id: names a scheduled record, to replace or cancel it later.
 
         Raises:
             BufferFullError: the buffer was full for ``max_block_ms``.
@@ -156,6 +165,11 @@ class Producer:
         if type(value) is not bytes or self._value_serializer is not None:
             value = to_bytes("value", value, self._value_serializer)
         headers = checked_headers(headers) if headers else ()
+        if delay is not None or not_before is not None or schedule_id is not None:
+            later = Later(delay, not_before, schedule_id, partition, timestamp_ms)
+            key, value, headers = later.wrap(self._settings, queues, key, value, headers)
+            topic, partition = SCHEDULED_RECORDS, 0
+            queues = accumulator.topic(topic) or await session.load_topic(topic)
         if timestamp_ms is None:
             timestamp_ms = time.time_ns() // 1_000_000
         else:
@@ -252,6 +266,9 @@ class Producer:
         headers: GivenHeaders = (),
         partition: int | None = None,
         timestamp_ms: int | None = None,
+        delay: Delay | None = None,
+        not_before: DueTime | None = None,
+        schedule_id: ScheduleId | None = None,
     ) -> RecordMetadata:
         """Send a record, wait for its acknowledgement, and return its position in the log.
 
@@ -269,10 +286,21 @@ class Producer:
             headers=headers,
             partition=partition,
             timestamp_ms=timestamp_ms,
+            delay=delay,
+            not_before=not_before,
+            schedule_id=schedule_id,
         )
         if self._session is not None and not handle.batch.is_due:
             self._session.send_soon(handle)
         return await handle
+
+    async def cancel_scheduled(self, topic: str, schedule_id: ScheduleId) -> None:
+        """Cancel the record scheduled for ``topic`` with ``schedule_id``, if it is pending.
+
+        If this returns before the due time, the record is never delivered. Raises the errors of
+        :meth:`send_and_wait`.
+        """
+        await (await send_cancellation(self._usable(), self._settings, topic, schedule_id))
 
     async def wait_for_space(self) -> None:
         """Yield to the event loop, and wait until the buffer has space for another batch.

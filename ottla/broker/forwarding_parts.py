@@ -1,0 +1,61 @@
+"""Wires a broker's forwarder, and the service that accepts what other brokers forward."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+
+from msgspec import Struct
+
+from ottla.broker.control_wiring import ControlParts
+from ottla.cluster.forwarding.forwarder import BrokerForwarder
+from ottla.cluster.forwarding.leader import LocalLeader
+from ottla.cluster.partitions.commit_waiters import CommitWaiters
+from ottla.cluster.partitions.replica_manager import ReplicaManager
+from ottla.cluster.rpc.forwarding import ForwardingServicer, RemoteLeaders
+from ottla.cluster.services.produce import BrokerProduceService
+from ottla.config.addresses import Address
+from ottla.model.errors import BrokerNotAvailableError
+from ottla.model.ids import BrokerId
+from ottla.model.image import BrokerImage
+from ottla.runtime.memory import memory_budget
+
+
+class ForwardingParts(Struct, frozen=True, kw_only=True):
+    """Both sides of forwarding in one broker."""
+
+    forwarder: BrokerForwarder
+    remote: RemoteLeaders
+    servicer: ForwardingServicer
+
+    async def run(self) -> None:
+        """Forward until cancelled."""
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self.remote.run())
+            await self.forwarder.run()
+
+
+def wire_forwarding(
+    control: ControlParts,
+    replicas: ReplicaManager,
+    *,
+    commits: CommitWaiters,
+    address_of: Callable[[BrokerImage], Address],
+) -> ForwardingParts:
+    """Make the parts. Internal topics and transactional batches cannot be forwarded."""
+
+    def address_by_id(wanted: BrokerId) -> Address:
+        broker = control.metadata.image.brokers.get(wanted)
+        if broker is None:
+            raise BrokerNotAvailableError(f"broker {wanted} is not in this broker's metadata")
+        return address_of(broker)
+
+    produce = BrokerProduceService(replicas, commits=commits, clock=control.surroundings.clock)
+    local = LocalLeader(replicas, produce)
+    remote = RemoteLeaders(control.channels, address_by_id, broker_id=control.broker_id)
+    forwarder = BrokerForwarder(
+        control.metadata,
+        leader_at=lambda leader: local if leader == control.broker_id else remote.at(leader),
+        bytes_max=memory_budget().forwarding_bytes,
+    )
+    return ForwardingParts(forwarder=forwarder, remote=remote, servicer=ForwardingServicer(local))

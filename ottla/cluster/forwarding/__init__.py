@@ -1,0 +1,1 @@
+"""Appends from this broker to any partition, whichever broker leads it."""

@@ -1,0 +1,92 @@
+"""The leader's side of forwarding: appends a *run*, the batches sent together for one partition.
+
+Each batch is validated like a client's, and has its own result. A rejected batch does not affect
+the next one, but a transient failure ends the run, so that a retry cannot change the order.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, Protocol
+
+from msgspec import Struct
+
+from ottla.cluster.api.services import (
+    PartitionAppended,
+    PartitionToAppend,
+    PendingProduce,
+    ProduceService,
+)
+from ottla.cluster.partitions.replica_manager import ReplicaManager
+from ottla.model.errors import CorruptMessageError, OttlaError, Result, UnknownTopicIdError
+from ottla.model.ids import LeaderEpoch, TopicId, TopicPartition
+from ottla.record.batch import RecordBatch
+from ottla.replication.leader import ACKS_ALL
+
+RUN_COMMIT_TIMEOUT_MS: Final = 10_000
+"""How long a leader waits for the commit of a run. A failed follower has left the in-sync replicas
+by then, and a retry before that would only append duplicates.
+"""
+
+
+class Run(Struct, frozen=True):
+    """Batches for one partition, addressed to one leadership."""
+
+    topic_partition: TopicPartition
+    topic_id: TopicId
+    leader_epoch: LeaderEpoch
+    batches: Sequence[bytes]
+
+
+class Leader(Protocol):
+    """A broker that leads partitions: this one, or another."""
+
+    async def append(self, run: Run) -> Sequence[Result[PartitionAppended]]:
+        """Return each batch's result within a bounded time; never raises :exc:`OttlaError`."""
+
+
+def is_transient(error: OttlaError) -> bool:
+    """Whether the same bytes may be accepted later."""
+    return error.retriable and not isinstance(error, CorruptMessageError)
+
+
+class LocalLeader:
+    """The :class:`Leader` of the partitions that this broker leads."""
+
+    def __init__(self, partitions: ReplicaManager, produce: ProduceService) -> None:
+        self._partitions = partitions
+        self._produce = produce
+
+    async def append(self, run: Run) -> Sequence[Result[PartitionAppended]]:
+        begun: list[Result[PendingProduce]] = []
+        for batch in run.batches:
+            try:
+                begun.append(await self._begin(run, batch))
+            except OttlaError as error:
+                is_last = is_transient(error)
+                count = len(run.batches) - len(begun) if is_last else 1
+                begun += [error.with_traceback(None)] * count
+                if is_last:
+                    break
+        return [
+            each if isinstance(each, OttlaError) else (each.results() or await each.wait())[0]
+            for each in begun
+        ]
+
+    async def _begin(self, run: Run, batch: bytes) -> PendingProduce:
+        partition = self._partitions.led(run.topic_partition)
+        if partition.topic_id != run.topic_id:
+            raise UnknownTopicIdError(
+                f"topic {run.topic_partition.topic!r} was deleted and created again; refresh the "
+                "metadata"
+            )
+        partition.check_leader_epoch(run.leader_epoch)
+        pending = await self._produce.prepare_and_begin(
+            [PartitionToAppend(run.topic_partition, (RecordBatch.at(batch),))],
+            acks=ACKS_ALL,
+            timeout_ms=RUN_COMMIT_TIMEOUT_MS,
+        )
+        results = pending.results()
+        if results is not None and isinstance(results[0], OttlaError):
+            raise results[0]
+        return pending
