@@ -42,3 +42,84 @@ class PublishedRecord(_message.Message):
     partition: int
     offset: int
     def __init__(self, partition: _Optional[int] = ..., offset: _Optional[int] = ...) -> None: ...
+
+class SubscribeRequest(_message.Message):
+    __slots__ = ("topic", "group", "queue", "earliest", "latest", "timestamp_ms", "offsets", "position", "read_uncommitted", "max_unacknowledged", "ack_timeout_ms", "ack", "retry", "reject", "retry_after_ms", "reason")
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    QUEUE_FIELD_NUMBER: _ClassVar[int]
+    EARLIEST_FIELD_NUMBER: _ClassVar[int]
+    LATEST_FIELD_NUMBER: _ClassVar[int]
+    TIMESTAMP_MS_FIELD_NUMBER: _ClassVar[int]
+    OFFSETS_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    READ_UNCOMMITTED_FIELD_NUMBER: _ClassVar[int]
+    MAX_UNACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
+    ACK_TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
+    ACK_FIELD_NUMBER: _ClassVar[int]
+    RETRY_FIELD_NUMBER: _ClassVar[int]
+    REJECT_FIELD_NUMBER: _ClassVar[int]
+    RETRY_AFTER_MS_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    topic: str
+    group: str
+    queue: bool
+    earliest: bool
+    latest: bool
+    timestamp_ms: int
+    offsets: PartitionOffsets
+    position: str
+    read_uncommitted: bool
+    max_unacknowledged: int
+    ack_timeout_ms: int
+    ack: _containers.RepeatedScalarFieldContainer[str]
+    retry: _containers.RepeatedScalarFieldContainer[str]
+    reject: _containers.RepeatedScalarFieldContainer[str]
+    retry_after_ms: int
+    reason: str
+    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., queue: _Optional[bool] = ..., earliest: _Optional[bool] = ..., latest: _Optional[bool] = ..., timestamp_ms: _Optional[int] = ..., offsets: _Optional[_Union[PartitionOffsets, _Mapping]] = ..., position: _Optional[str] = ..., read_uncommitted: _Optional[bool] = ..., max_unacknowledged: _Optional[int] = ..., ack_timeout_ms: _Optional[int] = ..., ack: _Optional[_Iterable[str]] = ..., retry: _Optional[_Iterable[str]] = ..., reject: _Optional[_Iterable[str]] = ..., retry_after_ms: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
+
+class PartitionOffsets(_message.Message):
+    __slots__ = ("by_partition",)
+    class ByPartitionEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: int
+        value: int
+        def __init__(self, key: _Optional[int] = ..., value: _Optional[int] = ...) -> None: ...
+    BY_PARTITION_FIELD_NUMBER: _ClassVar[int]
+    by_partition: _containers.ScalarMap[int, int]
+    def __init__(self, by_partition: _Optional[_Mapping[int, int]] = ...) -> None: ...
+
+class SubscribeResponse(_message.Message):
+    __slots__ = ("records", "position", "ack_id", "expired_ack_ids")
+    RECORDS_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    ACK_ID_FIELD_NUMBER: _ClassVar[int]
+    EXPIRED_ACK_IDS_FIELD_NUMBER: _ClassVar[int]
+    records: _containers.RepeatedCompositeFieldContainer[ReceivedRecord]
+    position: str
+    ack_id: str
+    expired_ack_ids: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, records: _Optional[_Iterable[_Union[ReceivedRecord, _Mapping]]] = ..., position: _Optional[str] = ..., ack_id: _Optional[str] = ..., expired_ack_ids: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class ReceivedRecord(_message.Message):
+    __slots__ = ("key", "value", "headers", "timestamp_ms", "offset", "partition", "ack_id", "delivery_count")
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    HEADERS_FIELD_NUMBER: _ClassVar[int]
+    TIMESTAMP_MS_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    ACK_ID_FIELD_NUMBER: _ClassVar[int]
+    DELIVERY_COUNT_FIELD_NUMBER: _ClassVar[int]
+    key: bytes
+    value: bytes
+    headers: _containers.RepeatedCompositeFieldContainer[_types_pb2.Header]
+    timestamp_ms: int
+    offset: int
+    partition: int
+    ack_id: str
+    delivery_count: int
+    def __init__(self, key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., headers: _Optional[_Iterable[_Union[_types_pb2.Header, _Mapping]]] = ..., timestamp_ms: _Optional[int] = ..., offset: _Optional[int] = ..., partition: _Optional[int] = ..., ack_id: _Optional[str] = ..., delivery_count: _Optional[int] = ...) -> None: ...
