@@ -15,12 +15,18 @@ from dataclasses import fields
 
 from page_tables import DOCS, run, table
 
-from ottla.client.settings import ConnectionSettings, ConsumerSettings, ProducerSettings
+from ottla.client.settings import (
+    ConnectionSettings,
+    ConsumerSettings,
+    ProducerSettings,
+    WorkerSettings,
+)
 
 SECTIONS = {
     "Settings of every client": ConnectionSettings,
     "Settings of `Producer`": ProducerSettings,
     "Settings of `Consumer`": ConsumerSettings,
+    "Settings of `Worker`": WorkerSettings,
 }
 
 

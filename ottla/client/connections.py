@@ -30,6 +30,7 @@ from ottla.v1.cluster_pb2_grpc import ClusterStub
 from ottla.v1.configs_pb2_grpc import ConfigsStub
 from ottla.v1.groups_pb2_grpc import GroupsStub
 from ottla.v1.log_pb2_grpc import LogStub
+from ottla.v1.share_groups_pb2_grpc import ShareGroupsStub
 from ottla.v1.topics_pb2_grpc import TopicsStub
 from ottla.v1.transactions_pb2_grpc import TransactionsStub
 
@@ -40,6 +41,7 @@ if TYPE_CHECKING:
     from ottla.v1.configs_pb2_grpc import ConfigsAsyncStub
     from ottla.v1.groups_pb2_grpc import GroupsAsyncStub
     from ottla.v1.log_pb2_grpc import LogAsyncStub
+    from ottla.v1.share_groups_pb2_grpc import ShareGroupsAsyncStub
     from ottla.v1.topics_pb2_grpc import TopicsAsyncStub
     from ottla.v1.transactions_pb2_grpc import TransactionsAsyncStub
 
@@ -73,6 +75,7 @@ class BrokerConnection:
     configs: ConfigsAsyncStub
     cluster: ClusterAsyncStub
     groups: GroupsAsyncStub
+    share_groups: ShareGroupsAsyncStub
     transactions: TransactionsAsyncStub
     access: AccessControlAsyncStub
 
@@ -153,6 +156,7 @@ class Connections:
             configs=ConfigsStub(called),
             cluster=ClusterStub(called),
             groups=GroupsStub(called),
+            share_groups=ShareGroupsStub(called),
             transactions=TransactionsStub(called),
             access=AccessControlStub(called),
         )

@@ -72,6 +72,9 @@ BOOTSTRAP_DEFAULT: Final = _DefaultValue("127.0.0.1:7092")
 
 DAY_MS: Final = 86_400_000
 
+SLOTS_MAX: Final = 5_000
+"""Jobs that one worker runs at a time, so that their acknowledgements fit into one message."""
+
 
 class ConnectionOptions(TypedDict, total=False):
     """Keyword arguments of every client; :class:`ConnectionSettings` documents them."""
@@ -136,6 +139,17 @@ class ConsumerOptions(ConnectionOptions, total=False):
     value_deserializer: Deserializer | None
     key_type: object
     value_type: object
+    allow_auto_create_topics: bool
+
+
+class WorkerOptions(ConnectionOptions, total=False):
+    """Keyword arguments of a worker; :class:`WorkerSettings` documents them."""
+
+    slots: int
+    shutdown_timeout_ms: int
+    value_type: object
+    value_deserializer: Deserializer | None
+    group_id: str | None
     allow_auto_create_topics: bool
 
 
@@ -522,6 +536,50 @@ class ConsumerSettings(ConnectionSettings):
             raise InvalidConfigError(
                 f"client_rack is {self.client_rack!r}; use the name of a rack as in the brokers' "
                 f"broker.rack, at most {BROKER_RACK_CHARACTERS_MAX} printable characters"
+            )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WorkerSettings(ConnectionSettings):
+    """How jobs are run."""
+
+    slots: int = 1
+    """How many jobs run at a time: tasks for an ``async def`` function, otherwise threads."""
+
+    shutdown_timeout_ms: int = 20_000
+    """How long a worker that is stopping waits for its running jobs. The default leaves time to
+    disconnect within the 30 s that Kubernetes allows.
+    """
+
+    value_type: object = None
+    """The type of values, as for a consumer. ``None``: the annotation of the function's first
+    parameter, or bytes if it has none.
+    """
+
+    value_deserializer: Deserializer | None = None
+    """Converts the bytes of values to application values, instead of ``value_type``."""
+
+    group_id: str | None = None
+    """A share group other than the queue's own, which gets every record of the topic, too. It is
+    used with the [settings](configuration.md) that it has, and nothing is created. By default, such
+    a group starts at the end of the topic, and has no back-off and no dead letters.
+    """
+
+    allow_auto_create_topics: bool = True
+    """Whether the worker creates the missing parts of its queue when it starts."""
+
+    def validate(self) -> None:
+        """Raise :exc:`InvalidConfigError` on the first invalid value."""
+        ConnectionSettings.validate(self)
+        _check_range("slots", self.slots, 1, SLOTS_MAX)
+        if not isinstance(self.slots, int):
+            raise InvalidConfigError(f"slots is {self.slots!r}; it takes a whole number")
+        _check_range("shutdown_timeout_ms", self.shutdown_timeout_ms, 0, DAY_MS)
+        if self.group_id is not None and not self.group_id:
+            raise InvalidConfigError("group_id is empty; specify a name, or omit it")
+        if self.value_type is not None and self.value_deserializer is not None:
+            raise InvalidConfigError(
+                "value_type and value_deserializer are mutually exclusive; specify only one"
             )
 
 

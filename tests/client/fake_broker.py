@@ -37,6 +37,7 @@ from ottla.v1 import (
     groups_pb2_grpc,
     log_pb2,
     log_pb2_grpc,
+    share_groups_pb2_grpc,
     topics_pb2,
     topics_pb2_grpc,
 )
@@ -44,6 +45,7 @@ from tests.client.fake_admin import FakeConfigsService, FakeTopicsService, descr
 from tests.client.fake_cluster_service import FakeClusterService
 from tests.client.fake_groups import FakeGroups, groups_servicer
 from tests.client.fake_log import FakePartition
+from tests.client.fake_share_groups import FakeShareGroup, FakeShareService
 from tests.client.fake_transactions import FakeTransactions, add_transactions_servicer
 
 
@@ -174,6 +176,7 @@ class FakeCluster:
         self.metadata_level = 1
         """What administrators changed."""
         self.groups = FakeGroups(self)
+        self.share_group = FakeShareGroup(self)
         self.transactions = FakeTransactions(self)
 
     async def start(self) -> None:
@@ -306,6 +309,7 @@ class FakeBroker:
         configs_pb2_grpc.add_ConfigsServicer_to_server(FakeConfigsService(self.cluster), server)
         groups_pb2_grpc.add_GroupsServicer_to_server(groups_servicer(self), server)
         add_transactions_servicer(self, server)
+        share_groups_pb2_grpc.add_ShareGroupsServicer_to_server(FakeShareService(self), server)
         address = f"127.0.0.1:{self.port}"
         self.port = (
             server.add_insecure_port(address)

@@ -17,6 +17,8 @@ from ottla.client.settings import (
     ConsumerSettings,
     ProducerOptions,
     ProducerSettings,
+    WorkerOptions,
+    WorkerSettings,
     read_settings,
 )
 from ottla.model.errors import InvalidConfigError
@@ -26,6 +28,7 @@ PAIRS = [
     (ConnectionSettings, ConnectionOptions),
     (ProducerSettings, ProducerOptions),
     (ConsumerSettings, ConsumerOptions),
+    (WorkerSettings, WorkerOptions),
 ]
 
 

@@ -34,6 +34,7 @@ UNFINISHED = re.compile(r"\b(" + "TO" + "DO|FIX" + "ME|XX" + r"X)\b")
 MAY_CATCH_EVERYTHING = {
     PACKAGE / "simulation" / "threads.py",
     PACKAGE / "kafka" / "network" / "pipeline.py",  # a handler's bug is logged as an incident
+    PACKAGE / "client" / "worker" / "handler.py",  # a job's exception fails only that job
 }
 MAY_PRINT = PACKAGE / "cli"
 

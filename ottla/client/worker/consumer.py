@@ -1,0 +1,261 @@
+"""A share consumer: receives a topic's records up to a capacity, and acknowledges them one by one.
+
+It reads every partition, with one stream to each leader, so that no record waits behind a busy
+member while another is idle. When a leader fails or changes, the locks at that leader are lost and
+its partitions move to another stream. A delivery that has lost its lock still counts against the
+capacity until it is settled; its record is delivered again.
+
+After :meth:`ShareConsumer.start`, every error is retried, and logged if it persists.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from typing import Any, Final
+
+from ottla.client.addresses import Address
+from ottla.client.backoff import Backoff
+from ottla.client.clock import loop_time_ms
+from ottla.client.connections import Connections
+from ottla.client.coordinators import GroupCoordinator
+from ottla.client.errors import error_of_task
+from ottla.client.metadata import MetadataCache
+from ottla.client.settings import ConnectionSettings
+from ottla.client.worker.credit import HEAD_START_MS, divide
+from ottla.client.worker.delivery import RETURNED, Delivery, Outcome
+from ottla.client.worker.membership import Membership
+from ottla.client.worker.problems import Problems
+from ottla.client.worker.stream import ShareStream
+from ottla.model.errors import OttlaError
+from ottla.model.ids import TopicPartition
+
+LINGER_MS: Final = 5
+"""How long acknowledgements may be gathered while the application has enough other records."""
+
+FINISH_TIMEOUT_MS: Final = 3_000
+"""How long ``stop`` waits for the last acknowledgements to be replicated."""
+
+_NOT_READ: Final = "a partition cannot be read; retrying"
+_NOT_CONFIRMED: Final = "an acknowledgement was not confirmed, so its job may run again"
+
+
+class ShareConsumer:
+    """See above. It belongs to the running event loop.
+
+    Args:
+        topic: the topic to read.
+        group_id: the share group.
+        settings: how to reach brokers.
+        received: called with new deliveries, each of which must be settled once. It may get a few
+            more than the capacity; see :mod:`ottla.client.worker.credit`.
+        crashed: called with the error if a task of the consumer crashes.
+    """
+
+    def __init__(
+        self,
+        topic: str,
+        group_id: str,
+        settings: ConnectionSettings,
+        *,
+        received: Callable[[list[Delivery]], None],
+        crashed: Callable[[OttlaError], None],
+    ) -> None:
+        self.unsettled = 0
+        self._topic = topic
+        self._group_id = group_id
+        self._settings = settings
+        self._received = received
+        self._crashed = crashed
+        self._loop = asyncio.get_running_loop()
+        self._capacity = 0
+        self._is_stopping = False
+        self._connections = Connections(settings)
+        self._changed = asyncio.Event()
+        self._metadata = MetadataCache(
+            self._connections, settings, create_topics=False, on_update=self._changed.set
+        )
+        self._problems = Problems(topic)
+        self._membership = Membership(
+            GroupCoordinator(group_id, self._connections, self._metadata, settings),
+            topic,
+            self._problems,
+        )
+        self._streams: dict[ShareStream, asyncio.Task[None]] = {}
+        """Starting with the stream that was served longest ago."""
+        self._tasks: list[asyncio.Task[None]] = []
+        self._backoff = Backoff(settings.retry_backoff_ms, settings.retry_backoff_max_ms)
+        self._failed_ms = 0.0
+        self._retry: asyncio.TimerHandle | None = None
+        self._is_send_scheduled = False
+        self._linger: asyncio.TimerHandle | None = None
+        self._head_start: asyncio.TimerHandle | None = None
+
+    async def start(self) -> None:
+        """Connect and join the group. Call :meth:`stop` even if this raises."""
+        await self._metadata.connect()
+        await self._metadata.topic(self._topic, timeout_ms=self._settings.request_timeout_ms)
+        await self._membership.join()
+        self._tasks = [
+            self._spawn(work())
+            for work in (self._metadata.run, self._membership.run, self._follow_leaders)
+        ]
+
+    def set_capacity(self, capacity: int) -> None:
+        """Receive records while fewer than ``capacity`` are unsettled. It starts at 0."""
+        self._capacity = capacity
+
+    def settle(self, delivery: Delivery, outcome: Outcome) -> bool:
+        """Acknowledge a delivery; return whether it was still locked."""
+        self.unsettled -= 1
+        for stream in self._streams:
+            if stream.locks.holds(delivery):
+                stream.locks.settle(delivery, outcome)
+                return True
+        return False
+
+    def send(self, *, may_linger: bool = False) -> None:
+        """Send acknowledgements and the capacity in the loop's next turn, or a little later."""
+        if self._is_send_scheduled:
+            return
+        if not may_linger:
+            self._is_send_scheduled = True
+            self._loop.call_soon(self._send)
+        elif self._linger is None:
+            self._linger = self._loop.call_later(LINGER_MS / 1000, self._send)
+
+    async def stop(self) -> None:
+        """Send the last acknowledgements, leave, and disconnect. Unsettled records are released."""
+        self._is_stopping = True
+        for timer in (self._retry, self._linger, self._head_start):
+            if timer is not None:
+                timer.cancel()
+        for task in self._tasks:
+            task.cancel()
+        for stream in self._streams:
+            stream.finish()
+        reading = list(self._streams.values())
+        try:
+            if reading:
+                await asyncio.wait(reading, timeout=FINISH_TIMEOUT_MS / 1000)
+            await self._membership.leave()
+        finally:
+            for task in reading:
+                task.cancel()
+            await asyncio.gather(*self._tasks, *reading, return_exceptions=True)
+            await self._connections.close()
+
+    # --- Credit ---------------------------------------------------------------------------------
+
+    def _send(self) -> None:
+        self._is_send_scheduled = False
+        if self._linger is not None:
+            self._linger.cancel()
+            self._linger = None
+        self._divide(has_waited=False)
+
+    def _end_head_start(self) -> None:
+        self._head_start = None
+        self._divide(has_waited=True)
+
+    def _divide(self, *, has_waited: bool) -> None:
+        if self._is_stopping:
+            return
+        free = self._capacity - self.unsettled
+        reading = [stream for stream in self._streams if stream.partitions]
+        shares = divide(free, [stream.credit for stream in reading], has_waited=has_waited)
+        credit_of = dict(zip(reading, shares, strict=True))
+        for stream in self._streams:
+            stream.send(credit_of.get(stream, 0))
+        if free > 0 and not all(shares):
+            if self._head_start is None:
+                self._head_start = self._loop.call_later(HEAD_START_MS / 1000, self._end_head_start)
+        elif self._head_start is not None:
+            self._head_start.cancel()
+            self._head_start = None
+
+    def _stream_received(self, stream: ShareStream, deliveries: list[Delivery]) -> None:
+        self.unsettled += len(deliveries)
+        if self._is_stopping:
+            for delivery in deliveries:
+                self.settle(delivery, RETURNED)
+        elif deliveries:
+            self._streams[stream] = self._streams.pop(stream)
+            self._problems.solved(_NOT_READ)
+            self._received(deliveries)
+            self.send(may_linger=self._capacity - self.unsettled >= len(self._streams))
+        else:
+            self.send(may_linger=True)  # locks may have been lost, or gaps found
+
+    # --- Leaders --------------------------------------------------------------------------------
+
+    async def _follow_leaders(self) -> None:
+        while True:
+            self._changed.clear()
+            self._assign()
+            await self._changed.wait()
+
+    def _assign(self) -> None:
+        """Have each partition read from its current leader."""
+        snapshot = self._metadata.snapshot
+        topic = snapshot.topics.get(self._topic)
+        led: dict[Address, set[TopicPartition]] = {}
+        for number in range(max(1, len(topic.partitions) if topic else 0)):
+            partition = TopicPartition(self._topic, number)
+            if (leader := snapshot.leader_of(partition)) is None:
+                self._partition_failed(snapshot.why_no_leader(partition))
+            else:
+                led.setdefault(snapshot.brokers[leader.broker_id], set()).add(partition)
+        for stream in self._streams:
+            stream.read(led.pop(stream.address, set()))
+        for address, partitions in led.items():
+            stream = ShareStream(
+                self._connections.to(address),
+                self._group_id,
+                self._membership.member_id,
+                received=self._stream_received,
+                dropped=self._partition_failed,
+                unconfirmed=self._unconfirmed,
+            )
+            stream.read(partitions)
+            self._streams[stream] = self._spawn(self._read(stream))
+        self.send()
+
+    async def _read(self, stream: ShareStream) -> None:
+        try:
+            error = await stream.run()
+        finally:
+            del self._streams[stream]
+        if stream.partitions:
+            self._partition_failed(error)
+        self.send()
+
+    def _partition_failed(self, error: OttlaError) -> None:
+        """Assign the partitions again after a back-off, or as soon as the metadata changes."""
+        if self._is_stopping:
+            return
+        now_ms = loop_time_ms()
+        if now_ms - self._failed_ms > 2 * self._settings.retry_backoff_max_ms:
+            self._backoff.succeeded()
+            self._problems.solved(_NOT_READ)
+        self._failed_ms = now_ms
+        self._problems.note(_NOT_READ, error)
+        if self._retry is None:
+            self._retry = self._loop.call_later(self._backoff.next_delay_ms() / 1000, self._again)
+
+    def _again(self) -> None:
+        self._retry = None
+        self._metadata.request_refresh()
+        self._changed.set()
+
+    def _unconfirmed(self, error: OttlaError) -> None:
+        self._problems.note(_NOT_CONFIRMED, error, is_urgent=True)
+
+    def _spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        task = self._loop.create_task(work, name=f"ottla-worker-{self._topic}")
+        task.add_done_callback(self._task_ended)
+        return task
+
+    def _task_ended(self, task: asyncio.Task[None]) -> None:
+        if (error := error_of_task(task, "worker")) is not None:
+            self._crashed(error)

@@ -1,0 +1,190 @@
+"""Calls the application's function for a delivery, and turns what happens into an outcome.
+
+| the function                | outcome                                                    |
+| --------------------------- | ---------------------------------------------------------- |
+| returns                     | accepted                                                   |
+| raises                      | released, with the exception as the cause                  |
+| calls ``retry``, ``reject`` | as it asked                                                |
+| cannot get a decoded value  | rejected without being called, because no retry would help |
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import logging
+import traceback
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+from functools import partial
+from types import SimpleNamespace
+from typing import Any, Final, get_type_hints
+
+from ottla.client.serialization import deserializer_for
+from ottla.client.settings import WorkerSettings
+from ottla.client.tracing import client_spans
+from ottla.client.worker.delivery import ACCEPTED, Delivery, Outcome, rejected, released
+from ottla.client.worker.job import Job, chosen_outcome
+from ottla.model.errors import InvalidConfigError
+
+JobFunction = Callable[[Any], object] | Callable[[Any, Job], object]
+"""Takes a record's value and, optionally, the job. It may be a coroutine function."""
+
+_POSITIONAL: Final = (inspect.Parameter.POSITIONAL_ONLY, inspect.Parameter.POSITIONAL_OR_KEYWORD)
+_UNTRACED: Final = nullcontext()
+
+_log = logging.getLogger(__name__)
+
+
+class Handler:
+    """See above. Raises :exc:`TypeError` or :exc:`InvalidConfigError` for an unusable function."""
+
+    def __init__(self, function: JobFunction, queue: str, settings: WorkerSettings) -> None:
+        target = _target(function)
+        if inspect.isgeneratorfunction(target) or inspect.isasyncgenfunction(target):
+            raise TypeError(f"{_name(target)} is a generator, so calling it would not run the job")
+        self.is_async = inspect.iscoroutinefunction(target)
+        self._function: Callable[..., Any] = function
+        value, self._takes_job = _parameters(function)
+        if settings.value_deserializer is not None:
+            self._decode: Callable[[bytes], Any] | None = settings.value_deserializer
+        elif settings.value_type is not None:
+            self._decode = deserializer_for(settings.value_type)
+        else:
+            name = f"the annotation of {_name(target)}'s first parameter"
+            self._decode = deserializer_for(_annotation(target, value), name)
+        self._spans = client_spans(settings.client_id, settings.group_id or queue)
+
+    def run(self, delivery: Delivery) -> Outcome:
+        """Run a job on this thread."""
+        arguments = self._arguments(delivery)
+        if isinstance(arguments, Outcome):
+            return arguments
+        try:
+            with self._span(delivery):
+                _check_finished(self._function(*arguments))
+        except BaseException as error:  # noqa: BLE001 -- even sys.exit() fails only the job
+            return _outcome(delivery, arguments, error)
+        return _outcome(delivery, arguments, None)
+
+    async def run_async(self, delivery: Delivery) -> Outcome:
+        """Run a job in the current task."""
+        arguments = self._arguments(delivery)
+        if isinstance(arguments, Outcome):
+            return arguments
+        try:
+            with self._span(delivery):
+                await self._function(*arguments)
+        except (KeyboardInterrupt, GeneratorExit):
+            raise
+        except BaseException as error:
+            task = asyncio.current_task()
+            if isinstance(error, asyncio.CancelledError) and task and task.cancelling():
+                raise
+            return _outcome(delivery, arguments, error)
+        return _outcome(delivery, arguments, None)
+
+    def _arguments(self, delivery: Delivery) -> list[Any] | Outcome:
+        value = delivery.record.value
+        if self._decode is not None and value is not None:
+            try:
+                value = self._decode(value)
+            except Exception as error:  # noqa: BLE001 -- the application's deserializer
+                reason = f"the value cannot be decoded: {_describe(error)}"
+                _log.warning("%s becomes a dead letter: %s", name_of(delivery), reason)
+                return rejected(reason)
+        return [value, Job(delivery)] if self._takes_job else [value]
+
+    def _span(self, delivery: Delivery) -> AbstractContextManager[None]:
+        return _UNTRACED if self._spans is None else self._spans.processing(delivery.record)
+
+
+def name_of(delivery: Delivery) -> str:
+    """Return how logs refer to a job."""
+    return f"the job at offset {delivery.record.offset} of {delivery.partition}"
+
+
+def _outcome(delivery: Delivery, arguments: list[Any], error: BaseException | None) -> Outcome:
+    if len(arguments) > 1 and (chosen := chosen_outcome(arguments[1])) is not None:
+        return chosen
+    if error is None:
+        return ACCEPTED
+    _log.warning(
+        "%s failed in attempt %d of %d",
+        name_of(delivery),
+        delivery.attempt,
+        delivery.attempts_max,
+        exc_info=error,
+    )
+    return released(_describe(error))
+
+
+def _describe(error: BaseException) -> str:
+    """Return the last lines of the traceback, which survive a ``__str__`` that raises."""
+    return "".join(traceback.format_exception_only(error)).strip()
+
+
+def _check_finished(result: object) -> None:
+    if result is not None and inspect.iscoroutine(result):
+        result.close()
+        raise TypeError(
+            "the job's function returned a coroutine, which nothing would await; pass the "
+            "'async def' function itself, or a functools.partial of it"
+        )
+
+
+def _target(function: object) -> Any:  # noqa: ANN401 -- any callable
+    """Return the function behind a partial or a callable object."""
+    while isinstance(function, partial):
+        function = function.func
+    if not callable(function):
+        raise TypeError(f"the job's function is {function!r}; pass a function")
+    return function if inspect.isroutine(function) else function.__call__
+
+
+def _name(target: object) -> str:
+    return str(getattr(target, "__name__", target))
+
+
+def _parameters(function: JobFunction) -> tuple[inspect.Parameter | None, bool]:
+    """Return the parameter that gets the value, and whether the next one gets the job."""
+    try:
+        signature = inspect.signature(function)
+    except ValueError:  # some built-in functions have none
+        return None, False
+    positional = (each for each in signature.parameters.values() if each.kind in _POSITIONAL)
+    first, second = next(positional, None), next(positional, None)
+    takes_job = second is not None and (second.default is second.empty or _is_job(second))
+    try:
+        signature.bind(*[None] * (1 + takes_job))
+    except TypeError:
+        is_usable = False
+    else:
+        is_usable = first is None or not _is_job(first)
+    if not is_usable:
+        raise TypeError(
+            f"the job's function has the parameters {signature}; it must take (value) or "
+            "(value, job)"
+        )
+    return first, takes_job
+
+
+def _is_job(parameter: inspect.Parameter) -> bool:
+    kinds = (Job, Job | None, "Job", "Job | None")
+    return parameter.annotation in kinds
+
+
+def _annotation(target: Any, parameter: inspect.Parameter | None) -> object:  # noqa: ANN401
+    """Return one parameter's type. The others may name types that exist only for type checkers."""
+    if parameter is None or parameter.annotation is parameter.empty:
+        return None
+    defined = inspect.unwrap(target)
+    names = getattr(defined, "__globals__", {})
+    holder = SimpleNamespace(__annotations__={"value": parameter.annotation})
+    try:
+        return get_type_hints(holder, names, include_extras=True)["value"]
+    except NameError as error:
+        raise InvalidConfigError(
+            f"the annotation {parameter.annotation!r} of {_name(target)} cannot be resolved "
+            f"({error}); define that type at module level, or specify value_type"
+        ) from None

@@ -1,0 +1,58 @@
+"""Decides how many jobs a worker may hold beyond its slots.
+
+A job that waits for a slot is locked, so an idle worker cannot take it. But without waiting jobs,
+every job costs a round trip to a broker. So a worker holds as many as its slots finish in
+``WINDOW_MS``: none if jobs are long, hundreds if they are short. The number starts at zero and
+grows by one with each finished job, so a single quick job does not cause a large prefetch.
+
+A state machine without clock or network.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from ottla.model.limits import MIB
+
+WINDOW_MS: Final = 50
+"""Several round trips, including the replication of acknowledgements."""
+
+WAIT_MAX_MS: Final = 4 * WINDOW_MS
+"""Jobs that have waited this long for a slot are returned: the running jobs are unusually long."""
+
+JOBS_MAX: Final = 500
+"""Enough for tens of thousands of jobs per second, and a quarter of a partition's locks."""
+
+BYTES_MAX: Final = 32 * MIB
+"""Of waiting values, as for a consumer's ``prefetch_bytes``."""
+
+_WEIGHT: Final = 0.1
+"""Of the newest job in the moving averages."""
+
+
+class Prefetch:
+    """See above."""
+
+    def __init__(self, slots: int) -> None:
+        self._slots = slots
+        self._finished = 0
+        self._duration_ms = 0.0
+        self._size_bytes = 0.0
+
+    @property
+    def jobs(self) -> int:
+        """How many jobs may wait for a slot."""
+        by_time = self._slots * WINDOW_MS / max(self._duration_ms, 0.001)
+        by_size = BYTES_MAX / max(self._size_bytes, 1)
+        return int(min(self._finished, JOBS_MAX, by_time, by_size))
+
+    def finished(self, duration_ms: float, size_bytes: int) -> None:
+        """Count a job that has run."""
+        weight = _WEIGHT if self._finished else 1
+        self._finished += 1
+        self._duration_ms += weight * (duration_ms - self._duration_ms)
+        self._size_bytes += weight * (size_bytes - self._size_bytes)
+
+    def stalled(self) -> None:
+        """Start again from zero, because a job has waited for ``WAIT_MAX_MS``."""
+        self._finished = 0

@@ -1,0 +1,105 @@
+"""Every acquired offset is accounted for, and credit and prefetch follow the free slots."""
+
+import pytest
+
+from ottla.client import TopicPartition
+from ottla.client.worker.credit import divide
+from ottla.client.worker.delivery import ACCEPTED
+from ottla.client.worker.locks import Locks
+from ottla.client.worker.prefetch import JOBS_MAX, Prefetch
+from ottla.model.limits import MIB
+from ottla.record.builder import BatchBuilder
+from ottla.v1.share_groups_pb2 import (
+    Acknowledgement,
+    AcquiredRange,
+    PartitionAcquired,
+    ShareConsumeRequest,
+)
+
+PARTITION = TopicPartition("jobs", 0)
+
+
+def four_jobs():
+    builder = BatchBuilder()
+    for _ in range(4):
+        builder.append(key=None, value=b"job", timestamp_ms=0)
+    return builder.build()
+
+
+BATCH = four_jobs()
+
+
+def acquire(locks, first_offset, end_offset, batches=BATCH):
+    ranges = [AcquiredRange(first_offset=first_offset, end_offset=end_offset, delivery_count=1)]
+    return locks.acquire(PartitionAcquired(topic="jobs", batches=batches, acquired=ranges), 3, 0)
+
+
+def sent(locks):
+    request = ShareConsumeRequest()
+    locks.write_into(request)
+    ranges = [each for partition in request.acknowledgements for each in partition.ranges]
+    return [(each.first_offset, each.end_offset, each.type) for each in ranges]
+
+
+def test_only_acquired_records_are_delivered_and_missing_offsets_are_gaps():
+    locks = Locks()
+
+    assert [each.record.offset for each in acquire(locks, 2, 6)] == [2, 3]
+    assert sent(locks) == [(4, 6, Acknowledgement.GAP)]
+
+
+@pytest.mark.parametrize("damaged", [BATCH[:-1] + b"\xff", BATCH[:-1]])
+def test_records_of_a_damaged_batch_are_released_and_not_taken_for_gaps(damaged):
+    locks = Locks()
+
+    assert acquire(locks, 0, 4, damaged) == []
+    assert sent(locks) == [(0, 4, Acknowledgement.RELEASE)]
+
+
+def test_outcome_replaces_an_unsent_renewal():
+    locks = Locks()
+    deliveries = acquire(locks, 0, 4)
+    locks.renew()
+    locks.settle(deliveries[2], ACCEPTED)
+    locks.settle(deliveries[1], ACCEPTED)
+
+    renew, accept = Acknowledgement.RENEW, Acknowledgement.ACCEPT
+    assert sent(locks) == [(0, 1, renew), (1, 3, accept), (3, 4, renew)]
+
+
+def test_rejection_of_an_earlier_lock_does_not_end_the_current_one():
+    locks, ranges = Locks(), [AcquiredRange(first_offset=0, end_offset=1)]
+    (delivery,) = acquire(locks, 0, 1)
+    sent(locks)
+    acquire(locks, 0, 1)
+
+    locks.expired(PARTITION, ranges, request=1)
+    assert delivery.is_locked
+    locks.expired(PARTITION, ranges, request=2)
+    assert (delivery.is_locked, locks.count) == (False, 0)
+
+
+@pytest.mark.parametrize(
+    ("free", "current", "has_waited", "expected"),
+    [
+        (0, [1, 1, 1], True, [0, 0, 0]),
+        (8, [0, 0, 0], False, [3, 3, 2]),
+        (1, [0, 0, 0], False, [1, 0, 0]),
+        (1, [0, 0, 5], False, [1, 0, 1]),
+        (1, [1, 0, 0], True, [1, 1, 1]),
+    ],
+)
+def test_credit(free, current, has_waited, expected):
+    assert divide(free, current, has_waited=has_waited) == expected
+
+
+@pytest.mark.parametrize(
+    ("count", "duration_ms", "size_bytes", "expected"),
+    [(1000, 0.01, 100, JOBS_MAX), (1000, 1000, 100, 0), (1, 0.01, 100, 1), (1000, 0.01, MIB, 32)],
+)
+def test_prefetch(count, duration_ms, size_bytes, expected):
+    prefetch = Prefetch(slots=8)
+    for _ in range(count):
+        prefetch.finished(duration_ms, size_bytes)
+
+    assert prefetch.jobs == expected
