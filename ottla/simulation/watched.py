@@ -22,7 +22,8 @@ from ottla.simulation.disk import SimulatedCrash
 from ottla.simulation.machine import Machine
 from ottla.simulation.world import Violation
 from ottla.storage.directory.log_creation import NewLog
-from ottla.storage.directory.log_manager import LogManager, OpeningReport
+from ottla.storage.directory.log_manager import LogManager
+from ottla.storage.directory.opening_report import OpeningReport
 from ottla.storage.log.log import Appended, PartitionLog
 from ottla.storage.log.removal import RemovedSegments
 from ottla.storage.log.retention_plan import RetentionPlan

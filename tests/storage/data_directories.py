@@ -9,7 +9,8 @@ from ottla.model.ids import BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicId,
 from ottla.record.batch import RecordBatch, split_batches
 from ottla.record.builder import BatchBuilder
 from ottla.simulation.disk import SimulatedDisk
-from ottla.storage.directory.log_manager import LogManager, OpeningReport
+from ottla.storage.directory.log_manager import LogManager
+from ottla.storage.directory.opening_report import OpeningReport
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log_config import LogConfig
 

@@ -8,7 +8,7 @@ from ottla.model.errors import StorageError
 from ottla.model.ids import TopicPartition
 from ottla.model.log_condition import LogCondition
 from ottla.runtime.logging import Event, Severity, emit
-from ottla.storage.directory.log_manager import OpeningReport
+from ottla.storage.directory.opening_report import OpeningReport
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log.salvage import total
 

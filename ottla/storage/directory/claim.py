@@ -155,3 +155,14 @@ def _as_directory_error(directory: Path) -> Iterator[None]:
             f"{directory} cannot be used as a data directory ({error.strerror}); check that it "
             "is a directory that the broker may write to, on a disk that is not full"
         ) from error
+
+
+def can_write(directory: Path, size_bytes: int, *, file_system: FileSystem) -> bool:
+    """Write a file of this size, sync it and remove it; return whether that succeeded."""
+    path = directory / ".has-room"
+    try:
+        file_system.replace(path, bytes(size_bytes))
+        file_system.remove(path)
+    except OSError:
+        return False
+    return True

@@ -16,7 +16,7 @@ not just by their suffix:
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Final
 
@@ -102,3 +102,20 @@ def remove_partition(directory: Path, *, file_system: FileSystem) -> bool:
         return False
     file_system.remove(directory)
     return True
+
+
+def remove_deleted_partition(
+    directory: Path, forget: Callable[[], None], *, file_system: FileSystem
+) -> None:
+    """Remove the directory of a deleted partition, if it still exists.
+
+    The segments go first, because on a full disk ``forget`` needs their space. It must remove the
+    partition from the checkpoints: without its directory, a deleted partition looks like a lost
+    one.
+    """
+    if file_system.exists(directory):
+        for name in file_system.list(directory):
+            if name.endswith(LOG_SUFFIX):
+                file_system.remove(directory / name)
+        forget()
+        remove_partition(directory, file_system=file_system)

@@ -11,7 +11,7 @@ from ottla.model.errors import StorageError
 from ottla.model.ids import TopicPartition
 from ottla.model.log_condition import LogCondition
 from ottla.model.replacing import replace
-from ottla.storage.directory.log_manager import OpeningReport
+from ottla.storage.directory.opening_report import OpeningReport
 from ottla.storage.log.recovery import RecoveryReport
 from tests.cluster.world import DIRECTORY
 
