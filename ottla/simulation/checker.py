@@ -64,12 +64,8 @@ def committed_values(batches: Sequence[RecordBatch]) -> dict[Offset, bytes]:
     return dict(sorted(values.items()))
 
 
-def check_partition(
-    topic_partition: TopicPartition,
-    history: PartitionHistory,
-    logs: Sequence[PartitionLog],
-) -> Mapping[Offset, bytes]:
-    """Return what is there; raise :exc:`Violation` unless it is what clients were promised."""
+def check_replicas(topic_partition: TopicPartition, logs: Sequence[PartitionLog]) -> Offset:
+    """Return the offset from which all logs have records; raise unless they are equal there."""
     start_offset = max(log.log_start_offset for log in logs)
     contents = [
         b"".join(b.view for b in read_whole_log(log) if b.header.base_offset >= start_offset)
@@ -77,6 +73,16 @@ def check_partition(
     ]
     if any(content != contents[0] for content in contents):
         raise Violation("ReplicasAreEqual", f"the logs of {topic_partition} differ: {logs}")
+    return start_offset
+
+
+def check_partition(
+    topic_partition: TopicPartition,
+    history: PartitionHistory,
+    logs: Sequence[PartitionLog],
+) -> Mapping[Offset, bytes]:
+    """Return what is there; raise :exc:`Violation` unless it is what clients were promised."""
+    start_offset = check_replicas(topic_partition, logs)
     batches = read_whole_log(logs[0])
     values = {
         offset: value

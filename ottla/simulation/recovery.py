@@ -119,15 +119,16 @@ def what_is_not_compacted(
 ) -> str | None:
     """Name a replica that still has a superseded or aborted record; ``None`` if none has."""
     for partition in partitions:
-        for broker, log in _logs(machines, partition).items():
+        for broker, log in logs_of(machines, partition).items():
             if not Table(read_whole_log(log)).is_compact:
                 return f"broker {broker} has not compacted {log}"
     return None
 
 
-def _logs(
+def logs_of(
     machines: Sequence[BrokerMachine], partition: TopicPartition
 ) -> dict[BrokerId, PartitionLog]:
+    """Return the replicas of a partition on the running brokers."""
     return {
         machine.id: hosted.log
         for machine in machines
@@ -144,7 +145,7 @@ def check_everything(
     processes = [machine.process for machine in machines if machine.process is not None]
     for ledger in ledgers:
         partition = ledger.topic_partition
-        logs, known = _logs(machines, partition), history.of(partition)
+        logs, known = logs_of(machines, partition), history.of(partition)
         if ledger.is_compacted:
             values[partition] = check_compacted_partition(ledger, known, logs)
         else:

@@ -13,19 +13,20 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import count
-from typing import Final
+from typing import Any, Final
 
 from ottla.controller.raft.fatal import NodeStoppedError
 from ottla.controller.raft.settings import RaftSettings
-from ottla.controller.requests import CreatedTopic, CreateTopics, NewTopic
+from ottla.controller.requests import CreateTopics, NewTopic, Request
 from ottla.model.errors import OttlaError, RetriableError, TopicAlreadyExistsError
-from ottla.model.ids import BrokerId, TopicPartition
+from ottla.model.ids import BrokerId, Offset, TopicPartition
 from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.model.replacing import replace
 from ottla.replication.leader import ACKS_ALL
+from ottla.simulation.checker import check_replicas, committed_values, read_whole_log
 from ottla.simulation.clients import (
     Load,
     ProducerIds,
@@ -50,10 +51,12 @@ from ottla.simulation.people import Operator
 from ottla.simulation.recovery import (
     Reader,
     check_everything,
+    logs_of,
     what_is_missing,
     what_is_not_compacted,
     who_does_not_serve,
 )
+from ottla.simulation.service_workload import Plan, ServiceWorkload, partitions_of
 from ottla.simulation.values import Updates
 from ottla.simulation.workload import (
     ACCOUNTS,
@@ -129,6 +132,8 @@ class Profile:
     """``replica.lag.time.max.ms``; drawn for each seed."""
     topics_max: int = 3
     replication_factors: Sequence[int] = (1, 2, 3, 3, 3)
+    services: Sequence[tuple[float, Callable[[Plan], ServiceWorkload]]] = ()
+    """The workloads of further services, each with its probability."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -207,6 +212,7 @@ class Scenario:
         if compacts:
             accounts = self._topic(ACCOUNTS, brokers, partitions=2, configs=self._compaction())
             self.compacted_topics.append(accounts)
+        self.services = self._draw_services()
         self.transactions: list[TransactionWorkload] = []
         self.groups: list[GroupWorkload] = []
         self.producers: list[SimulatedProducer] = []
@@ -214,6 +220,13 @@ class Scenario:
         self.committers: list[SimulatedCommitter] = []
 
     # --- The shape ---
+
+    def _draw_services(self) -> list[ServiceWorkload]:
+        def new_topic(name: str, configs: Mapping[str, str]) -> NewTopic:
+            return self._topic(name, len(self.machines), configs=configs)
+
+        plan = Plan(self.world, self.machines, self.invariants, self._all_topics(), new_topic)
+        return [make(plan) for chance, make in self._profile.services if self.world.chance(chance)]
 
     def _retention(self) -> dict[str, str]:
         if self.world.chance(self._profile.retention):
@@ -258,13 +271,6 @@ class Scenario:
             configs=configs,
         )
 
-    def _partitions(self, topics: Sequence[NewTopic]) -> list[TopicPartition]:
-        return [
-            TopicPartition(topic.name, number)
-            for topic in topics
-            for number in range(topic.partitions or 1)
-        ]
-
     # --- The course ---
 
     def run(self) -> None:
@@ -286,11 +292,21 @@ class Scenario:
             group.heal()
         for workload in self.transactions:
             workload.end()
+        for service in self.services:
+            service.end()
         world.run_until_nothing(self._has_recovered, RECOVERY_MAX_MS, "Recovers")
         self._await_compaction()
-        ledgers = [self.invariants.ledger(each) for each in self._partitions(self._all_topics())]
+        ledgers = [self.invariants.ledger(each) for each in partitions_of(self._all_topics())]
         values = check_everything(self.machines, ledgers, self.history)
         self.history.transactions.check(values)
+        for service in self.services:
+            own = {each: self._equal_values(each) for each in partitions_of(service.topics)}
+            service.check({**values, **own})
+
+    def _equal_values(self, partition: TopicPartition) -> Mapping[Offset, bytes]:
+        logs = list(logs_of(self.machines, partition).values())
+        check_replicas(partition, logs)
+        return committed_values(read_whole_log(logs[0]))
 
     def end(self) -> None:
         """Leave nothing behind that runs."""
@@ -298,6 +314,8 @@ class Scenario:
             group.close()
         for workload in self.transactions:
             workload.close()
+        for service in self.services:
+            service.close()
         for machine in self.machines:
             if machine.process is not None:
                 machine.disk.switch_off()
@@ -307,9 +325,9 @@ class Scenario:
         drills = Drills(self.world, self.machines, self.invariants)
         # With write caching, nothing waits for a sync at once.
         if not self._write_caching and self.world.chance(self._profile.hanging_disk_drill):
-            drills.hanging_disk(self._partitions(self.topics)[0])
+            drills.hanging_disk(partitions_of(self.topics)[0])
         elif self.transactions and self.world.chance(self._profile.hanging_leader_drill):
-            written = self._partitions([*self.transactional_topics, *self.compacted_topics])
+            written = partitions_of([*self.transactional_topics, *self.compacted_topics])
             drills.hanging_leader(written[0])
 
     def _await_compaction(self) -> None:
@@ -319,7 +337,7 @@ class Scenario:
             self.world.run_until_nothing(
                 lambda: (
                     self._has_recovered()
-                    or what_is_not_compacted(self.machines, self._partitions(topics))
+                    or what_is_not_compacted(self.machines, partitions_of(topics))
                 ),
                 COMPACTED_MAX_MS,
                 "QuietIsCompacted",
@@ -329,26 +347,40 @@ class Scenario:
         return (*self.topics, *self.transactional_topics, *self.compacted_topics)
 
     def _create_topics(self) -> None:
-        created: list[CreatedTopic] = []
+        own = (topic for service in self.services for topic in service.topics)
+        self._submit(CreateTopics(topics=(*self._all_topics(), *own)))
+        for service in self.services:
+            for request in service.requests:
+                self._submit(request)
+        if self.services:
+            self.world.run_until_nothing(
+                lambda: what_is_missing(self.machines, self.invariants.image, ()),
+                FORMING_MAX_MS,
+                "ClusterForms",
+            )
+
+    def _submit(self, request: Request) -> None:
+        """Run until the controller has accepted a request that has a result for each resource."""
+        results: list[Any] = []
         process = self.machines[0].process
         assert process is not None
 
         def submit() -> None:
-            process.submit(CreateTopics(topics=self._all_topics()), answered)
+            process.submit(request, answered)
 
         def answered(answer: object) -> None:
             if isinstance(answer, tuple):
-                created.extend(answer)
+                results.extend(answer)
             else:
                 assert isinstance(answer, RetriableError), answer
                 submit()
 
         submit()
         self.world.run_until_nothing(
-            lambda: None if created else "no topics", FORMING_MAX_MS, "ClusterForms"
+            lambda: None if results else f"no response to {request}", FORMING_MAX_MS, "ClusterForms"
         )
-        for topic in created:
-            assert topic.error is None or isinstance(topic.error, TopicAlreadyExistsError), topic
+        for each in results:
+            assert each.error is None or isinstance(each.error, TopicAlreadyExistsError), each
 
     def _start_clients(self) -> None:
         world, profile = self.world, self._profile
@@ -379,7 +411,7 @@ class Scenario:
                     pause_max_ms=world.between(*profile.poll_max_ms),
                     history=self.history,
                 )
-                for partition in self._partitions([topic])
+                for partition in partitions_of([topic])
             ]
         # A retry of a producer that has expired meanwhile would be appended twice, as in Kafka.
         if not site.updates.producers_expire:
@@ -395,13 +427,15 @@ class Scenario:
                     partition=partition,
                     pause_max_ms=world.between(*profile.poll_max_ms),
                 )
-                for partition in self._partitions(self.topics)
+                for partition in partitions_of(self.topics)
             ]
         self._draw_groups(site)
         for client in (*self.producers, *self.consumers, *self.committers):
             client.start()
         for group in self.groups:
             group.start()
+        for service in self.services:
+            service.start(site)
 
     def _add_producer(self, site: Site, topic: NewTopic, ids: ProducerIds) -> None:
         world, is_keyed = self.world, topic in self.compacted_topics
@@ -417,7 +451,7 @@ class Scenario:
             self.network,
             next(site.numbers),
             site.brokers,
-            partitions=self._partitions([topic]),
+            partitions=partitions_of([topic]),
             load=load,
             ids=ids,
             history=self.history,
@@ -426,14 +460,14 @@ class Scenario:
 
     def _draw_groups(self, site: Site) -> None:
         if self.world.chance(self._profile.members):
-            self.groups.append(committing_group(site, "members", self._partitions(self.topics)))
+            self.groups.append(committing_group(site, "members", partitions_of(self.topics)))
         if self.transactional_topics:
-            transfers, processed = (self._partitions([each]) for each in self.transactional_topics)
+            transfers, processed = (partitions_of([each]) for each in self.transactional_topics)
             self.transactions.append(
                 TransactionWorkload(site, transfers=transfers, processed=processed)
             )
         if self.compacted_topics:
-            accounts = self._partitions(self.compacted_topics)
+            accounts = partitions_of(self.compacted_topics)
             self.transactions.append(TransactionWorkload(site, transfers=accounts))
         for workload in self.transactions:
             self.groups += workload.groups
@@ -457,6 +491,7 @@ class Scenario:
             or next((missing for each in self.transactions if (missing := each.missing())), None)
             or next((missing for group in self.groups if (missing := group.missing())), None)
             or what_is_missing(self.machines, self.invariants.image, readers)
+            or next((missing for each in self.services if (missing := each.missing())), None)
         )
 
 
@@ -509,11 +544,24 @@ WRONG_FILES: Final = Profile(
 )
 """Most faults change the files of a broker."""
 
+QUEUES: Final = replace(
+    TRANSACTIONS,
+    members=0.0,
+    transactions=1 / 8,
+    compaction=1 / 8,
+    pause_max_ms=(100, 500),
+    poll_max_ms=(500, 1_000),
+    duration_ms=(4_000, 8_000),
+    services=(),
+)
+"""Share groups and the other services that brokers run on behalf of clients."""
+
 PROFILES: Final = {
     "usual": USUAL,
     "transactions": TRANSACTIONS,
     "compaction": COMPACTION,
     "wrong-files": WRONG_FILES,
+    "queues": QUEUES,
 }
 """By their names in ``ottla simulate --profile``."""
 

@@ -29,8 +29,8 @@ def _as_seeds(context: click.Context, parameter: click.Parameter, value: str) ->
 @click.option(
     "--profile",
     metavar="NAME",
-    help="The mix of clients and faults: usual (the default), transactions, compaction or "
-    "wrong-files.",
+    help="The mix of clients and faults: usual (the default), transactions, compaction, "
+    "wrong-files or queues.",
 )
 @click.option("--verbose", is_flag=True, help="Print the events of every run.")
 @click.option(
