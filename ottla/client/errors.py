@@ -25,7 +25,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from typing import Any, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 from ottla.model.errors import (
     AuthenticationError,
@@ -39,6 +39,9 @@ from ottla.model.errors import (
     TopicAuthorizationError,
 )
 from ottla.model.ids import TopicPartition
+
+if TYPE_CHECKING:
+    from ottla.client.consumer.record import ConsumerRecord
 
 Result = TypeVar("Result")
 
@@ -82,13 +85,22 @@ class DeserializationError(OttlaError):
     """The application's deserializer failed on a record; its exception is the ``__cause__``.
 
     The consumer stays at that record. ``consumer.seek(error.topic_partition, error.offset + 1)``
-    skips it.
+    skips it, and so do the settings ``on_deserialization_error`` and ``dead_letter_topic``.
+    ``record`` is the record with its key and value as bytes.
     """
 
     name = "DESERIALIZATION_FAILED"
 
-    def __init__(self, message: str, *, topic_partition: TopicPartition, offset: int) -> None:
+    def __init__(
+        self,
+        message: str,
+        *,
+        topic_partition: TopicPartition,
+        offset: int,
+        record: ConsumerRecord | None = None,
+    ) -> None:
         super().__init__(message)
+        self.record = record
         self.topic_partition = topic_partition
         self.offset = offset
 

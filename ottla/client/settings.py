@@ -14,9 +14,10 @@ import os
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, fields
 from pathlib import Path
-from typing import Any, Final, Literal, TypedDict, TypeVar
+from typing import Any, Final, Literal, TypedDict, TypeVar, cast
 
 from ottla.client.addresses import parse_addresses
+from ottla.client.errors import DeserializationError
 from ottla.client.partitioners import Partitioner
 from ottla.client.profile import PROFILE_VARIABLE, load_profile
 from ottla.model.errors import InvalidConfigError
@@ -34,6 +35,7 @@ from ottla.model.limits import (
     MIB,
     PRODUCE_TIMEOUT_MAX_MS,
 )
+from ottla.model.topic_names import check_topic_name
 from ottla.record.compression import Codec
 
 CLIENT_ID_BYTES_MAX: Final = 2**15 - 1
@@ -45,6 +47,8 @@ Serializer = Callable[[Any], bytes | None]
 
 Deserializer = Callable[[bytes], Any]
 """Converts bytes to an application's value. It is not called for null."""
+
+OnDeserializationError = Literal["raise", "skip"] | Callable[[DeserializationError], object] | None
 
 REQUEST_RECORDS_BYTES_MAX: Final = BATCH_BYTES_MAX
 """Bytes of records in one produce request: a gRPC message, less space for names and lengths."""
@@ -139,6 +143,8 @@ class ConsumerOptions(ConnectionOptions, total=False):
     value_deserializer: Deserializer | None
     key_type: object
     value_type: object
+    on_deserialization_error: OnDeserializationError
+    dead_letter_topic: str | None
     allow_auto_create_topics: bool
 
 
@@ -490,6 +496,18 @@ class ConsumerSettings(ConnectionSettings):
     pydantic model, or ``object`` for any JSON.
     """
 
+    on_deserialization_error: OnDeserializationError = None
+    """What to do with a record that cannot be deserialized. ``"raise"``: raise
+    :exc:`~ottla.client.errors.DeserializationError` and stay at the record. ``"skip"``: log it and
+    continue. A function, which may be ``async``: call it with the error, and continue when it has
+    returned. ``None``: skip if there is a ``dead_letter_topic``, otherwise raise.
+    """
+
+    dead_letter_topic: str | None = None
+    """The topic that gets a copy of each record that cannot be deserialized, before the consumer
+    continues. The copy has the [headers of a dead letter](queues.md#retries-and-dead-letters).
+    """
+
     allow_auto_create_topics: bool = True
     """Whether a missing topic that the application names is created automatically. A topic that is
     deleted while the consumer reads it is not recreated.
@@ -500,6 +518,33 @@ class ConsumerSettings(ConnectionSettings):
         """Whether ``isolation_level`` is ``read_committed``."""
         return self.isolation_level == "read_committed"
 
+    @property
+    def passes_undecodable(self) -> bool:
+        """Whether reading continues after a record that cannot be deserialized."""
+        return self.dead_letter_topic is not None or self.on_deserialization_error not in (
+            None,
+            "raise",
+        )
+
+    def _validate_deserialization(self) -> None:
+        for part in ("key", "value"):
+            if None not in (getattr(self, f"{part}_type"), getattr(self, f"{part}_deserializer")):
+                raise InvalidConfigError(
+                    f"{part}_type and {part}_deserializer are mutually exclusive; specify only one"
+                )
+        on_error = self.on_deserialization_error
+        if not callable(on_error) and on_error not in (None, "raise", "skip"):
+            raise InvalidConfigError(
+                f"on_deserialization_error is {on_error!r}; it takes 'raise', 'skip' or a function"
+            )
+        if self.dead_letter_topic is not None:
+            check_topic_name(self.dead_letter_topic)
+            if on_error == "raise":
+                raise InvalidConfigError(
+                    "dead_letter_topic has no effect with on_deserialization_error='raise'; omit "
+                    "one of the two settings"
+                )
+
     def validate(self) -> None:
         """Raise :exc:`InvalidConfigError` on the first invalid value."""
         ConnectionSettings.validate(self)
@@ -507,11 +552,7 @@ class ConsumerSettings(ConnectionSettings):
             raise InvalidConfigError("group_id is empty; specify a name, or omit it")
         if self.group_instance_id is not None and not self.group_instance_id:
             raise InvalidConfigError("group_instance_id is empty; specify a name, or omit it")
-        for part in ("key", "value"):
-            if None not in (getattr(self, f"{part}_type"), getattr(self, f"{part}_deserializer")):
-                raise InvalidConfigError(
-                    f"{part}_type and {part}_deserializer are mutually exclusive; specify only one"
-                )
+        self._validate_deserialization()
         _check_member("group_assignor", self.group_assignor, (None, "uniform", "range"))
         _check_range("auto_commit_interval_ms", self.auto_commit_interval_ms, 1, DAY_MS)
         _check_range("max_poll_interval_ms", self.max_poll_interval_ms, 1, DAY_MS)
@@ -613,6 +654,14 @@ def read_settings(
     settings = kind(**options)  # type: ignore[arg-type]  # names checked above, values next
     settings.validate()
     return settings
+
+
+def connection_options(settings: ConnectionSettings) -> ConnectionOptions:
+    """Return the options with which another client connects in the same way."""
+    return cast(
+        "ConnectionOptions",
+        {name: getattr(settings, name) for name in ConnectionOptions.__annotations__},
+    )
 
 
 def _check_range(name: str, value: float, least: float, most: float) -> None:

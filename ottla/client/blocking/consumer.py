@@ -9,8 +9,10 @@ behave as if records crossed one by one
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+import inspect
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
+from functools import partial
 from types import TracebackType
 from typing import Protocol, Unpack
 
@@ -18,6 +20,7 @@ from ottla.client.blocking.client import BlockingClient
 from ottla.client.consumer.consumer import Consumer as AsyncioConsumer
 from ottla.client.consumer.delivered import DeliveredToThread
 from ottla.client.consumer.record import ConsumerRecord, OffsetAndTimestamp
+from ottla.client.errors import DeserializationError
 from ottla.client.group_offsets import ConsumerGroupMetadata, OffsetAndMetadata
 from ottla.client.settings import BOOTSTRAP_DEFAULT, ConsumerOptions
 from ottla.model.ids import TopicPartition
@@ -62,6 +65,8 @@ class Consumer(BlockingClient):
         bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
         **options: Unpack[ConsumerOptions],
     ) -> None:
+        if callable(callback := options.get("on_deserialization_error")):
+            options["on_deserialization_error"] = partial(_call_in_thread, callback)
         self._consumer = AsyncioConsumer(*topics, bootstrap_servers=bootstrap_servers, **options)
         super().__init__(start=self._consumer.start, stop=self._consumer.stop)
         self._handed = self._consumer.delivered_records = DeliveredToThread()
@@ -240,6 +245,14 @@ class Consumer(BlockingClient):
     def partitions_for_topic(self, topic: str) -> set[int]:
         """Return the numbers of a topic's partitions."""
         return self._call(self._consumer.partitions_for_topic, topic)
+
+
+async def _call_in_thread(
+    callback: Callable[[DeserializationError], object], error: DeserializationError
+) -> None:
+    """Call a function that may block, or use a blocking client."""
+    if inspect.isawaitable(result := await asyncio.to_thread(callback, error)):
+        await result
 
 
 class _InThread:

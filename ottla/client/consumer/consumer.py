@@ -197,13 +197,21 @@ class Consumer:
         fetcher = self._usable()
         self.delivered_records.polled()
         while True:
+            if fetcher.undecodable:
+                await self._pass_undecodable()
             fetcher.raise_errors()
             record = fetcher.take_one()
             if record is not None:
                 self.delivered_records.one(record)
                 return record
             fetcher.raise_errors()
-            await fetcher.wait_for_updates()
+            if not fetcher.undecodable:
+                await fetcher.wait_for_updates()
+
+    async def _pass_undecodable(self) -> None:
+        if self._session is not None:
+            await self._session.pass_undecodable()
+        await asyncio.sleep(0)  # a long run of such records must not starve the heartbeats
 
     async def getmany(
         self, *, timeout_ms: float = 0, max_records: int | None = None
@@ -218,7 +226,7 @@ class Consumer:
             OffsetOutOfRangeError: the position does not exist, and ``auto_offset_reset`` is
                 ``"none"``. Without any position, the error is NoOffsetError.
             CorruptMessageError, InvalidRecordError: a batch is damaged on the broker's disk.
-            DeserializationError: ``key_deserializer`` or ``value_deserializer`` failed.
+            DeserializationError: a key or value cannot be deserialized.
             UnknownTopicOrPartitionError: the topic was deleted.
             ClientClosedError: the consumer was not started, or was stopped.
             OttlaError: the consumer has failed permanently.
@@ -241,12 +249,16 @@ class Consumer:
     ) -> dict[TopicPartition, list[ConsumerRecord]]:
         self.delivered_records.polled()
         while True:
+            if fetcher.undecodable:
+                await self._pass_undecodable()
             fetcher.raise_errors()
             taken = fetcher.take(records_max, partitions_max=partitions_max)
             if taken:
                 self.delivered_records.many(taken)
                 return taken
             fetcher.raise_errors()
+            if fetcher.undecodable and monotonic_ms() < deadline_ms:
+                continue
             if monotonic_ms() >= deadline_ms:
                 # Who polls without patience must let the fetching go on all the same.
                 await asyncio.sleep(0)
@@ -265,7 +277,7 @@ class Consumer:
     async def __anext__(self) -> ConsumerRecord:
         """Return the next record; the iteration ends when the consumer is stopped."""
         session = self._session
-        if session is not None:
+        if session is not None and not session.fetcher.undecodable:
             record = session.fetcher.take_one()
             if record is not None:
                 if session.group is not None:

@@ -101,6 +101,8 @@ class Fetcher:
         """Why the consumer can do nothing more."""
         self.readers: dict[TopicPartition, PartitionReader] = {}
         self.refusals = Rejections()
+        self.undecodable: dict[PartitionReader, None] = {}
+        """Partitions that have stopped at a record that is to be skipped or put aside."""
         self.positions = PositionFinder(
             lookup, metadata, settings, found=self._position_found, refused=self.note_refusal
         )
@@ -294,6 +296,8 @@ class Fetcher:
         buffered_bytes = reader.buffered_bytes
         records = reader.take(records_max)
         self._has_freed |= reader.buffered_bytes != buffered_bytes
+        if reader.undecodable is not None:
+            self.undecodable[reader] = None
         if reader.blocked_by is not None and reader not in self._blocked:
             # It could not be decoded: fetching on would only bring what must not be handed out.
             self.route(reader)

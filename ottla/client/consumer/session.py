@@ -12,6 +12,7 @@ from ottla.client.consumer.group_member import Subscription
 from ottla.client.consumer.rebalance_listener import RebalanceListener
 from ottla.client.consumer.record import ConsumerRecord
 from ottla.client.consumer.traced_fetcher import TracedFetcher
+from ottla.client.consumer.undecodable import UndecodableRecords
 from ottla.client.coordinators import GroupCoordinator
 from ottla.client.errors import ClientClosedError
 from ottla.client.metadata import MetadataCache
@@ -50,6 +51,7 @@ class ConsumerSession:
         parts = (self._connections, self.metadata, settings, self.lookup)
         self.fetcher = Fetcher(*parts) if received is None else TracedFetcher(*parts, received)
         self.group: GroupSession | None = None
+        self._undecodable = UndecodableRecords(settings)
         self._coordinator = (
             None
             if settings.group_id is None
@@ -104,6 +106,19 @@ class ConsumerSession:
         if self._settings.allow_auto_create_topics:
             self.metadata.create_if_missing(topics)
 
+    async def pass_undecodable(self) -> None:
+        """Skip or put aside the record at which each partition has stopped."""
+        waiting = self.fetcher.undecodable
+        for reader in list(waiting):
+            # A partition that still waits is listed again at its next turn, so a failure here
+            # does not hold up the other partitions.
+            waiting.pop(reader, None)
+            error = reader.undecodable
+            is_read = self.fetcher.readers.get(reader.topic_partition) is reader
+            if error is not None and is_read and not reader.is_silent:
+                await self._undecodable.handle(error)
+                reader.pass_undecodable(error)
+
     def coordinator_for(self, purpose: str) -> GroupCoordinator:
         """Return the group's coordinator; raise :exc:`InvalidRequestError` without a group."""
         if self._coordinator is None:
@@ -124,6 +139,7 @@ class ConsumerSession:
             self.fetcher.fail(ClientClosedError("the consumer was stopped"))
             await self.fetcher.stop()
             await self._connections.close()
+            await self._undecodable.stop()
 
     def _run(self) -> None:
         self._is_started = True

@@ -1,0 +1,99 @@
+"""Skips or puts aside the records that a consumer cannot deserialize.
+
+A partition waits at such a record until it is safe: the dead-letter topic has acknowledged its
+copy, and the application's callback has returned. Only then does the position, and so any commit,
+pass it. If either fails, the application gets the error, and the next call tries again. A crash in
+between repeats the copy.
+"""
+
+from __future__ import annotations
+
+import inspect
+import logging
+from typing import TYPE_CHECKING, Final
+
+from ottla.client.errors import DeserializationError
+from ottla.client.settings import ConsumerSettings, connection_options
+from ottla.model import dead_letters
+from ottla.model.errors import InvalidTopicError, OttlaError
+from ottla.model.limits import REQUEST_BYTES_MAX
+
+if TYPE_CHECKING:
+    from ottla.client.producer.producer import Producer
+
+_log = logging.getLogger(__name__)
+
+CAUSE_CHARACTERS_MAX: Final = 1_000
+"""An exception may quote the whole record."""
+
+
+class UndecodableRecords:
+    """Applies ``dead_letter_topic`` and ``on_deserialization_error``."""
+
+    def __init__(self, settings: ConsumerSettings) -> None:
+        self._settings = settings
+        self._producer: Producer | None = None
+
+    async def handle(self, error: DeserializationError) -> None:
+        """Return when the record of ``error`` may be committed."""
+        topic, callback = self._settings.dead_letter_topic, self._settings.on_deserialization_error
+        cause = repr(error.__cause__)[:CAUSE_CHARACTERS_MAX]
+        if topic is not None:
+            try:
+                await self._copy(error, topic, cause)
+            except OttlaError as failure:
+                raise DeserializationError(
+                    f"the record of {error.topic_partition} at offset {error.offset} cannot be "
+                    f"deserialized ({cause}), and copying it to {topic} failed: {failure}",
+                    topic_partition=error.topic_partition,
+                    offset=error.offset,
+                    record=error.record,
+                ) from failure
+        if not callable(callback):
+            done = "skipped" if topic is None else f"copied to {topic}"
+            _log.warning(
+                "%s offset %d was %s: %s", error.topic_partition, error.offset, done, cause
+            )
+        elif inspect.isawaitable(result := callback(error)):
+            await result
+
+    async def stop(self) -> None:
+        """Disconnect."""
+        producer, self._producer = self._producer, None
+        if producer is not None:
+            await producer.stop()
+
+    async def _copy(self, error: DeserializationError, topic: str, cause: str) -> None:
+        record = error.record
+        assert record is not None, "the reader attaches it"
+        if record.topic == topic:
+            raise InvalidTopicError("the consumer would read the copy again; use another topic")
+        headers = [
+            *dead_letters.own_headers(record.headers),
+            (dead_letters.TOPIC, record.topic.encode()),
+            (dead_letters.PARTITION, b"%d" % record.partition),
+            (dead_letters.OFFSET, b"%d" % record.offset),
+            (dead_letters.GROUP, (self._settings.group_id or "").encode()),
+            (dead_letters.MESSAGE, cause.encode(errors="replace")),
+        ]
+        producer = await self._started_producer()
+        try:
+            await producer.send_and_wait(topic, record.value, key=record.key, headers=headers)
+        except OttlaError:
+            await self.stop()  # it may have failed permanently
+            raise
+
+    async def _started_producer(self) -> Producer:
+        from ottla.client.producer.producer import Producer  # noqa: PLC0415 -- rarely needed
+
+        if self._producer is None:
+            self._producer = Producer(
+                self._settings.bootstrap_servers,
+                buffer_memory=REQUEST_BYTES_MAX,
+                delivery_timeout_ms=2 * self._settings.request_timeout_ms,
+                linger_ms=0,
+                allow_auto_create_topics=self._settings.allow_auto_create_topics,
+                **connection_options(self._settings),
+            )
+        await self._producer.start()
+        return self._producer
