@@ -17,15 +17,18 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final, Protocol
 
+from ottla.client.addresses import Address
 from ottla.client.admin.convert import config_entry
 from ottla.client.admin.groups import GroupListing
 from ottla.client.admin.session import AdminSession
 from ottla.client.admin.values import CreatedTopic, NewTopic, TopicDescription
 from ottla.client.clock import monotonic_ms
+from ottla.client.rpc import call
 from ottla.model.administration import ConfigChange, ConfigEntry, ConfigResource, ConfigSource
 from ottla.model.errors import (
     InvalidRequestError,
     InvalidTopicError,
+    OttlaError,
     RequestTimedOutError,
     TopicAlreadyExistsError,
     TopicAuthorizationError,
@@ -78,6 +81,8 @@ _MARKERS: Final = frozenset({OFFSET_RESET, COPY_RECORD})
 
 _OWN_SOURCES: Final = (ConfigSource.DYNAMIC_GROUP_CONFIG, ConfigSource.DYNAMIC_TOPIC_CONFIG)
 _POLL_INTERVAL_S: Final = 0.02
+_BROKER_TIMEOUT_MS: Final = 3_000
+"""A broker that takes longer is unavailable, and must not keep a worker from starting."""
 
 
 class Administers(Protocol):
@@ -143,8 +148,7 @@ async def create_queue(admin: Administers, session: AdminSession, wanted: NewTop
         await _set_missing(admin, group, settings)
     if not has_topic:
         changed |= await _create(admin, topic)
-    if changed:
-        await _wait_for_brokers(session, name)
+    await _wait_for_brokers(session, name)  # also for the changes of a concurrent call
     return changed
 
 
@@ -212,24 +216,30 @@ async def _set_missing(
 
 
 async def _wait_for_brokers(session: AdminSession, name: str) -> None:
-    """Wait until every broker has the queue; a leader without its settings would skip records."""
-    resource = configs_pb2.DescribeConfigsRequest.Resource(
-        resource=configs_pb2.ConfigResource(type="GROUP", name=name), keys=[COPY_RECORD]
-    )
-    request = configs_pb2.DescribeConfigsRequest(resources=[resource])
+    """Wait until the reachable brokers have the settings; a leader without them skips records."""
     deadline_ms = monotonic_ms() + session.settings.request_timeout_ms
-    while True:
-        responses = await session.call_every(lambda broker: broker.configs.DescribeConfigs, request)
-        if all(_is_configured(response) for response in responses):
-            return
+    addresses = list(session.metadata.snapshot.brokers.values())
+    while any(await asyncio.gather(*(_lacks_settings(session, each, name) for each in addresses))):
         if monotonic_ms() >= deadline_ms:
             raise RequestTimedOutError(
-                f"queue {name} was created, but some brokers do not have its settings yet; check "
-                "that all brokers are connected to the controller"
+                f"queue {name} exists, but some brokers do not have its settings yet; check that "
+                "all brokers are connected to the controller"
             )
         await asyncio.sleep(_POLL_INTERVAL_S)
 
 
-def _is_configured(response: configs_pb2.DescribeConfigsResponse) -> bool:
+async def _lacks_settings(session: AdminSession, address: Address, name: str) -> bool:
+    resource = configs_pb2.DescribeConfigsRequest.Resource(
+        resource=configs_pb2.ConfigResource(type="GROUP", name=name), keys=[COPY_RECORD]
+    )
+    try:
+        response = await call(
+            session.connections.to(address).configs.DescribeConfigs,
+            configs_pb2.DescribeConfigsRequest(resources=[resource]),
+            address=address,
+            timeout_ms=_BROKER_TIMEOUT_MS,
+        )
+    except OttlaError:
+        return False
     entries = map(config_entry, response.resources[0].entries)
-    return any(entry.source is ConfigSource.DYNAMIC_GROUP_CONFIG for entry in entries)
+    return all(entry.source is not ConfigSource.DYNAMIC_GROUP_CONFIG for entry in entries)

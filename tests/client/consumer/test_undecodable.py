@@ -63,8 +63,9 @@ async def test_busy_partition_does_not_starve_one_that_waits_at_a_record(cluster
     options = {"value_type": int, "on_deserialization_error": "skip", "max_poll_records": 5}
     async with reading(cluster, "web", **options) as consumer:
         await until(lambda: consumer.highwater(WEB_0) and consumer.highwater(WEB_1))
+        polls = [await consumer.getmany() for _ in range(6)]
 
-        assert 0 in {record.partition for record in await take(consumer, 30)}
+    assert any(WEB_0 in each for each in polls)
 
 
 async def test_dead_letter_topic_gets_the_record_with_its_position(cluster):
