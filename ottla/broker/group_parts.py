@@ -3,24 +3,36 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 from uuid import uuid4
 
+from ottla.broker.control_wiring import ControlParts
 from ottla.cluster.api.services import TopicsService
+from ottla.cluster.api.share_state import ShareStateStore
 from ottla.cluster.controller.lease import Lease
 from ottla.cluster.coordinator.coordinator_topic import CoordinatorTopic, CoordinatorTopicConfig
+from ottla.cluster.coordinator.lags import Measure
 from ottla.cluster.coordinator.log import GroupLogContext
 from ottla.cluster.coordinator.pending import WaitingRequests
 from ottla.cluster.coordinator.service import BrokerGroupsService
 from ottla.cluster.coordinator.shard import ShardContext
 from ottla.cluster.coordinator.shards import GroupShards
+from ottla.cluster.coordinator.share_state import BrokerShareStateStore
 from ottla.cluster.metadata_cache import MetadataCache
+from ottla.cluster.partitions.lag_meter import Lag, LagMeter, Position
 from ottla.cluster.partitions.replica_manager import ReplicaManager
+from ottla.cluster.rpc.lags import measure_remotely
+from ottla.cluster.rpc.share_state import RemoteShareState, ShareStateServicer
 from ottla.cluster.services.transaction_verification import TransactionVerifier
+from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
 from ottla.coordinator.new_partitions import TopicGrowth
 from ottla.coordinator.shard import GroupShard
+from ottla.model.errors import BrokerNotAvailableError
+from ottla.model.ids import BrokerId
+from ottla.model.image import BrokerImage
 from ottla.model.limits import GROUP_LOGS_READ_AT_ONCE_MAX
 
 SHORTENED_AT_ONCE_MAX: Final = 1
@@ -66,10 +78,67 @@ def groups_service(
     topics: TopicsService,
     lease: Lease,
     verifier: TransactionVerifier,
+    measure: Measure,
 ) -> BrokerGroupsService:
     """Return the service that both servers call."""
     topic = offsets_topic(config, metadata=metadata, topics=topics)
-    return BrokerGroupsService(shards, metadata, topic, lease, verifier)
+    return BrokerGroupsService(shards, metadata, topic, lease, verifier, measure=measure)
+
+
+class ShareStateParts(NamedTuple):
+    """Both ends of the stored state of share groups."""
+
+    store: ShareStateStore
+    """For the partitions that this broker leads."""
+    servicer: ShareStateServicer
+    """For the leaders on other brokers."""
+
+
+def wire_share_state(
+    config: BrokerConfig,
+    control: ControlParts,
+    shards: GroupShards,
+    *,
+    topics: TopicsService,
+    address_of: Callable[[BrokerImage], Address],
+) -> ShareStateParts:
+    """Connect the leaders of partitions with the coordinators of share groups."""
+    metadata = control.metadata
+
+    def address_by_id(wanted: BrokerId) -> Address:
+        broker = metadata.image.brokers.get(wanted)
+        if broker is None:
+            raise BrokerNotAvailableError(f"broker {wanted} is not in this broker's metadata")
+        return address_of(broker)
+
+    topic = offsets_topic(config, metadata=metadata, topics=topics)
+    groups = BrokerGroupsService(shards, metadata, topic, control.lease)
+    store = BrokerShareStateStore(
+        groups,
+        RemoteShareState(control.channels, address_by_id, broker_id=control.broker_id),
+        metadata,
+        broker_id=control.broker_id,
+        incarnation_id=control.incarnation_id,
+    )
+    return ShareStateParts(store, ShareStateServicer(groups))
+
+
+def lag_measure(
+    control: ControlParts, partitions: ReplicaManager, address_of: Callable[[BrokerImage], Address]
+) -> Measure:
+    """Return a function that measures lags on this broker or another."""
+    meter = LagMeter(partitions.by_topic_id, control.surroundings.clock)
+
+    async def measure(broker_id: BrokerId, positions: Sequence[Position]) -> Mapping[Position, Lag]:
+        if broker_id == control.broker_id:
+            return await meter.measure(positions)
+        broker = control.metadata.image.brokers.get(broker_id)
+        if broker is None:
+            return {}
+        address = address_of(broker)
+        return await measure_remotely(control.channels, address, positions, asker=control.broker_id)
+
+    return measure
 
 
 def offsets_topic(

@@ -3,22 +3,21 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import count
 from typing import Final
 
+from ottla.broker.group_parts import lag_measure
 from ottla.broker.wiring import BrokerParts, address_of
 from ottla.cluster.coordinator.lags import sample_groups
-from ottla.cluster.partitions.lag_meter import Lag, LagMeter, Position
-from ottla.cluster.rpc.lags import measure_remotely
 from ottla.config.broker_config import BrokerConfig
 from ottla.coordinator.transactions.metadata import TransactionMetadata
 from ottla.metrics.history import LAG_INTERVAL_MS, LAG_SERIES_MAX, TRAFFIC_INTERVAL_MS, History
 from ottla.metrics.samples import BrokerSample, ClusterSample, GroupLagSample, TransactionsSample
 from ottla.model.errors import OttlaError
-from ottla.model.ids import NO_BROKER, BrokerId
+from ottla.model.ids import NO_BROKER
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
 
@@ -31,9 +30,8 @@ class BrokerSampler:
 
     def __init__(self, parts: BrokerParts, config: BrokerConfig) -> None:
         self._parts = parts
-        self._config = config
         self._clock = parts.control.surroundings.clock
-        self._meter = LagMeter(parts.replicas.by_topic_id, self._clock)
+        self._measure = lag_measure(parts.control, parts.replicas, partial(address_of, config))
 
     async def sample(self) -> BrokerSample:
         """Return the state; waits only for lags, and not for long."""
@@ -42,7 +40,7 @@ class BrokerSampler:
         groups = await sample_groups(
             parts.groups.shards.values(),
             image,
-            partial(self._measure, image),
+            self._measure,
             broker_id=parts.broker_id,
         )
         return replace(
@@ -68,7 +66,7 @@ class BrokerSampler:
         sample = await sample_groups(
             parts.groups.shards.values(),
             image,
-            partial(self._measure, image),
+            self._measure,
             broker_id=parts.broker_id,
             groups_max=LAG_SERIES_MAX,
             lags_max=HISTORY_PARTITIONS_MAX,
@@ -81,15 +79,6 @@ class BrokerSampler:
         return sorted(
             (one for one in sample.lags if one.group in rank), key=lambda one: rank[one.group]
         )
-
-    async def _measure(
-        self, image: ClusterImage, broker_id: BrokerId, positions: Sequence[Position]
-    ) -> Mapping[Position, Lag]:
-        control = self._parts.control
-        if broker_id == control.broker_id:
-            return await self._meter.measure(positions)
-        address = address_of(self._config, image.brokers[broker_id])
-        return await measure_remotely(control.channels, address, positions, asker=control.broker_id)
 
     def _cluster(self, image: ClusterImage) -> ClusterSample:
         control = self._parts.control

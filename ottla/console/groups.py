@@ -10,7 +10,7 @@ from starlette.responses import Response
 
 from ottla.client.admin.groups import GroupListing
 from ottla.client.admin.history import lag_history
-from ottla.client.admin.lags import GroupLag, lag_of_group, lags_of_groups
+from ottla.client.admin.lags import CONSUMER_GROUP_TYPES, GroupLag, lag_of_group, lags_of_groups
 from ottla.console.charts import chart
 from ottla.console.group_rows import STATUSES, GroupRow, group_row, sorted_rows
 from ottla.console.page import Page, address, now_ms
@@ -112,7 +112,7 @@ async def _group_page(page: Page, name: str) -> Response:
 async def _listed(page: Page) -> list[GroupListing]:
     """Return the groups that match the search, those with members first."""
     wanted = page.asked("find").lower()
-    listed = await (await page.admin()).list_groups()
+    listed = await (await page.admin()).list_groups(types=CONSUMER_GROUP_TYPES)
     found = [each for each in listed if wanted in each.group_id.lower()]
     return sorted(found, key=lambda each: each.state == "Empty")
 

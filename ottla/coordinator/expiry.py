@@ -21,7 +21,7 @@ from typing import Final
 
 from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.classic.group import ClassicGroup, ClassicState
-from ottla.coordinator.group_table import Group
+from ottla.coordinator.group_table import CommittingGroup
 from ottla.coordinator.offsets import Expiry
 from ottla.model.replacing import replace
 
@@ -34,7 +34,7 @@ _NEVER_MS: Final = -1
 
 
 def expiry_of(
-    group: Group, empty_since_ms: int, settings: GroupSettings, now_ms: int
+    group: CommittingGroup, empty_since_ms: int, settings: GroupSettings, now_ms: int
 ) -> Expiry | None:
     """Return which offsets of a group are too old; ``None`` for none."""
     until_ms = now_ms - settings.offsets_retention_ms

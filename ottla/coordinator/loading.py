@@ -23,6 +23,7 @@ from ottla.coordinator.records import (
     read_offset_names,
     split_offset_key,
 )
+from ottla.coordinator.share.loading import ShareLoading
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.transactions import ProducerIdentity
@@ -62,6 +63,7 @@ class ShardLoading:
 
     def __init__(self, groups: GroupTable, offsets: CommittedOffsets) -> None:
         """Begin with a log of which nothing has been read."""
+        self.shares: Final = ShareLoading()
         self._groups = groups
         self._offsets = offsets
         self._classic: dict[str, tuple[GroupRecord, StoredGroup]] = {}
@@ -93,6 +95,8 @@ class ShardLoading:
                 self._classic[about.group] = record, read_group(value)
         elif isinstance(about, ConsumerGroupKey):
             self._replay_consumer(about, value, image)
+        else:
+            self.shares.replay(key, value)
 
     def _first_commit(self, key: bytes) -> OffsetsByPartition | None:
         """Return where the offsets of a group and a topic go; ``None``: it is no commit's key."""

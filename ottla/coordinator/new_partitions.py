@@ -27,6 +27,7 @@ from ottla.coordinator.effects import Effects
 from ottla.coordinator.group_table import Group, GroupTable
 from ottla.coordinator.offsets import CommittedOffsets
 from ottla.coordinator.requests import CommitOffsets, CommittedOffset, OffsetToCommit
+from ottla.coordinator.share.group import ShareGroup
 from ottla.model.ids import NO_OFFSET, Offset, TopicPartition
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.replacing import replace
@@ -127,6 +128,8 @@ class NewPartitions:
         ]
 
     def _is_read(self, group: Group, topic: str) -> bool:
+        if isinstance(group, ShareGroup):
+            return False  # it has no committed offsets
         if not group.is_empty:
             if isinstance(group, ConsumerGroup):
                 return group.means(topic)

@@ -14,6 +14,7 @@ from ottla.coordinator.requests import (
     LeaveGroup,
     SyncGroup,
 )
+from ottla.coordinator.share.requests import AlterShareOffsets, ShareHeartbeat
 from ottla.model.errors import (
     InvalidGroupIdError,
     InvalidRequestError,
@@ -28,6 +29,8 @@ _NEED_A_GROUP: Final = (
     LeaveGroup,
     ConsumerHeartbeat,
     DeleteOffsets,
+    ShareHeartbeat,
+    AlterShareOffsets,
 )
 """Offsets could be committed for the group without a name once, so that one may exist."""
 

@@ -13,6 +13,8 @@ Three kinds of group share the values here:
   its assignment in heartbeat responses;
 * groups without members, which only have offsets.
 
+Share groups have their own requests, in :mod:`ottla.coordinator.share.requests`.
+
 Times are milliseconds, end offsets are exclusive. ``None`` for a group instance id: the member is
 dynamic (KIP-345 has the static ones).
 """
@@ -48,6 +50,7 @@ class GroupType(Enum):
 
     CLASSIC = "classic"
     CONSUMER = "consumer"
+    SHARE = "share"
 
 
 # --- Classic groups -------------------------------------------------------------------

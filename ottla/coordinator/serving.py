@@ -23,6 +23,9 @@ Request                no such group           a consumer group            a cla
 
 The numbers are Kafka's error codes: 22 ``ILLEGAL_GENERATION``, 23 ``INCONSISTENT_GROUP_PROTOCOL``,
 25 ``UNKNOWN_MEMBER_ID``, 68 ``NON_EMPTY_GROUP``, 69 ``GROUP_ID_NOT_FOUND``.
+
+A share group can be deleted like any other. It rejects ``JoinGroup`` with 23; it has no members and
+no committed offsets for the other requests here, or rejects them with 69.
 """
 
 from __future__ import annotations
@@ -40,7 +43,7 @@ from ottla.coordinator.consumer.group import ConsumerGroup
 from ottla.coordinator.consumer.member import MemberProfile
 from ottla.coordinator.consumer.requests import check_heartbeat
 from ottla.coordinator.effects import Effects, Token
-from ottla.coordinator.group_table import Group, GroupTable
+from ottla.coordinator.group_table import CommittingGroup, Group, GroupTable, share_group_conflict
 from ottla.coordinator.new_partitions import NewPartitions
 from ottla.coordinator.offsets import CommittedOffsets
 from ottla.coordinator.request_rules import check_join
@@ -62,6 +65,8 @@ from ottla.coordinator.requests import (
     LeaveGroup,
     SyncGroup,
 )
+from ottla.coordinator.share.group import ShareGroup
+from ottla.coordinator.share.requests import SHARE_PROTOCOL_TYPE
 from ottla.model.errors import (
     GroupIdNotFoundError,
     GroupSubscribedToTopicError,
@@ -139,6 +144,8 @@ class GroupServing:
     def _join(self, token: Token, request: JoinGroup, now_ms: int, effects: Effects) -> None:
         check_join(request, self._settings)
         present = self._groups.get(request.group_id)
+        if isinstance(present, ShareGroup):
+            raise InconsistentGroupProtocolError(share_group_conflict(request.group_id))
         self._groups.check_room(request.group_id, _bytes_more(request, present))
         if isinstance(present, ConsumerGroup) and not present.is_empty:
             raise InconsistentGroupProtocolError(
@@ -155,7 +162,7 @@ class GroupServing:
 
     def _leave(self, token: Token, request: LeaveGroup, now_ms: int, effects: Effects) -> None:
         group = self._groups.get(request.group_id)
-        if group is None:
+        if group is None or isinstance(group, ShareGroup):
             unknown = [_unknown(request, member.member_id) for member in request.members]
             effects.answer(token, unknown, after_commit=False)
         elif isinstance(group, ConsumerGroup):
@@ -172,7 +179,7 @@ class GroupServing:
             known = self._groups.consumer(request.group_id)
             before = 0 if known is None else known.bytes_of(request.member_id)
             self._groups.check_room(request.group_id, updated.bytes_held - before)
-        present = self._groups.get(request.group_id)
+        present = self._groups.committing(request.group_id)
         if isinstance(present, ConsumerGroup):
             effects.answer(token, present.heartbeat(request, now_ms, effects))
             return
@@ -196,7 +203,7 @@ class GroupServing:
     # --- Offsets ---
 
     def _commit(self, token: Token, request: CommitOffsets, now_ms: int, effects: Effects) -> None:
-        group = self._groups.get(request.group_id)
+        group = self._groups.committing(request.group_id)
         refused: Sequence[OttlaError | None] = ()
         if group is None:
             if request.generation_or_member_epoch >= 0:
@@ -221,7 +228,7 @@ class GroupServing:
         effects.answer(token, self._new_partitions.complete(present, found))
 
     def _delete_offsets(self, token: Token, request: DeleteOffsets, effects: Effects) -> None:
-        group = self._groups.known(request)
+        group = self._known_committing(request)
         if isinstance(group, ClassicGroup) and not group.is_empty and not group.is_of_consumers:
             raise _not_empty(group)
         outcomes: list[OttlaError | None] = []
@@ -260,8 +267,14 @@ class GroupServing:
             raise _unknown(request, request.member_id)
         return group
 
-    def _known_classic(self, request: DescribeClassicGroup) -> ClassicGroup:
+    def _known_committing(self, request: GroupRequest[Any]) -> CommittingGroup:
         group = self._groups.known(request)
+        if isinstance(group, ShareGroup):
+            raise GroupIdNotFoundError(share_group_conflict(request.group_id))
+        return group
+
+    def _known_classic(self, request: DescribeClassicGroup) -> ClassicGroup:
+        group = self._known_committing(request)
         if not isinstance(group, ClassicGroup):
             raise GroupIdNotFoundError(
                 f"Group {request.group_id!r} is a consumer group, not a classic one."
@@ -269,7 +282,7 @@ class GroupServing:
         return group
 
     def _known_consumer(self, request: DescribeConsumerGroup) -> ConsumerGroup:
-        group = self._groups.known(request)
+        group = self._known_committing(request)
         if not isinstance(group, ConsumerGroup):
             raise GroupIdNotFoundError(
                 f"Group {request.group_id!r} is a classic group, not a consumer group."
@@ -292,10 +305,11 @@ def listing(group: Group) -> GroupListing:
     """Return a group as a list has it."""
     if isinstance(group, ClassicGroup):
         return classic_requests.listing(group)
+    is_share = isinstance(group, ShareGroup)
     return GroupListing(
         group_id=group.group_id,
-        group_type=GroupType.CONSUMER,
-        protocol_type=CONSUMER_PROTOCOL_TYPE,
+        group_type=GroupType.SHARE if is_share else GroupType.CONSUMER,
+        protocol_type=SHARE_PROTOCOL_TYPE if is_share else CONSUMER_PROTOCOL_TYPE,
         state=group.state,
     )
 
@@ -304,6 +318,9 @@ def summary(group: Group) -> GroupSummary:
     """Return a group as metrics have it."""
     if isinstance(group, ConsumerGroup):
         return group.summary()
+    if isinstance(group, ShareGroup):
+        # Without topics, for which a consumer's lag would be reported.
+        return GroupSummary(group.group_id, group.state, group.member_count, ())
     topics = () if group.is_empty else group.topics or ()
     return GroupSummary(group.group_id, group.state.value, len(group.members), topics)
 

@@ -18,7 +18,7 @@ it from going back.
 If a request raises an :exc:`~ottla.model.errors.OttlaError`, that is its response. A group is
 created when a client joins it or commits an offset for it. A stored group is removed when it is
 empty and has no offsets, which is checked every ``offsets.retention.check.interval.ms``, a few
-thousand offsets at a time.
+thousand offsets at a time. A share group with progress or settings is never removed.
 
 The log is kept short by rewriting :meth:`GroupShard.live_records`, the complete state by key. So
 nothing here may depend on the order of records with different keys.
@@ -40,6 +40,9 @@ from ottla.coordinator.offsets import CommittedOffsets
 from ottla.coordinator.request_rules import check_group_id
 from ottla.coordinator.requests import GroupListing, GroupRequest, GroupSummary, ListGroups
 from ottla.coordinator.serving import GroupServing, listing, summary
+from ottla.coordinator.share.group import ShareGroup
+from ottla.coordinator.share.requests import ShareRequest
+from ottla.coordinator.share.serving import ShareServing
 from ottla.model.errors import OttlaError
 from ottla.model.ids import ProducerId, TopicId, TopicPartition
 from ottla.model.image import ClusterImage
@@ -65,7 +68,9 @@ class GroupShard:
         self._image = ClusterImage(cluster_id="")
         self._offsets = CommittedOffsets(settings.offset_metadata_characters_max)
         self._groups = GroupTable(settings, self._offsets, new_member_id)
-        self._new_partitions = NewPartitions(self._groups, self._offsets, growth or TopicGrowth())
+        self._growth = growth or TopicGrowth()
+        self._new_partitions = NewPartitions(self._groups, self._offsets, self._growth)
+        self._shares = ShareServing(self._groups)
         self._serving = GroupServing(settings, self._groups, self._offsets, self._new_partitions)
         self._sweep = ExpirySweep(settings)
         self._waiting: dict[Token, str] = {}
@@ -101,6 +106,7 @@ class GroupShard:
         assert self._loading is not None, self
         effects = Effects()
         self._loading.finish(now_ms, effects)
+        self._shares.loaded(self._loading.shares, now_ms, effects)
         self._loading = None
         self._forget_deleted_topics(effects)
         self._sweep.begin(now_ms)
@@ -114,6 +120,7 @@ class GroupShard:
         """
         yield from self._groups.records()
         yield from self._offsets.records()
+        yield from self._shares.records()
 
     # --- What happens ---
 
@@ -129,6 +136,8 @@ class GroupShard:
         if self._loading is None:
             self._forget_deleted_topics(effects)
             self._new_partitions.image_changed(before, image, now_ms, effects)
+        new = self._growth.between(before, image) if self._loading is None else {}
+        self._shares.image_changed(image, new, now_ms, effects)
         if before.topics is not image.topics or before.group_configs is not image.group_configs:
             for group in self._groups.consumers():
                 group.image_changed(image, now_ms)
@@ -142,7 +151,10 @@ class GroupShard:
         effects = Effects()
         try:
             check_group_id(request)
-            self._serving.serve(token, request, now_ms, effects)
+            if isinstance(request, ShareRequest):
+                effects.answer(token, self._shares.serve(request, now_ms, effects))
+            else:
+                self._serving.serve(token, request, now_ms, effects)
         except OttlaError as error:
             effects.answer(token, error, after_commit=False)
         self._waiting[token] = request.group_id
@@ -212,8 +224,8 @@ class GroupShard:
         ]
 
     def has_updates(self, group_id: str, member_id: str) -> bool:
-        """Return whether the answer to a consumer group's member has changed."""
-        group = self._groups.consumer(group_id)
+        """Return whether the answer to a consumer or share group's member has changed."""
+        group = self._groups.consumer(group_id) or self._groups.share(group_id)
         return group is None or group.has_updates(member_id)
 
     def revision(self, group_id: str) -> int:
@@ -239,6 +251,11 @@ class GroupShard:
     def _expire(self, group_id: str, now_ms: int, effects: Effects) -> None:
         group = self._groups.get(group_id)
         if group is None or self._offsets.has_pending(group_id):
+            return
+        if isinstance(group, ShareGroup):
+            if group.is_disposable:
+                self._groups.bury(group, effects)
+                self._groups.forget(group_id)
             return
         expiry = expiry_of(group, self._groups.empty_since_ms(group), self._settings, now_ms)
         if expiry is not None:

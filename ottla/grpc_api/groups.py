@@ -184,7 +184,12 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
         self, request: groups_pb2.DescribeGroupRequest, context: Context
     ) -> groups_pb2.DescribeGroupResponse:
         async with self._calls.call("DescribeGroup", context):
-            response = await described(self._groups, self._cluster.image, request.group_id)
+            response = await described(
+                self._groups,
+                self._cluster.image,
+                request.group_id,
+                include_share=request.include_share_groups,
+            )
             if request.with_history and (samples := self._history.lags_of(request.group_id)):
                 names = sorted({name for _, lags in samples for name in lags})
                 topics = await self._cluster.metadata(names, allow_auto_creation=False)
@@ -226,10 +231,7 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
     async def _heartbeat(
         self, request: groups_pb2.GroupHeartbeatRequest, host: str, call: Call
     ) -> groups_pb2.GroupHeartbeatResponse:
-        if not 0 <= request.max_wait_ms <= FETCH_WAIT_MAX_MS:
-            raise InvalidRequestError(
-                f"max_wait_ms is {request.max_wait_ms}: it takes 0 to {FETCH_WAIT_MAX_MS}"
-            )
+        check_heartbeat_wait(request.max_wait_ms)
         requested = _heartbeat_in(request, host)
         answer = await self._groups.submit(requested)
         is_member = requested.member_epoch >= 0
@@ -241,25 +243,36 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
             call.leave_out((self._clock.now_ms() - began_ms) / 1000)
             if has_changed:
                 answer = await self._groups.submit(_nothing_new(requested, answer.member_epoch))
-        return self._heartbeat_out(answer)
+        return heartbeat_response(answer, self._cluster.image)
 
-    def _heartbeat_out(self, answer: ConsumerHeartbeatResult) -> groups_pb2.GroupHeartbeatResponse:
-        response = groups_pb2.GroupHeartbeatResponse(
-            member_id=answer.member_id,
-            member_epoch=answer.member_epoch,
-            heartbeat_interval_ms=answer.heartbeat_interval_ms,
+
+def check_heartbeat_wait(max_wait_ms: int) -> None:
+    """Raise :exc:`InvalidRequestError` if a heartbeat may not wait that long."""
+    if not 0 <= max_wait_ms <= FETCH_WAIT_MAX_MS:
+        raise InvalidRequestError(
+            f"max_wait_ms is {max_wait_ms}: it takes 0 to {FETCH_WAIT_MAX_MS}"
         )
-        if answer.assignment is not None:
-            response.assignment.SetInParent()
-            image = self._cluster.image
-            for topic_id, partitions in answer.assignment.items():
-                name = image.topic_names.get(topic_id, "")
-                response.assignment.topics.add(
-                    topic_id=topic_id.bytes,
-                    partitions=partitions,
-                    topic=name if name in image.topics else "",
-                )
-        return response
+
+
+def heartbeat_response(
+    answer: ConsumerHeartbeatResult, image: ClusterImage
+) -> groups_pb2.GroupHeartbeatResponse:
+    """Return the response to a heartbeat; ``image`` has the topics that the caller may see."""
+    response = groups_pb2.GroupHeartbeatResponse(
+        member_id=answer.member_id,
+        member_epoch=answer.member_epoch,
+        heartbeat_interval_ms=answer.heartbeat_interval_ms,
+    )
+    if answer.assignment is not None:
+        response.assignment.SetInParent()
+        for topic_id, partitions in answer.assignment.items():
+            name = image.topic_names.get(topic_id, "")
+            response.assignment.topics.add(
+                topic_id=topic_id.bytes,
+                partitions=partitions,
+                topic=name if name in image.topics else "",
+            )
+    return response
 
 
 def _transaction_in(request: groups_pb2.CommitOffsetsRequest) -> CommittingTransaction | None:

@@ -13,7 +13,7 @@ from typing import Final, TypeVar
 from ottla.client.addresses import Address, parse_addresses
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.checked_access import known_users
-from ottla.client.admin.lags import GroupLag, lags_of_groups
+from ottla.client.admin.lags import CONSUMER_GROUP_TYPES, GroupLag, lags_of_groups
 from ottla.client.admin.stalled_brokers import describe_if_stalled
 from ottla.client.admin.transactions import TransactionDescription
 from ottla.client.admin.values import BrokerAddress, ClusterDescription, TopicDescription
@@ -181,7 +181,8 @@ class Collector:
         )
 
     async def _groups(self) -> list[tuple[GroupLag, Observation]]:
-        listed = await self._seen("groups", self._admin.list_groups()) or []
+        listing = self._admin.list_groups(types=CONSUMER_GROUP_TYPES)
+        listed = await self._seen("groups", listing) or []
         listed.sort(key=lambda each: each.state == "Empty")
         names = [each.group_id for each in listed if each.state != "Dead"]
         self._leave_out("groups", len(names))

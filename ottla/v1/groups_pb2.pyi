@@ -232,12 +232,14 @@ class ListGroupsResponse(_message.Message):
     def __init__(self, groups: _Optional[_Iterable[_Union[ListGroupsResponse.Group, _Mapping]]] = ...) -> None: ...
 
 class DescribeGroupRequest(_message.Message):
-    __slots__ = ("group_id", "with_history")
+    __slots__ = ("group_id", "with_history", "include_share_groups")
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
     WITH_HISTORY_FIELD_NUMBER: _ClassVar[int]
+    INCLUDE_SHARE_GROUPS_FIELD_NUMBER: _ClassVar[int]
     group_id: str
     with_history: bool
-    def __init__(self, group_id: _Optional[str] = ..., with_history: _Optional[bool] = ...) -> None: ...
+    include_share_groups: bool
+    def __init__(self, group_id: _Optional[str] = ..., with_history: _Optional[bool] = ..., include_share_groups: _Optional[bool] = ...) -> None: ...
 
 class DescribeGroupResponse(_message.Message):
     __slots__ = ("group_id", "type", "state", "protocol_type", "assignor", "epoch", "members", "coordinator_id", "history")

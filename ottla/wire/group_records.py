@@ -457,7 +457,8 @@ def write_record_value(value: RecordValue, version: int | None = None) -> bytes:
 def read_record_key(content: Buffer) -> RecordKey | None:
     """Return what a record is about; ``None`` if it is something that this code does not know.
 
-    Share groups and streams groups are such things; readers of the log skip them.
+    Streams groups are such things, which readers of the log skip. For share groups, see
+    :mod:`ottla.wire.share_records`.
 
     Raises:
         MalformedError: the bytes are no such key.

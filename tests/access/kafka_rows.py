@@ -12,19 +12,27 @@ from typing import Any
 from uuid import UUID
 
 from compat.rights.messages import filled
+from ottla.config.share_settings import DEAD_LETTER_TOPIC
 from ottla.record.builder import BatchBuilder
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.api_versions import ApiVersionsRequest
 from ottla.wire.messages.catalogue import APIS
+from ottla.wire.messages.incremental_alter_configs import (
+    AlterableConfig,
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+)
 from ottla.wire.schema import Message
 from tests.access.rights import NO_RIGHT, Row
 from tests.access.secured_broker import (
     ACTIVE_GROUP,
+    ACTIVE_SHARE_GROUP,
     DOOMED_TOPIC,
     GROUP,
     MISSING_GROUP,
     MISSING_TOPIC,
     SECRET,
+    SHARE_GROUP,
     TOPIC,
     TRANSACTIONAL_ID,
     SecuredBroker,
@@ -162,6 +170,16 @@ def config_rows(key: str, operation: str) -> list[Row]:
     ]
 
 
+NAME_DEAD_LETTER_TOPIC = "alter_configs group and write topic"
+
+
+async def names_dead_letter_topic(broker: SecuredBroker) -> bool:
+    setting = AlterableConfig(name=DEAD_LETTER_TOPIC, value=f" {TOPIC}")
+    resource = AlterConfigsResource(resource_type=32, resource_name=GROUP, configs=[setting])
+    request = IncrementalAlterConfigsRequest(resources=[resource], validate_only=True)
+    return is_accepted(await exchange(broker.kafka, request, 1), NAME_DEAD_LETTER_TOPIC)
+
+
 NO_ID = UUID(int=0)
 CREATE = "create topic or create cluster"
 AUTO_CREATE = "describe topic and create topic or describe topic and create cluster"
@@ -217,6 +235,18 @@ KAFKA_ROWS = [
         group_ids=ACTIVE_GROUP, before=SecuredBroker.join_active_group),
     row("LIST_GROUPS", "describe group or describe cluster", shows=GROUP),
     row("DELETE_GROUPS", "delete group", groups_names=MISSING_GROUP),
+    row("SHARE_GROUP_HEARTBEAT", "read group", member_id="stranger", member_epoch=1),
+    row("SHARE_GROUP_HEARTBEAT", "read group and describe topic", "that subscribes",
+        member_id="stranger", member_epoch=1, subscribed_topic_names=TOPIC),
+    row("SHARE_GROUP_DESCRIBE", "describe group", group_ids=SHARE_GROUP),
+    row("SHARE_GROUP_DESCRIBE", "describe group and describe topic", "with a member",
+        group_ids=ACTIVE_SHARE_GROUP, before=SecuredBroker.join_share_group),
+    row("DESCRIBE_SHARE_GROUP_OFFSETS", "describe group and describe topic", group_id=SHARE_GROUP),
+    row("DESCRIBE_SHARE_GROUP_OFFSETS", "describe group and describe topic", "of all topics",
+        group_id=SHARE_GROUP, topics=None, shows=TOPIC),
+    row("ALTER_SHARE_GROUP_OFFSETS", "read group and read topic", group_id=SHARE_GROUP),
+    row("DELETE_SHARE_GROUP_OFFSETS", "delete group and read topic",
+        group_id=SHARE_GROUP, topic_name=MISSING_TOPIC),
     # Topics and settings
     row("METADATA", "describe topic", "by name", topic_id=NO_ID),
     row("METADATA", "describe topic", "by id", versions=(12,), name=None),
@@ -237,6 +267,8 @@ KAFKA_ROWS = [
     *config_rows("DESCRIBE_CONFIGS", "describe_configs"),
     *config_rows("ALTER_CONFIGS", "alter_configs"),
     *config_rows("INCREMENTAL_ALTER_CONFIGS", "alter_configs"),
+    Row("INCREMENTAL_ALTER_CONFIGS", NAME_DEAD_LETTER_TOPIC, names_dead_letter_topic,
+        "of a dead-letter topic"),
     row("DESCRIBE_CONFIGS", "describe_configs cluster", "of client metrics", resource_type=16),
     row("LIST_CONFIG_RESOURCES", "describe_configs cluster"),
     row("LIST_CONFIG_RESOURCES", "describe_configs cluster", "names", versions=(1,), shows=TOPIC),

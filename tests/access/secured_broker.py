@@ -17,9 +17,15 @@ from ottla.client import Admin, NewTopic, Producer
 from ottla.config.broker_config import broker_config
 from ottla.model.acls import Acl, AclFilter, Operation, PatternType, Permission, ResourceType
 from ottla.model.ids import TopicPartition
+from ottla.wire.messages.alter_share_group_offsets import (
+    AlterShareGroupOffsetsRequest,
+    AlterShareGroupOffsetsRequestPartition,
+    AlterShareGroupOffsetsRequestTopic,
+)
 from ottla.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from ottla.wire.messages.sasl_authenticate import SaslAuthenticateRequest
 from ottla.wire.messages.sasl_handshake import SaslHandshakeRequest
+from ottla.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from tests.access.rights import Holding
 from tests.cluster.world import SlowDisk
 from tests.console.browser import basic
@@ -31,6 +37,7 @@ TOPIC, GROUP, TRANSACTIONAL_ID = "orders", "billing", "checkout"
 MISSING_TOPIC, MISSING_GROUP = f"{TOPIC}-missing", f"{GROUP}-missing"
 DOOMED_TOPIC = f"{TOPIC}-doomed"
 ACTIVE_GROUP = f"{GROUP}-active"
+SHARE_GROUP, ACTIVE_SHARE_GROUP = f"{GROUP}-share", f"{GROUP}-share-active"
 SECRET = "the content of a record"
 CONNECTOR = "inventory"
 
@@ -97,6 +104,7 @@ class SecuredBroker:
             await producer.send_and_wait(TOPIC, SECRET.encode())
         await self.admin.alter_group_offsets(GROUP, {TopicPartition(TOPIC, 0): 0})
         self.admin_kafka = await self.connect("PLAINTEXT")
+        await self._create_share_group()
         self.kafka = await self.connect()
         assert (await self.log_in(self.kafka)).error_code == 0
 
@@ -148,6 +156,20 @@ class SecuredBroker:
         if exists:
             await self.admin.delete_topics([name])
         return exists
+
+    async def _create_share_group(self) -> None:
+        topic = AlterShareGroupOffsetsRequestTopic(
+            topic_name=TOPIC, partitions=[AlterShareGroupOffsetsRequestPartition()]
+        )
+        request = AlterShareGroupOffsetsRequest(group_id=SHARE_GROUP, topics=[topic])
+        assert (await exchange(self.admin_kafka, request, 0)).error_code == 0
+
+    async def join_share_group(self) -> None:
+        """Give ``ACTIVE_SHARE_GROUP`` a member that subscribes to the topic."""
+        request = ShareGroupHeartbeatRequest(
+            group_id=ACTIVE_SHARE_GROUP, member_id="member", subscribed_topic_names=[TOPIC]
+        )
+        assert (await exchange(self.admin_kafka, request, 1)).error_code == 0
 
     async def join_active_group(self) -> None:
         """Give ``ACTIVE_GROUP`` a member that is assigned the topic."""

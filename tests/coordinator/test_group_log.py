@@ -158,7 +158,7 @@ def test_rewritten_log_has_what_holds_when_it_is_written() -> None:
 
 def test_record_of_an_unknown_kind_is_passed_over() -> None:
     shell = Shell()
-    shard = shell.replayed([(b"\x00\x63rest", b"\x00\x00", 0), (b"\x00\x0b", None, 0)])
+    shard = shell.replayed([(b"\x00\x63rest", b"\x00\x00", 0), (b"\x00\x11", None, 0)])
     shard.loaded(shell.now_ms)
 
     assert list(shard.live_records()) == []

@@ -1,11 +1,14 @@
 """Everything that an unfinished upgrade blocks recommends the command that unblocks it."""
 
+import grpc
 import pytest
 
 from ottla.client import ConfigChange, ConfigResource
 from ottla.client.blocking import Admin
 from ottla.model.errors import OttlaError
 from ottla.model.metadata_levels import FIRST_LEVEL, LATEST_LEVEL
+from ottla.v1.share_groups_pb2 import ShareHeartbeatRequest
+from ottla.v1.share_groups_pb2_grpc import ShareGroupsStub
 from tests.advice.conftest import user  # noqa: F401 -- a fixture
 from tests.upgrade.release import RELEASES
 from tests.upgrade.versions import NEW, Version, cluster_of
@@ -16,9 +19,9 @@ FIRST = [each for each in RELEASES if each.metadata_level == FIRST_LEVEL]
 SECOND = [each for each in RELEASES if each.metadata_level == FIRST_LEVEL + 1]
 
 
-def set_group_setting(bootstrap):
+def set_group_setting(bootstrap, key="consumer.session.timeout.ms"):
     with Admin(bootstrap) as admin:
-        change = ConfigChange("consumer.session.timeout.ms", "50000")
+        change = ConfigChange(key, "50000")
         admin.alter_configs({ConfigResource.group("readers"): [change]})
 
 
@@ -98,3 +101,27 @@ def test_exposed_broker_and_lost_old_broker_have_remedies(release, user, tmp_pat
         user.run(*command, 1)
 
         user.run("cluster", "finish-upgrade", "--yes")
+
+
+@pytest.mark.parametrize("release", SECOND, indirect=True, ids=str)
+def test_finishing_the_upgrade_unblocks_share_groups(release, user, tmp_path):  # noqa: F811
+    with cluster_of(Version.of(release), release, 1, tmp_path) as cluster:
+        upgrade(cluster.brokers[0])
+        user.connect_to(cluster.bootstrap)
+        user.run("group", "describe", "jobs", status=1)  # creates the coordinator's topic
+        with pytest.raises(OttlaError, match="share group settings need"):
+            set_group_setting(cluster.bootstrap, "share.session.timeout.ms")
+        with grpc.insecure_channel(cluster.brokers[0].grpc_address) as channel:
+            heartbeat = ShareGroupsStub(channel).Heartbeat
+            join = ShareHeartbeatRequest(group_id="jobs", member_id="a", topics=["jobs"])
+            with pytest.raises(grpc.RpcError) as blocked:
+                heartbeat(join, timeout=10)
+            advice = blocked.value.details()
+
+            user.run(
+                *user.copy("coordinator/share/serving.py", "cluster finish-upgrade", advice),
+                "--yes",
+            )
+
+            assert heartbeat(join, timeout=10).member_epoch > 0
+        set_group_setting(cluster.bootstrap, "share.session.timeout.ms")

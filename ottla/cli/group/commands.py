@@ -29,7 +29,7 @@ def group() -> None:
     "--type",
     "types",
     multiple=True,
-    type=click.Choice(("classic", "consumer")),
+    type=click.Choice(("classic", "consumer", "share")),
     help="List only groups that use this protocol.",
 )
 @_json_option

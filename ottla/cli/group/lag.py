@@ -80,7 +80,8 @@ async def partition_rows(
 
 async def group_rows(admin: Admin) -> list[GroupRow]:
     """Return one row per group."""
-    states = {each.group_id: each.state for each in await admin.list_groups()}
+    listed = await admin.list_groups(types=lags.CONSUMER_GROUP_TYPES)
+    states = {each.group_id: each.state for each in listed}
     found = await lags.lags_of_groups(admin, list(states))
     _explain(each for each in found.values() if not isinstance(each, OttlaError))
     rows = []

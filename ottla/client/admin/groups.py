@@ -72,7 +72,8 @@ class GroupAdmin(SessionOwner):
     ) -> list[GroupListing]:
         """Return the cluster's groups, sorted, and optionally filtered by state and type.
 
-        States are Kafka's (``Stable``, ``Empty``...), types are ``classic`` and ``consumer``.
+        States are Kafka's (``Stable``, ``Empty``...), types are ``classic``, ``consumer`` and
+        ``share``.
         """
         request = groups_pb2.ListGroupsRequest(states=states, types=types)
         answers = await self._usable().call_every(
@@ -92,7 +93,7 @@ class GroupAdmin(SessionOwner):
         """Return a group with its members; raises GroupIdNotFoundError."""
         answer = await _coordinator(self._usable(), group_id).call(
             lambda connection: connection.groups.DescribeGroup,
-            groups_pb2.DescribeGroupRequest(group_id=group_id),
+            groups_pb2.DescribeGroupRequest(group_id=group_id, include_share_groups=True),
         )
         return GroupDescription(
             group_id=answer.group_id,

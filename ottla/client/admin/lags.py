@@ -17,8 +17,11 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
 from ottla.client.admin.logs import Logs
 from ottla.model.ages import age_seconds
-from ottla.model.errors import OttlaError, RequestTimedOutError
+from ottla.model.errors import GroupIdNotFoundError, OttlaError, RequestTimedOutError
 from ottla.model.ids import TopicPartition
+
+CONSUMER_GROUP_TYPES: Final = ("classic", "consumer")
+"""The types of group that commit offsets, and so have a lag here."""
 
 GROUPS_AT_ONCE: Final = 16
 
@@ -130,6 +133,11 @@ async def lags_of_groups(
             return RequestTimedOutError(f"the coordinator of group {name} does not respond")
         except OttlaError as error:
             return error
+        if group.type not in CONSUMER_GROUP_TYPES:
+            return GroupIdNotFoundError(
+                f"group {name} is a {group.type} group, which has no committed offsets; describe "
+                "it as a queue"
+            )
         return _Progress(group, {each: at.offset for each, at in offsets.items() if at})
 
     found = await asyncio.gather(*map(progress_of, names))

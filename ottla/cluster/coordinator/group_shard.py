@@ -25,12 +25,28 @@ from ottla.coordinator.requests import (
     Heartbeat,
     ListGroups,
 )
+from ottla.coordinator.share.requests import (
+    DescribeShareGroup,
+    DescribeShareOffsets,
+    ShareHeartbeat,
+    WriteShareState,
+)
 from ottla.model.ids import TopicPartition
 
 T = TypeVar("T")
 
-_NEEDS_NO_RECORDS: Final = (FetchOffsets, DescribeClassicGroup, DescribeConsumerGroup, Heartbeat)
+_NEEDS_NO_RECORDS: Final = (
+    FetchOffsets,
+    DescribeClassicGroup,
+    DescribeConsumerGroup,
+    Heartbeat,
+    DescribeShareGroup,
+    DescribeShareOffsets,
+)
 """Answered whether or not the log takes records."""
+
+_NO_GROUP: Final = ""
+"""No member can join the group with this id."""
 
 
 class HostedGroups(HostedShard[GroupMachine]):
@@ -54,19 +70,20 @@ class HostedGroups(HostedShard[GroupMachine]):
         machine = self._usable(
             needs_records=not isinstance(request, _NEEDS_NO_RECORDS),
             # A commit says itself whether it was in time.
-            needs_lease=not isinstance(request, CommitOffsets),
+            needs_lease=not isinstance(request, CommitOffsets | WriteShareState),
         )
         answer = await self._answer_to(
             machine,
             partial(self._submit, machine, request),
             size_bytes=request_bytes(request),
-            about=request.group_id,
+            # Acknowledgements are frequent, and change nothing that waiting members would get.
+            about=_NO_GROUP if isinstance(request, WriteShareState) else request.group_id,
         )
         # The machine answers with what the request's type says.
         return cast("T", answer)
 
     def _submit(self, machine: GroupMachine, request: GroupRequest[Any], token: Token) -> Effects:
-        if isinstance(request, ConsumerHeartbeat):
+        if isinstance(request, ConsumerHeartbeat | ShareHeartbeat):
             self._waiting.end_updates(request.group_id, request.member_id)
         return machine.request(token, request, self._now_ms())
 

@@ -18,8 +18,10 @@ from ottla.cluster.coordinator.coordinator_topic import CoordinatorTopic
 from ottla.cluster.coordinator.find_coordinator import find_coordinator
 from ottla.cluster.coordinator.group_partitions import group_partition
 from ottla.cluster.coordinator.group_shard import HostedGroups
+from ottla.cluster.coordinator.lags import Measure
 from ottla.cluster.coordinator.shard import HeldLease
 from ottla.cluster.coordinator.shards import GroupShards
+from ottla.cluster.coordinator.share_lags import with_lags
 from ottla.cluster.coordinator.transactional_commits import TransactionalCommits
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.services.transaction_verification import TransactionVerifier
@@ -32,6 +34,7 @@ from ottla.coordinator.requests import (
     ListGroups,
     OffsetToCommit,
 )
+from ottla.coordinator.share.requests import DescribeShareOffsets
 from ottla.model.errors import (
     CoordinatorLoadInProgressError,
     NotCoordinatorError,
@@ -57,8 +60,14 @@ class BrokerGroupsService:
         topic: CoordinatorTopic,
         lease: HeldLease,
         verifier: TransactionVerifier | None = None,
+        *,
+        measure: Measure | None = None,
     ) -> None:
-        """Without a ``verifier`` no offset is taken in a transaction."""
+        """Without a ``verifier`` no offset is taken in a transaction.
+
+        Without ``measure``, the lags of share groups are unknown.
+        """
+        self._measure = measure
         self._lease = lease
         self._transactions = TransactionalCommits(verifier)
         self._shards = shards
@@ -88,6 +97,9 @@ class BrokerGroupsService:
                 with suppress(CoordinatorLoadInProgressError):
                     await self._shard(request.group_id).submit(request)
                 return cast("T", None)
+            case DescribeShareOffsets() if self._measure is not None:
+                offsets = await self._shard(request.group_id).submit(request)
+                return cast("T", await with_lags(offsets, self._metadata.image, self._measure))
             case _:
                 return await self._shard(request.group_id).submit(request)
 

@@ -34,9 +34,11 @@ async def measure_remotely(
     request = pb.MeasureLagsRequest(broker_id=asker)
     for topic_id, partition, offset in positions:
         request.positions.add(topic_id=topic_id.bytes, partition=partition, offset=offset)
+    timeout_s = LAG_ANSWER_TIMEOUT_MS / 1000
     try:
-        async with asyncio.timeout(LAG_ANSWER_TIMEOUT_MS / 1000):
-            response = await pb_grpc.LagsStub(await channels.current(address)).MeasureLags(request)
+        async with asyncio.timeout(timeout_s):  # includes resolving the name
+            stub = pb_grpc.LagsStub(await channels.current(address))
+            response = await stub.MeasureLags(request, timeout=timeout_s)
     except (grpc.aio.AioRpcError, TimeoutError):
         return {}
     return {

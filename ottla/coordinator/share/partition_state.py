@@ -1,0 +1,294 @@
+"""The stored state of one share group in one partition, and its records in the log.
+
+The log is compacted, so only the last record of each key survives. The state therefore has several
+keys, called *slots*. Slot 0 has a snapshot. A write that is small compared with the state goes to
+the next free slot as an update; any other write becomes a new snapshot, which frees all slots.
+
+Every record has the state epoch and the sequence of its write. Loading applies the updates that
+have the snapshot's epoch and a higher sequence, in the order of their sequences. It does not depend
+on the order in the log, and ignores slots that have not been overwritten since they were freed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from ottla.config.share_settings import RECORD_LOCKS_MAX
+from ottla.coordinator.effects import GroupRecord
+from ottla.coordinator.requests import NO_LEADER_EPOCH
+from ottla.coordinator.share.ranges import FINISHED, merged
+from ottla.coordinator.share.requests import ShareOffset
+from ottla.model.errors import FencedLeaderEpochError, FencedStateEpochError, InvalidRequestError
+from ottla.model.ids import NO_OFFSET, LeaderEpoch, Offset, TopicPartition
+from ottla.model.share_state import (
+    RecordState,
+    SharePartitionId,
+    ShareState,
+    ShareStateWrite,
+    StoredRange,
+)
+from ottla.wire.group_records import write_record_key, write_record_value
+from ottla.wire.malformed import MalformedError
+from ottla.wire.share_records import ShareStateKey, ShareStateRange, ShareStateValue
+
+UPDATE_SLOTS_MAX: Final = 256
+"""Updates between two snapshots. The largest snapshot then costs a few kilobytes per write."""
+
+STORED_RANGES_MAX: Final = 3 * RECORD_LOCKS_MAX
+"""A leader needs one for each unfinished record, and one for the finished records after each."""
+
+CAUSE_CHARACTERS_PER_PARTITION_MAX: Final = 256 * 1024
+SHORT_CAUSE_CHARACTERS: Final = 40
+"""If unwritten dead letters pile up, the causes beyond the limit above are stored truncated to
+this, so that a snapshot always fits into a batch."""
+
+_RECORD_OVERHEAD_RANGES: Final = 4
+"""A record without ranges is about as large as this many ranges."""
+
+_SNAPSHOT_SLOT: Final = 0
+_NO_SEQUENCE: Final = -1
+_DELIVERY_COUNT_MAX: Final = 2**15 - 1
+
+
+class PartitionState:
+    """See the module. A method that changes the state returns the record to append."""
+
+    def __init__(self, group_id: str, partition: SharePartitionId) -> None:
+        """Begin without progress; :meth:`fence`, :meth:`reset` or :meth:`restore` must follow."""
+        self._group_id = group_id
+        self._partition = partition
+        self._snapshot_key = state_key(group_id, partition, _SNAPSHOT_SLOT)
+        self._state_epoch = 0
+        self._sequence = _NO_SEQUENCE
+        self._leader_epoch = NO_LEADER_EPOCH
+        self._reader_id = b""
+        self._read_number = 0
+        self._start_offset = NO_OFFSET
+        self._dead_records = 0
+        self._ranges: Sequence[StoredRange] = ()
+        """Replaced and never changed, because responses refer to it."""
+        self._last_slot = _SNAPSHOT_SLOT
+        self._updated_ranges = 0
+        """The size of the updates since the snapshot, in ranges."""
+        self._highest_slot = _SNAPSHOT_SLOT
+        """The log has no record in a higher slot."""
+
+    def __repr__(self) -> str:
+        return f"<PartitionState from {self._start_offset}, {len(self._ranges)} ranges>"
+
+    @property
+    def has_started(self) -> bool:
+        """Whether there is a start offset."""
+        return self._start_offset != NO_OFFSET
+
+    def state(self) -> ShareState:
+        """Return the state for a leader."""
+        return ShareState(self._state_epoch, self._start_offset, self._ranges, self._dead_records)
+
+    def progress(self, topic_partition: TopicPartition) -> ShareOffset:
+        """Return the state for an administrator."""
+        finished = [each for each in self._ranges if each.state is FINISHED]
+        end_offset = finished[-1].end_offset if finished else self._start_offset
+        finished_count = sum(each.end_offset - each.first_offset for each in finished)
+        return ShareOffset(
+            topic_partition=topic_partition,
+            start_offset=self._start_offset,
+            leader_epoch=self._leader_epoch,
+            finished_end_offset=end_offset,
+            unfinished_offsets=end_offset - self._start_offset - finished_count,
+        )
+
+    # --- Changes ---
+
+    def is_new_read(self, leader_epoch: LeaderEpoch, reader_id: bytes, read_number: int) -> bool:
+        """Return ``False`` for a retry of the last read; raise if a later read replaced it."""
+        self._check_leader(leader_epoch)
+        if (leader_epoch, reader_id) != (self._leader_epoch, self._reader_id):
+            return True
+        if read_number < self._read_number:
+            raise FencedStateEpochError(
+                f"read {read_number} of {self._name} arrived after read {self._read_number}, so it "
+                "is obsolete"
+            )
+        return read_number > self._read_number
+
+    def fence(
+        self, state_epoch: int, leader_epoch: LeaderEpoch, reader_id: bytes, read_number: int
+    ) -> GroupRecord:
+        """Accept writes only from this reader from now on."""
+        self._state_epoch, self._sequence = state_epoch, _NO_SEQUENCE
+        self._leader_epoch = leader_epoch
+        self._reader_id, self._read_number = reader_id, read_number
+        return self._new_snapshot()
+
+    def reset(self, state_epoch: int, start_offset: Offset) -> GroupRecord:
+        """Discard all progress, and start at ``start_offset``."""
+        self._state_epoch, self._sequence = state_epoch, _NO_SEQUENCE
+        self._start_offset, self._ranges, self._dead_records = start_offset, (), 0
+        return self._new_snapshot()
+
+    def write(self, write: ShareStateWrite) -> GroupRecord | None:
+        """Apply a leader's write; ``None`` if it changes nothing. Raises if it is rejected."""
+        self._check_leader(write.leader_epoch)
+        if write.state_epoch != self._state_epoch:
+            raise FencedStateEpochError(
+                f"{self._name} has epoch {self._state_epoch}, not {write.state_epoch}, because it "
+                "was reset or read since; read it again"
+            )
+        is_empty = not write.ranges and (write.start_offset, write.dead_records) == (
+            self._start_offset,
+            self._dead_records,
+        )
+        if is_empty or write.sequence <= self._sequence:
+            return None
+        _check_write(write)
+        changes = self._within_cause_limit(write.ranges)
+        ranges = self._merged(changes, write.start_offset)
+        if len(ranges) > STORED_RANGES_MAX:
+            raise InvalidRequestError(
+                f"{self._name} would have {len(ranges)} ranges; the limit is {STORED_RANGES_MAX}"
+            )
+        self._sequence, self._dead_records = write.sequence, write.dead_records
+        self._start_offset, self._ranges = write.start_offset, ranges
+        self._updated_ranges += len(changes) + _RECORD_OVERHEAD_RANGES
+        if self._updated_ranges >= len(ranges) or self._last_slot == UPDATE_SLOTS_MAX:
+            return self._new_snapshot()
+        self._last_slot += 1
+        self._highest_slot = max(self._highest_slot, self._last_slot)
+        key = state_key(self._group_id, self._partition, self._last_slot)
+        return GroupRecord(key, self._value(changes))
+
+    def _merged(self, changes: Sequence[StoredRange], start_offset: Offset) -> list[StoredRange]:
+        # A leader lowers the start only if the log was truncated, and the ranges with it.
+        stored = self._ranges if start_offset >= self._start_offset else ()
+        return merged(stored, changes, start_offset)
+
+    def _within_cause_limit(self, changes: Sequence[StoredRange]) -> Sequence[StoredRange]:
+        if not any(each.cause for each in changes):
+            return changes
+        left = CAUSE_CHARACTERS_PER_PARTITION_MAX - sum(len(each.cause) for each in self._ranges)
+        kept = []
+        for each in changes:
+            left -= len(each.cause)
+            kept.append(
+                each if left >= 0 else replace(each, cause=each.cause[:SHORT_CAUSE_CHARACTERS])
+            )
+        return kept
+
+    def _check_leader(self, leader_epoch: LeaderEpoch) -> None:
+        if leader_epoch < self._leader_epoch:
+            raise FencedLeaderEpochError(
+                f"{self._name} belongs to the leader of epoch {self._leader_epoch}, not "
+                f"{leader_epoch}; refresh the metadata"
+            )
+
+    @property
+    def _name(self) -> str:
+        return (
+            f"the state of share group {self._group_id[:100]!r} in partition "
+            f"{self._partition.partition} of topic {self._partition.topic_id}"
+        )
+
+    # --- The log ---
+
+    def snapshot(self) -> GroupRecord:
+        """Return a record with the complete state."""
+        return GroupRecord(self._snapshot_key, self._value(self._ranges))
+
+    def tombstones(self) -> Iterator[GroupRecord]:
+        """Yield the records that delete the state, starting with the snapshot's."""
+        for slot in range(self._highest_slot + 1):
+            yield GroupRecord(state_key(self._group_id, self._partition, slot), None)
+
+    def restore(self, slots: Mapping[int, ShareStateValue]) -> bool:
+        """Load the last record of each slot; ``False`` if the snapshot was deleted."""
+        self._highest_slot = max(slots, default=_SNAPSHOT_SLOT)
+        snapshot = slots.get(_SNAPSHOT_SLOT)
+        if snapshot is None:
+            return False
+        self._state_epoch = snapshot.state_epoch
+        self._leader_epoch = LeaderEpoch(snapshot.leader_epoch)
+        self._reader_id, self._read_number = bytes(snapshot.reader_id), snapshot.read_number
+        updates = [
+            each
+            for each in slots.values()
+            if each.state_epoch == snapshot.state_epoch and each.sequence > snapshot.sequence
+        ]
+        for value in (snapshot, *sorted(updates, key=lambda each: each.sequence)):
+            start_offset = Offset(value.start_offset)
+            self._ranges = self._merged(list(map(_stored_range, value.ranges)), start_offset)
+            self._start_offset, self._dead_records = start_offset, value.dead_records
+            self._sequence = value.sequence
+        # Slots with updates are not free, so the next write must be a snapshot.
+        self._last_slot = UPDATE_SLOTS_MAX
+        return True
+
+    def _new_snapshot(self) -> GroupRecord:
+        self._last_slot, self._updated_ranges = _SNAPSHOT_SLOT, 0
+        return self.snapshot()
+
+    def _value(self, ranges: Sequence[StoredRange]) -> bytes:
+        return write_record_value(
+            ShareStateValue(
+                state_epoch=self._state_epoch,
+                sequence=self._sequence,
+                leader_epoch=self._leader_epoch,
+                reader_id=self._reader_id,
+                read_number=self._read_number,
+                start_offset=self._start_offset,
+                dead_records=self._dead_records,
+                ranges=[
+                    ShareStateRange(
+                        first_offset=each.first_offset,
+                        end_offset=each.end_offset,
+                        state=each.state,
+                        delivery_count=each.delivery_count,
+                        not_before_ms=each.not_before_ms,
+                        cause=each.cause,
+                    )
+                    for each in ranges
+                ],
+            )
+        )
+
+
+def state_key(group_id: str, partition: SharePartitionId, slot: int) -> bytes:
+    """Return the key of one slot."""
+    return write_record_key(
+        ShareStateKey(
+            group_id=group_id, topic_id=partition.topic_id, partition=partition.partition, slot=slot
+        )
+    )
+
+
+def _stored_range(read: ShareStateRange) -> StoredRange:
+    try:
+        state = RecordState(read.state)
+    except ValueError:
+        raise MalformedError(f"{read.state} is not the state of a record") from None
+    return StoredRange(
+        Offset(read.first_offset),
+        Offset(read.end_offset),
+        state,
+        read.delivery_count,
+        read.not_before_ms,
+        read.cause,
+    )
+
+
+def _check_write(write: ShareStateWrite) -> None:
+    if write.start_offset < 0:
+        raise InvalidRequestError(f"the start offset {write.start_offset} is negative")
+    for each in write.ranges:
+        if (
+            each.first_offset >= each.end_offset
+            or each.state is RecordState.ACQUIRED
+            or not 0 <= each.delivery_count <= _DELIVERY_COUNT_MAX
+        ):
+            raise InvalidRequestError(
+                f"the range from {each.first_offset} to {each.end_offset} ({each.state.name}, "
+                f"{each.delivery_count} deliveries) cannot be stored"
+            )
