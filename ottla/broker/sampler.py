@@ -49,6 +49,7 @@ class BrokerSampler:
             cluster=self._cluster(image),
             groups=groups,
             transactions=self._transactions(),
+            scheduled=parts.scheduler.sample(),
         )
 
     async def keep_history(self, history: History) -> None:

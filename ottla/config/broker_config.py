@@ -187,6 +187,7 @@ class BrokerConfig(Struct, frozen=True, kw_only=True):
     topics: TopicDefaults
     groups: GroupsConfig
     transactions: TransactionsConfig
+    scheduled_records_max: int
     storage: StorageConfig
     diagnostics: DiagnosticsConfig
     values: Mapping[str, str]
@@ -396,6 +397,7 @@ def _assemble(reader: _Reader, default_log_dir: Path) -> BrokerConfig:
         ),
         groups=groups_config(reader.number),
         transactions=transactions_config(reader.number),
+        scheduled_records_max=reader.number("scheduled.records.max"),
         storage=_storage(reader, default_log_dir / f"broker-{node_id}"),
         diagnostics=DiagnosticsConfig(
             level=reader.text("diagnostics.level"), format=reader.text("diagnostics.format")

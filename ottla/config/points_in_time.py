@@ -22,6 +22,13 @@ _PROBABLY_SECONDS: Final = range(10**9, 10**10)
 1970, and a user who means that can write it as a date."""
 
 
+def duration_ms_of(text: str) -> int:
+    """Return the milliseconds of a duration such as ``1h30m``; :exc:`ValueError` otherwise."""
+    if not _AGO.fullmatch(text):
+        raise ValueError(f"{text!r} is not a valid duration; specify one such as 90s, 1h30m or 7d")
+    return sum(int(number) * _UNITS_MS[unit] for number, unit in _PART.findall(text))
+
+
 def timestamp_of(text: str, *, now_ms: int) -> int:
     """Return the milliseconds since 1970 that ``text`` means.
 
@@ -29,8 +36,7 @@ def timestamp_of(text: str, *, now_ms: int) -> int:
     Raises :exc:`ValueError`, with a sentence for its writer, for anything else.
     """
     if _AGO.fullmatch(text):
-        parts = _PART.findall(text)
-        return max(0, now_ms - sum(int(number) * _UNITS_MS[unit] for number, unit in parts))
+        return max(0, now_ms - duration_ms_of(text))
     try:
         timestamp_ms = int(text) if text.isdecimal() else _iso_ms(text)
     except (ValueError, OverflowError):

@@ -28,6 +28,7 @@ from ottla.config.compaction_settings import COMPACTION_ROWS
 from ottla.config.group_settings import GROUP_ROWS
 from ottla.config.inert_settings import INERT_ROWS, RENAMED
 from ottla.config.inter_broker_settings import INTER_BROKER_ROWS
+from ottla.config.schedule_settings import SCHEDULE_ROWS
 from ottla.config.share_settings import SHARE_ROWS
 from ottla.config.topic_settings import (
     INT32_MAX,
@@ -515,6 +516,7 @@ SETTINGS: Final[Mapping[str, BrokerSetting]] = {
         *GROUP_ROWS,
         *SHARE_ROWS,
         *TRANSACTION_ROWS,
+        *SCHEDULE_ROWS,
         *ACCESS_ROWS,
         *INTER_BROKER_ROWS,
         *map(_topic_default, TOPIC_SETTINGS.values()),

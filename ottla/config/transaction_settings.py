@@ -46,18 +46,17 @@ TRANSACTION_ROWS: Final = (
         section=Section.TRANSACTIONS,
         kind=Number(minimum=1, maximum=REPLICATION_FACTOR_MAX, unit="replicas"),
         default="3",
-        documentation="Replication factor of `__transaction_state`. If the cluster has fewer "
-        "brokers when the first transactional producer creates the topic, each broker gets a "
-        "replica.",
+        documentation="Replication factor of `__transaction_state` and `__scheduled_records`. If "
+        "the cluster has fewer brokers when such a topic is created, each broker gets a replica.",
     ),
     BrokerSetting(
         key="transaction.state.log.min.isr",
         section=Section.TRANSACTIONS,
         kind=Number(minimum=1, maximum=REPLICATION_FACTOR_MAX, unit="replicas"),
         default="2",
-        documentation="`min.insync.replicas` of `__transaction_state`. If the topic is created "
-        "with fewer replicas than configured, the value is lowered so that one replica may be "
-        "down.",
+        documentation="`min.insync.replicas` of `__transaction_state` and `__scheduled_records`. "
+        "If such a topic is created with fewer replicas than configured, the value is lowered so "
+        "that one replica may be down.",
     ),
     BrokerSetting(
         key="transaction.state.log.segment.bytes",

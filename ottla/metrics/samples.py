@@ -72,6 +72,16 @@ class TransactionsSample(NamedTuple):
     oldest_seconds: float = 0
 
 
+class ScheduledSample(NamedTuple):
+    """The scheduled records that this broker keeps now, and has handled since its start."""
+
+    pending: int = 0
+    overdue_seconds: float = 0
+    delivered: int = 0
+    failed: int = 0
+    dropped: int = 0
+
+
 class ClusterSample(NamedTuple):
     """The cluster as this broker knows it."""
 
@@ -95,3 +105,4 @@ class BrokerSample(Struct, frozen=True, kw_only=True):
     cluster: ClusterSample = field(default_factory=ClusterSample)
     groups: GroupsSample = field(default_factory=GroupsSample)
     transactions: TransactionsSample = field(default_factory=TransactionsSample)
+    scheduled: ScheduledSample = field(default_factory=ScheduledSample)

@@ -16,6 +16,7 @@ from ottla.metrics.samples import (
     PartitionSample,
     TransactionsSample,
 )
+from ottla.metrics.scheduled import scheduled_metrics
 
 
 def state_gauges(sample: BrokerSample) -> Iterable[Metric]:
@@ -48,6 +49,7 @@ def state_gauges(sample: BrokerSample) -> Iterable[Metric]:
     yield from _group_gauges(sample.groups)
     yield from _lag_gauges(sample.groups)
     yield from _transaction_gauges(sample.transactions)
+    yield from scheduled_metrics(sample.scheduled)
 
 
 def _cluster_gauges(cluster: ClusterSample) -> Iterable[Metric]:

@@ -32,6 +32,7 @@ from ottla.model.acls import (
 )
 from ottla.model.ip_addresses import canonical_host
 from ottla.model.limits import ACCESS_DECISIONS_REMEMBERED_MAX
+from ottla.model.topic_names import SCHEDULED_RECORDS
 from ottla.security.peer import spellings_of
 
 _IMPLIED_BY: Final = {
@@ -40,6 +41,16 @@ _IMPLIED_BY: Final = {
     ),
     Operation.DESCRIBE_CONFIGS: frozenset({Operation.ALTER_CONFIGS}),
 }
+
+_SCHEDULED_RECORDS: Final = Resource(ResourceType.TOPIC, SCHEDULED_RECORDS)
+_RESERVED: Final = frozenset(
+    {Operation.READ, Operation.DELETE, Operation.ALTER, Operation.ALTER_CONFIGS}
+)
+
+
+def is_reserved(operation: Operation, resource: Resource) -> bool:
+    """Whether no rule can allow it, because it would expose or destroy other users' records."""
+    return resource == _SCHEDULED_RECORDS and operation in _RESERVED
 
 
 class Verdict(NamedTuple):
@@ -98,6 +109,14 @@ class AccessRules:
         spellings = spellings_of(principal)
         if not self._super_users.isdisjoint(spellings):
             return Verdict(is_allowed=True, reason=f"{principal} is one of super.users")
+        if is_reserved(operation, resource):
+            reason = "it holds records for other topics, so only super.users may do that"
+            return Verdict(is_allowed=False, reason=reason)
+        return self._decide_by_rules(spellings, host, operation, resource)
+
+    def _decide_by_rules(
+        self, spellings: Collection[str], host: str, operation: Operation, resource: Resource
+    ) -> Verdict:
         is_known = False
         allowing: Acl | None = None
         implied_by = _IMPLIED_BY.get(operation, frozenset())

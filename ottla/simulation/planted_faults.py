@@ -43,7 +43,9 @@ from ottla.simulation.planted_in_coordinators import (
     wait_for_replaced_leaders,
 )
 from ottla.simulation.planted_in_journal import release_without_syncs, truncate_without_checkpoint
+from ottla.simulation.planted_in_schedules import cancel_replacements, deliver_without_barrier
 from ottla.simulation.scenario import Profile
+from ottla.simulation.schedules import ScheduleWorkload
 from ottla.simulation.watched import WatchedPartition
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log_config import INT64_MAX
@@ -240,6 +242,7 @@ _ABSENCES: Final = replace(
     _COMPACTION, machinery=Machinery(partition=RemovesByTheClock), weights={"long absence": 1}
 )
 _MEMBERS: Final = replace(_SMALL, members=1.0)
+_SCHEDULES: Final = replace(_SMALL, services=((1.0, ScheduleWorkload),), pause_max_ms=(500, 900))
 _COORDINATORS_DIE: Final = {"kill": 4, "slow disk": 3, "partition": 2}
 _ELECTIONS: Final = {"contested election": 1}
 _CHANGING_LEADERS: Final = {"reassignment": 4, "preferred leaders": 1, "slow network": 3}
@@ -528,6 +531,21 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         ),
         found_by=frozenset({"DurableSurvives", "LogMatching"}),
         seeds_max=40,
+    ),
+    "lost-replacement": PlantedFault(
+        what="the tombstone of a delivered record cancels the record that has replaced it",
+        profile=replace(_SCHEDULES, machinery=Machinery(plant=cancel_replacements)),
+        found_by=frozenset({"ScheduledIsDelivered"}),
+    ),
+    "deposed-scheduler": PlantedFault(
+        what="a deposed leader delivers a record that was cancelled at its successor",
+        profile=replace(
+            _SCHEDULES,
+            machinery=Machinery(plant=deliver_without_barrier),
+            weights={"partition": 1, "pause": 1},
+        ),
+        found_by=frozenset({"CancelledIsNotDelivered"}),
+        seeds_max=60,
     ),
     "two-owners": PlantedFault(
         what="a partition is given to a member before another has given it up",

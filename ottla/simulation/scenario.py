@@ -56,6 +56,7 @@ from ottla.simulation.recovery import (
     what_is_not_compacted,
     who_does_not_serve,
 )
+from ottla.simulation.schedules import ScheduleWorkload
 from ottla.simulation.service_workload import Plan, ServiceWorkload, partitions_of
 from ottla.simulation.values import Updates
 from ottla.simulation.workload import (
@@ -552,7 +553,7 @@ QUEUES: Final = replace(
     pause_max_ms=(100, 500),
     poll_max_ms=(500, 1_000),
     duration_ms=(4_000, 8_000),
-    services=(),
+    services=((1 / 2, ScheduleWorkload),),
 )
 """Share groups and the other services that brokers run on behalf of clients."""
 

@@ -37,6 +37,8 @@ def test_finishing_the_upgrade_unblocks_new_features(release, user, tmp_path):  
         user.run("topic", "create", "large", "--config", "max.message.bytes=10000000")
         (tmp_path / "record").write_text("x" * 9_000_000)
         produce = ("produce", "large", tmp_path / "record")
+        (tmp_path / "line").write_text("x")
+        schedule = ("produce", "large", tmp_path / "line", "--delay", "1s")
         with pytest.raises(OttlaError) as blocked:
             set_group_setting(cluster.bootstrap)
 
@@ -64,6 +66,11 @@ def test_finishing_the_upgrade_unblocks_new_features(release, user, tmp_path):  
             user.copy(
                 "record/validation.py", "cluster finish-upgrade", user.run(*produce, status=1)
             ),
+            user.copy(
+                "cluster/scheduling/scheduler.py",
+                "cluster finish-upgrade",
+                user.run(*schedule, status=1),
+            ),
         )
         assert all(each == first for each in others)
         user.run(*first, "--yes")
@@ -72,6 +79,7 @@ def test_finishing_the_upgrade_unblocks_new_features(release, user, tmp_path):  
         user.run(*add_user)
         user.run(*set_quota)
         user.run(*produce)
+        assert "scheduled: 1" in user.run(*schedule)
         set_group_setting(cluster.bootstrap)
         assert "finish-upgrade" not in user.run(*describe, status=1)
 

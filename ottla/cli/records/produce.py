@@ -12,6 +12,7 @@ from ottla.cli.arguments import unescape
 from ottla.cli.connection import Connection, connection_options
 from ottla.cli.records.csv_layout import CsvOptions
 from ottla.cli.records.inputs import STANDARD_INPUT, InputFormat
+from ottla.config.points_in_time import duration_ms_of
 from ottla.record.builder import Headers
 
 COMPRESSIONS: Final = ("none", "gzip", "snappy", "lz4", "zstd")
@@ -109,6 +110,16 @@ def _parse_encoding(
         ) from None
 
 
+def _parse_delay(
+    context: click.Context, parameter: click.Parameter, text: str | None
+) -> int | None:
+    del context, parameter
+    try:
+        return None if text is None else duration_ms_of(text)
+    except ValueError as error:
+        raise click.BadParameter(str(error)) from None
+
+
 @click.command(help=_HELP)
 @click.argument("topic")
 @click.argument("files", metavar="[FILE]...", nargs=-1)
@@ -155,6 +166,13 @@ def _parse_encoding(
     type=click.Choice(["murmur2", "crc32"]),
     help="Hash keys like Java clients (murmur2) or like librdkafka (crc32).  [default: the one "
     "that matches the topic's latest records, otherwise murmur2]",
+)
+@click.option(
+    "--delay",
+    "delay_ms",
+    metavar="DURATION",
+    callback=_parse_delay,
+    help="Schedule the records: the broker writes them to TOPIC after this time, e.g. 90s or 2h.",
 )
 @click.option(
     "--acks",
@@ -223,6 +241,7 @@ def produce(
     headers: Headers,
     partition: int | None,
     partitioner: str | None,
+    delay_ms: int | None,
     acks: str,
     compression: str,
     delimiter: str | None,
@@ -249,6 +268,7 @@ def produce(
         partition=partition,
         partitioner=partitioner,
         headers=headers,
+        delay_ms=delay_ms,
         acks=acks,
         compression=compression,
     )

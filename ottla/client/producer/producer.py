@@ -145,8 +145,7 @@ class Producer:
             headers: a dictionary, or pairs of a name and bytes, text or ``None``.
             partition: overrides the partitioner's choice.
             timestamp_ms: milliseconds since 1970; the default is now.
-            delay: seconds, or a ``timedelta``, after which the record is written to ``topic``.
-                The handle then acknowledges that the record is scheduled.
+            delay: seconds, or a ``timedelta``, after which a broker writes the record to ``topic``.
             not_before: the same as a ``datetime`` with a time zone, or milliseconds since 1970.
             schedule_id: names a scheduled record, to replace or cancel it later.
 
@@ -179,12 +178,7 @@ class Producer:
             headers, end_span = self._spans.send(topic, headers)
         try:
             handle = accumulator.append(
-                queues,
-                key,
-                value,
-                headers=headers,
-                partition=partition,
-                timestamp_ms=timestamp_ms,
+                queues, key, value, headers=headers, partition=partition, timestamp_ms=timestamp_ms
             )
         except BufferFullError:
             handle = await session.append_when_there_is_space(

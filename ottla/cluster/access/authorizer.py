@@ -24,7 +24,7 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import ACCESS_DECISIONS_REMEMBERED_MAX
 from ottla.runtime.logging import Event, Severity, emit
-from ottla.security.access import AccessRules
+from ottla.security.access import AccessRules, is_reserved
 
 T = TypeVar("T")
 Part = TypeVar("Part")
@@ -130,6 +130,11 @@ class Authorizer:
         if refused not in self._refused and len(self._refused) < ACCESS_DECISIONS_REMEMBERED_MAX:
             self._refused.add(refused)
             record(REFUSED, operation, resource)
+        if is_reserved(operation, resource):
+            return TopicAuthorizationError(
+                f"{CALLER.get().principal} may not {word(operation)} the topic {resource.name}, "
+                "which holds records for other topics; only super.users may"
+            )
         kind = "" if resource.type is ResourceType.CLUSTER else f" {resource.name[:100]}"
         return ERRORS[resource.type](
             f"{CALLER.get().principal} may not {word(operation)} the {word(resource.type)}{kind}; "

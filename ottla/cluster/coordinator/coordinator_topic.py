@@ -70,6 +70,7 @@ class CoordinatorTopicConfig(Struct, frozen=True, kw_only=True):
     segment_bytes: int
     min_isr: int | None = None
     """If there are as many replicas as there should be; ``None``: as for other topics."""
+    more_configs: Mapping[str, str] = {}
     voters: int = 1
     """How many brokers there will be at least, once all have started."""
     created: Event = OFFSETS_TOPIC_CREATED
@@ -77,7 +78,7 @@ class CoordinatorTopicConfig(Struct, frozen=True, kw_only=True):
 
     def configs(self, replicas: int) -> dict[str, str]:
         """Return the topic's settings, if it has as many replicas."""
-        configs = {**_CONFIGS, "segment.bytes": str(self.segment_bytes)}
+        configs = {**_CONFIGS, **self.more_configs, "segment.bytes": str(self.segment_bytes)}
         if self.min_isr is not None:
             # With fewer replicas than wanted, one can still be missed.
             enough = self.min_isr if replicas >= self.replication_factor else replicas - 1

@@ -92,7 +92,7 @@ class RemoteLeaders:
     async def _keep(self, stream: _Stream, leader: BrokerId) -> None:
         try:
             channel = await self._channels.current(self._address_of(leader))
-            await stream.exchange(pb_grpc.ForwardingStub(channel).Forward(None))  # type: ignore[arg-type]
+            await stream.exchange(pb_grpc.ForwardingStub(channel).Forward(None))
         except OttlaError as error:
             stream.end(error)
         finally:

@@ -13,8 +13,9 @@ from ottla.cluster.api.services import QuotasService, TopicDescription, TopicsSe
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.services.throttled_records import caller_names
 from ottla.controller.requests import CreatedTopic, NewPartitions, NewTopic
-from ottla.model.errors import Result, ThrottlingQuotaExceededError
+from ottla.model.errors import InvalidTopicError, OttlaError, Result, ThrottlingQuotaExceededError
 from ottla.model.ids import TopicId
+from ottla.model.topic_names import SCHEDULED_RECORDS
 
 Wanted = TypeVar("Wanted")
 Done = TypeVar("Done")
@@ -33,7 +34,8 @@ class ThrottledTopicsService:
     async def create_topics(
         self, topics: Sequence[NewTopic], *, validate_only: bool, timeout_ms: int
     ) -> list[Result[CreatedTopic]]:
-        refusals = self._refusals([] if validate_only else topics, _partitions_of_new)
+        throttled = self._refusals([] if validate_only else topics, _partitions_of_new)
+        refusals = [_reserved(topic) or refusal for topic, refusal in _both(topics, throttled)]
         within = [topic for topic, refusal in _both(topics, refusals) if refusal is None]
         created = iter(
             await self._inner.create_topics(
@@ -108,11 +110,18 @@ class ThrottledTopicsService:
         return 0 if found is None else len(found.partitions)
 
 
+def _reserved(topic: NewTopic) -> OttlaError | None:
+    """Its creator would choose the retention of other users' scheduled records."""
+    if topic.name != SCHEDULED_RECORDS:
+        return None
+    return InvalidTopicError(f"{topic.name} is an internal topic; it is created on first use")
+
+
 def _partitions_of_new(topic: NewTopic) -> int:
     return len(topic.assignments) or topic.partitions or 1
 
 
 def _both(
-    topics: Sequence[Wanted], refusals: Sequence[ThrottlingQuotaExceededError | None]
-) -> Iterator[tuple[Wanted, ThrottlingQuotaExceededError | None]]:
+    topics: Sequence[Wanted], refusals: Sequence[OttlaError | None]
+) -> Iterator[tuple[Wanted, OttlaError | None]]:
     return zip(topics, refusals or [None] * len(topics), strict=True)

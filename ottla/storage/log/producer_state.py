@@ -226,6 +226,11 @@ class ProducerStates:
         """Whether a producer has written here, and was not forgotten."""
         return producer_id in self._producers
 
+    def last_sequence(self, producer_id: int, epoch: int) -> int | None:
+        """Return the sequence number of a producer's last record here, if it has that epoch."""
+        known = self._producers.get(producer_id)
+        return known.last_sequence if known and known.epoch == epoch and known.batches else None
+
     def check_epoch(self, producer_id: int, epoch: int) -> None:
         """Raise :exc:`InvalidProducerEpochError` if the producer's successor has written here."""
         known = self._producers.get(producer_id)

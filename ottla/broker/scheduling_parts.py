@@ -1,0 +1,88 @@
+"""Wires a broker's scheduler, and the intake through which clients reach it."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Final
+
+from ottla.broker.control_wiring import ControlParts
+from ottla.cluster.access.authorizer import Authorizer
+from ottla.cluster.api.forwarding import Forwarder
+from ottla.cluster.coordinator.coordinator_topic import (
+    CoordinatorTopic,
+    CoordinatorTopicConfig,
+    TopicCreator,
+)
+from ottla.cluster.coordinator.log import GroupLogContext
+from ottla.cluster.metadata_cache import MetadataCache
+from ottla.cluster.partitions.replica_manager import ReplicaManager
+from ottla.cluster.partitions.settings import SettingsOf
+from ottla.cluster.scheduling.intake import Intake
+from ottla.cluster.scheduling.schedule import ScheduleContext
+from ottla.cluster.scheduling.scheduler import Scheduler, Targets
+from ottla.config.broker_config import BrokerConfig
+from ottla.model.acls import Operation
+from ottla.model.errors import OttlaError
+from ottla.model.limits import MIB
+from ottla.model.topic_names import SCHEDULED_RECORDS
+from ottla.runtime.logging import Event, Severity
+
+TOPIC_CREATED: Final = Event("scheduled.topic_created")
+TOPIC_NOT_CREATED: Final = Event("scheduled.topic_not_created", Severity.WARNING)
+
+SEGMENT_BYTES: Final = 16 * MIB
+"""Small, because a new leader must read the active segment, which is never compacted."""
+
+TOMBSTONE_RETENTION_MS: Final = 600_000
+"""Longer than a leader takes to load the log, which must see each record's tombstone."""
+
+
+def wire_scheduler(
+    config: BrokerConfig,
+    control: ControlParts,
+    replicas: ReplicaManager,
+    *,
+    topics: TopicCreator,
+    forwarder: Forwarder,
+    settings_of: SettingsOf,
+    log_context: GroupLogContext,
+) -> Scheduler:
+    """Make the scheduler. Its topic is replicated like ``__transaction_state``."""
+    topic = CoordinatorTopicConfig(
+        name=SCHEDULED_RECORDS,
+        first="scheduled record",
+        partitions=1,
+        replication_factor=config.transactions.topic_replication_factor,
+        min_isr=config.transactions.topic_min_isr,
+        segment_bytes=SEGMENT_BYTES,
+        more_configs={"delete.retention.ms": str(TOMBSTONE_RETENTION_MS)},
+        voters=len(config.quorum.ids(config.node.node_id)),
+        created=TOPIC_CREATED,
+        not_created=TOPIC_NOT_CREATED,
+    )
+    context = ScheduleContext(
+        log=log_context,
+        forwarder=forwarder,
+        target_of=Targets(control.metadata, settings_of).of,
+        random_bytes=partial(control.surroundings.random.randbytes, 16),
+    )
+    created = CoordinatorTopic(topics, control.metadata, topic)
+    return Scheduler(control.metadata, replicas, created, context)
+
+
+def schedule_intake(
+    config: BrokerConfig,
+    scheduler: Scheduler,
+    metadata: MetadataCache,
+    authorizer: Authorizer | None,
+) -> Intake:
+    """Make the intake, which checks each record's target with ``authorizer``."""
+
+    def write_denial(topic: str) -> OttlaError | None:
+        if authorizer is None or authorizer.may_write(topic):
+            return None
+        return authorizer.refusal_of_topic(Operation.WRITE, topic)
+
+    return Intake(
+        scheduler, metadata, pending_max=config.scheduled_records_max, write_denial=write_denial
+    )

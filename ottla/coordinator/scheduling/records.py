@@ -1,0 +1,106 @@
+"""Scheduled records as ``__scheduled_records`` stores them, and what their targets accept.
+
+The broker rewrites each request (:mod:`ottla.record.schedule_headers`) before it appends it::
+
+    key      target topic, "/", schedule id
+    value    version (1 byte), due time (8 bytes), then as a MessagePack array:
+             topic id, partition or nil, key, value, headers
+
+The key includes the target, so a request can only replace or cancel records for a topic that its
+sender may write to. A tombstone means cancelled or delivered.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+from msgspec import Struct
+
+from ottla.model.errors import InvalidRecordError, MessageTooLargeError, OttlaError
+from ottla.model.ids import TopicId
+from ottla.record import schedule_headers
+from ottla.record.builder import Headers, size_upper_bound
+
+BARRIER_KEY: Final = b"/"
+"""A tombstone with this key changes nothing. Its commit proves that its writer still leads."""
+
+_VERSION: Final = 0
+_PREFIX: Final = struct.Struct(">BQ")
+
+
+class Payload(Struct, frozen=True, array_like=True):
+    """What is delivered, and where."""
+
+    topic_id: bytes
+    partition: int | None
+    key: bytes | None
+    value: bytes | None
+    headers: Sequence[tuple[str, bytes | None]]
+
+    def delivered_headers(self, stored_key: bytes) -> Headers:
+        """Return the headers with the schedule's id, by which consumers recognise a duplicate."""
+        return [*self.headers, (schedule_headers.ID, stored_key.partition(b"/")[2])]
+
+
+class Target(Struct, frozen=True):
+    """A topic as it is now."""
+
+    name: str
+    topic_id: TopicId
+    has_leader: Sequence[bool]
+    """By partition."""
+    batch_bytes_max: int
+    is_compacted: bool
+
+    def rejection(self, stored_key: bytes, payload: Payload) -> OttlaError | None:
+        """Return why the topic would not accept the record."""
+        if payload.partition is not None and payload.partition >= len(self.has_leader):
+            return InvalidRecordError(
+                f"topic {self.name!r} has no partition {payload.partition}: it has "
+                f"{len(self.has_leader)}, numbered from 0"
+            )
+        if self.is_compacted and payload.key is None:
+            return InvalidRecordError(
+                f"topic {self.name!r} is compacted; specify the record's key in the header "
+                f"{schedule_headers.KEY}"
+            )
+        headers = payload.delivered_headers(stored_key)
+        size_bytes = size_upper_bound(payload.key, payload.value, headers)
+        if size_bytes > self.batch_bytes_max:
+            return MessageTooLargeError(
+                f"the record needs a batch of {size_bytes} bytes, but topic {self.name!r} accepts "
+                f"at most {self.batch_bytes_max}; send a smaller record, or raise the topic's "
+                "max.message.bytes"
+            )
+        return None
+
+
+_DECODER: Final = msgspec.msgpack.Decoder(Payload)
+
+
+def stored_key(topic: str, schedule_id: bytes) -> bytes:
+    """Return the key of a scheduled record. No topic's name contains the separator."""
+    return b"%s/%s" % (topic.encode(), schedule_id)
+
+
+def stored_value(due_ms: int, payload: Payload) -> bytes:
+    """Return the value of a scheduled record."""
+    return _PREFIX.pack(_VERSION, due_ms) + msgspec.msgpack.encode(payload)
+
+
+def due_ms_of(value: bytes | None) -> int | None:
+    """Return when a stored record is due; ``None`` for a tombstone, or a value of another kind."""
+    if value is None or len(value) < _PREFIX.size or value[0] != _VERSION:
+        return None
+    return int(_PREFIX.unpack_from(value)[1])
+
+
+def payload_of(value: bytes | None) -> Payload | None:
+    """Return what a stored record delivers; ``None`` if it is not a scheduled record."""
+    try:
+        return _DECODER.decode(memoryview(value or b"")[_PREFIX.size :])
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        return None

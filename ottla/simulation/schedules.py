@@ -1,0 +1,212 @@
+"""Clients that schedule, replace and cancel records, and the checks of what was delivered.
+
+===========================  =====================================================================
+``ScheduledIsDelivered``     the last version of each id is in its target, unless it was cancelled
+``ScheduledIsNotEarly``      the delivering broker's clock had reached the due time
+``CancelledIsNotDelivered``  nor is a version that was replaced or cancelled before it was due
+``ScheduledKeepsPartition``  a record with a key is in that key's partition
+===========================  =====================================================================
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from ottla.controller.requests import NewTopic, Request
+from ottla.model.errors import RetriableError
+from ottla.model.ids import Offset, TopicPartition
+from ottla.model.topic_names import SCHEDULED_RECORDS
+from ottla.record import schedule_headers
+from ottla.record.builder import BatchBuilder
+from ottla.record.key_hash import partition_for_key
+from ottla.record.records import Record, iterate_records
+from ottla.replication.leader import ACKS_ALL
+from ottla.simulation.checker import read_whole_log
+from ottla.simulation.clients import (
+    APPEND_TIMEOUT_MS,
+    CALL_TIMEOUT_MS,
+    RETRY_MAX_MS,
+    RETRY_MIN_MS,
+    Client,
+)
+from ottla.simulation.conversation import Ask, Produce
+from ottla.simulation.recovery import logs_of
+from ottla.simulation.service_workload import Plan, partitions_of
+from ottla.simulation.workload import Site
+from ottla.simulation.world import Violation, World
+
+TARGET: Final = "reminders"
+DELAY_MAX_MS: Final = 5_000
+FIRST_PRODUCER_ID: Final = 1 << 41
+
+_LOG: Final = TopicPartition(SCHEDULED_RECORDS, 0)
+
+
+@dataclass(slots=True)
+class _Version:
+    """One scheduled record; its value is unique."""
+
+    schedule_id: bytes
+    value: bytes
+    due_ms: int
+    is_withdrawn: bool = False
+    """Its replacement or cancellation was acknowledged before it was due by every clock."""
+
+
+class _SchedulingClient(Client):
+    """An idempotent producer with one batch in flight, which it retries until it is accepted."""
+
+    def __init__(self, world: World, site: Site) -> None:
+        super().__init__(world, site.network, next(site.numbers), site.brokers)
+        self.versions: list[_Version] = []
+        self.latest: dict[bytes, _Version] = {}
+        self.sending = True
+        self.batch: bytes | None = None
+        self._superseded: list[_Version] = []
+        self._sequence = 0
+        self._pause_max_ms = world.between(60, 300)
+
+    def start(self) -> None:
+        self.after(self.world.between(1, self._pause_max_ms), "schedule", self._send_next)
+
+    def _send_next(self) -> None:
+        if not self.sending:
+            return
+        builder = BatchBuilder(
+            producer_id=FIRST_PRODUCER_ID + self.number,
+            producer_epoch=0,
+            base_sequence=self._sequence,
+        )
+        for _ in range(self.world.between(1, 3)):
+            self._add_request(builder)
+        self._sequence += builder.record_count
+        self.batch = builder.build()
+        self._send()
+
+    def _add_request(self, builder: BatchBuilder) -> None:
+        world, wall_ms = self.world, self.clock.wall_ms()
+        value = b"%d:%d" % (self.number, len(self.versions))
+        headers = [(schedule_headers.TOPIC, TARGET.encode())]
+        schedule_id = value
+        if self.latest and world.chance(1 / 2):
+            # Often the one that is being delivered, so that the request races with its tombstone.
+            pending = list(self.latest.values())
+            nearest = min(pending, key=lambda each: abs(each.due_ms - wall_ms))
+            old = nearest if world.chance(1 / 2) else world.random.choice(pending[-20:])
+            schedule_id = old.schedule_id
+            self._superseded.append(self.latest.pop(schedule_id))
+            if world.chance(1 / 2):
+                builder.append(key=schedule_id, value=None, headers=headers, timestamp_ms=wall_ms)
+                return
+        due_ms = wall_ms + world.between(0, world.random.choice((300, DELAY_MAX_MS)))
+        self.latest[schedule_id] = version = _Version(schedule_id, value, due_ms)
+        self.versions.append(version)
+        headers.append((schedule_headers.NOT_BEFORE, b"%d" % due_ms))
+        if world.chance(1 / 2):
+            headers.append((schedule_headers.KEY, value))
+        builder.append(key=schedule_id, value=value, headers=headers, timestamp_ms=wall_ms)
+
+    def _send(self) -> None:
+        assert self.batch is not None
+        leader = self.leader_of(_LOG)
+        if leader is None:
+            self._create_topic()
+        else:
+            request = Produce(_LOG, self.batch, ACKS_ALL, APPEND_TIMEOUT_MS)
+            self._network.call(
+                self, leader, request, replied=self._replied, timeout_ms=CALL_TIMEOUT_MS
+            )
+
+    def _create_topic(self) -> None:
+        request = Ask(
+            lambda served: served.cluster.metadata([SCHEDULED_RECORDS], allow_auto_creation=False)
+        )
+        broker = self.world.random.choice(self._brokers)
+        self._network.call(
+            self, broker, request, replied=lambda _: self._retry(), timeout_ms=CALL_TIMEOUT_MS
+        )
+
+    def _retry(self) -> None:
+        self.ask_metadata()
+        self.after(self.world.between(RETRY_MIN_MS, RETRY_MAX_MS), "retry", self._send)
+
+    def _replied(self, answer: object | None) -> None:
+        if answer is None or isinstance(answer, RetriableError):
+            self._retry()
+            return
+        if not isinstance(answer, int):
+            raise Violation("NoLostWrite", f"the schedule of {self.name} is rejected: {answer}")
+        if not self.world.counts["clock jumps"]:
+            for version in self._superseded:
+                version.is_withdrawn = self.clock.wall_ms() < version.due_ms
+        self._superseded.clear()
+        self.batch = None
+        self.start()
+
+
+class ScheduleWorkload:
+    """See :class:`~ottla.simulation.service_workload.ServiceWorkload`."""
+
+    def __init__(self, plan: Plan) -> None:
+        self._plan = plan
+        self.topics: Sequence[NewTopic] = [plan.new_topic(TARGET, {})]
+        self.requests: Sequence[Request] = ()
+        self._clients: list[_SchedulingClient] = []
+
+    def start(self, site: Site) -> None:
+        self._clients = [_SchedulingClient(self._plan.world, site) for _ in range(2)]
+        for client in self._clients:
+            client.start()
+
+    def end(self) -> None:
+        """Also correct clocks that are behind, which would postpone deliveries by up to hours."""
+        for client in self._clients:
+            client.sending = False
+        for machine in self._plan.machines:
+            machine.wall_offset_ms = max(0, machine.wall_offset_ms)
+            if machine.process is not None:
+                machine.process.clock.wall_offset_ms = machine.wall_offset_ms
+
+    def missing(self) -> str | None:
+        if any(client.batch is not None for client in self._clients):
+            return "a request to schedule records is not acknowledged"
+        if not any(client.versions for client in self._clients):
+            return None
+        for machine in self._plan.machines:
+            if machine.process is not None and machine.process.started:
+                schedule = machine.process.broker.wired.scheduler.schedule
+                if schedule is not None and schedule.is_loaded:
+                    count = schedule.timetable.pending_count
+                    return f"{count} scheduled records are pending" if count else None
+        return "no broker has loaded the scheduled records"
+
+    def check(self, values: Mapping[TopicPartition, Mapping[Offset, bytes]]) -> None:
+        versions = {each.value: each for client in self._clients for each in client.versions}
+        partitions = partitions_of(self.topics)
+        delivered = {value for each in partitions for value in values[each].values()}
+        for partition in partitions:
+            log = next(iter(logs_of(self._plan.machines, partition).values()))
+            for batch in read_whole_log(log):
+                for record in iterate_records(batch):
+                    _check_delivery(record, versions[record.value or b""])
+                    key = record.key
+                    if key and partition_for_key(key, len(partitions)) != partition.partition:
+                        raise Violation("ScheduledKeepsPartition", f"{key!r} is in {partition}")
+        for client in self._clients:
+            for version in client.latest.values():
+                if version.value not in delivered:
+                    raise Violation("ScheduledIsDelivered", f"{version} was not delivered")
+        self._plan.world.counts["scheduled records"] += len(delivered)
+
+    def close(self) -> None:
+        for client in self._clients:
+            client.die()
+
+
+def _check_delivery(record: Record, version: _Version) -> None:
+    if record.timestamp_ms < version.due_ms:
+        raise Violation("ScheduledIsNotEarly", f"{version} was delivered at {record.timestamp_ms}")
+    if version.is_withdrawn:
+        raise Violation("CancelledIsNotDelivered", f"{version} was delivered")

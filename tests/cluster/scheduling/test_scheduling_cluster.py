@@ -1,0 +1,104 @@
+"""Whole brokers in virtual time: retries, fail-over, clock jumps and an unavailable target."""
+
+import pytest
+
+from ottla.cluster.api.services import PartitionToAppend
+from ottla.model.errors import OutOfOrderSequenceError
+from ottla.model.ids import TopicPartition
+from ottla.model.topic_names import SCHEDULED_RECORDS
+from ottla.record.batch import split_batches
+from ottla.record.builder import BatchBuilder
+from ottla.record.records import iterate_records
+from ottla.simulation.checker import read_whole_log
+from tests.simulation.small_cluster import running_cluster
+
+LOG = TopicPartition(SCHEDULED_RECORDS, 0)
+
+
+@pytest.fixture
+def cluster():
+    with running_cluster() as made:
+        process = made.machines[0].process
+        process.run("create", lambda: process.spawn(process.broker.wired.scheduler.create_topic()))
+        made.wait(500)
+        yield made
+
+
+def leader_of(cluster, partition=LOG):
+    return cluster.machines[cluster.image.partition(partition).leader]
+
+
+def schedule(cluster, target, values, *, delay_ms, sequence=0):
+    """Send one batch of an idempotent producer, and return its result."""
+    process, results = leader_of(cluster).process, []
+    builder = BatchBuilder(producer_id=7, producer_epoch=0, base_sequence=sequence)
+    headers = [
+        ("schedule.topic", target.topic.encode()),
+        ("schedule.partition", b"%d" % target.partition),
+        ("schedule.delay.ms", b"%d" % delay_ms),
+    ]
+    for value in values:
+        builder.append(key=None, value=value, headers=headers, timestamp_ms=1)
+
+    async def produce():
+        pending = await process.broker.services.produce.prepare_and_begin(
+            [PartitionToAppend(LOG, split_batches(builder.build()))], acks=-1, timeout_ms=5_000
+        )
+        results.extend(await pending.wait())
+
+    process.run("produce", lambda: process.spawn(produce()))
+    cluster.until(lambda: results, 5_000)
+    return results[0]
+
+
+def delivered(cluster, target):
+    log = leader_of(cluster, target).process.partition(target).log
+    return [record.value for batch in read_whole_log(log) for record in iterate_records(batch)]
+
+
+def test_a_large_batch_that_is_retried_at_the_next_leader_is_delivered_once(cluster):
+    target, values = TopicPartition("web", 0), [b"%d" % n + bytes(1_500) for n in range(20)]
+    schedule(cluster, target, values, delay_ms=6_000)
+    first = leader_of(cluster)
+    first.kill(power=False)
+    cluster.until(lambda: cluster.image.partition(LOG).leader not in (first.id, -1), 5_000)
+    cluster.wait(200)
+    assert not isinstance(schedule(cluster, target, values, delay_ms=0), Exception)
+    assert delivered(cluster, target) == []
+    cluster.until(lambda: delivered(cluster, target), 7_000)
+    cluster.wait(300)
+    assert delivered(cluster, target) == values
+
+
+def test_a_batch_that_was_overtaken_is_not_mistaken_for_a_retry(cluster):
+    target = TopicPartition("web", 0)
+    schedule(cluster, target, [b"second"], delay_ms=0, sequence=1)
+    assert isinstance(schedule(cluster, target, [b"first"], delay_ms=0), OutOfOrderSequenceError)
+
+
+def test_a_clock_that_is_set_back_postpones_the_delivery(cluster):
+    target = TopicPartition("web", 0)
+    schedule(cluster, target, [b"v"], delay_ms=300)
+    leader_of(cluster).process.clock.wall_offset_ms -= 3_600_000
+    cluster.wait(600)
+    assert delivered(cluster, target) == []
+    leader_of(cluster).process.clock.wall_offset_ms += 3_600_000
+    cluster.until(lambda: delivered(cluster, target), 1_300)
+
+
+@pytest.mark.slow
+def test_an_unavailable_target_delays_no_other_and_gets_its_records_later(cluster):
+    here = leader_of(cluster)
+    other = next(each for each in cluster.machines if each is not here)
+    (unavailable,), (available,) = cluster.led_by(other, "lone"), cluster.led_by(here, "lone")
+    other.kill(power=False)
+    cluster.wait(4_000)
+    values = [b"%d" % number for number in range(20)]
+    for number, value in enumerate(values):
+        schedule(cluster, unavailable, [value], delay_ms=0, sequence=number)
+    schedule(cluster, available, [b"v"], delay_ms=0, sequence=20)
+    cluster.until(lambda: delivered(cluster, available), 100)
+    cluster.wait(20_000)
+    other.start()
+    cluster.wait(5_000)
+    assert sorted(delivered(cluster, unavailable)) == sorted(values)
