@@ -70,7 +70,9 @@ def read_response(api_key: int, version: int, frame: memoryview, offset: int) ->
     return _read_all(reader, frame, offset, WIRE_ELEMENTS_READ_MAX)
 
 
-def read_message(kind: type[M], version: int, content: Buffer) -> M:
+def read_message(
+    kind: type[M], version: int, content: Buffer, *, elements_max: int = WIRE_REQUEST_ELEMENTS_MAX
+) -> M:
     """Return the message of ``kind`` that ``content`` begins with; more may stand behind it.
 
     For what travels inside requests and records. Those who wrote it with a newer version of the
@@ -81,7 +83,7 @@ def read_message(kind: type[M], version: int, content: Buffer) -> M:
     """
     reader = _reader_of(kind, version)
     view = memoryview(content)
-    message, _ = _read(reader, view, 0, WIRE_REQUEST_ELEMENTS_MAX)
+    message, _ = _read(reader, view, 0, elements_max)
     assert isinstance(message, kind)
     return message
 

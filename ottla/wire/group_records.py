@@ -481,7 +481,9 @@ def read_record_value(kind: type[V], content: Buffer) -> V:
             f"{kind.__name__} was written at version {version}, but this broker reads "
             f"{kind.VERSIONS}; run a broker version at least as new as the one that wrote it"
         )
-    return read_message(kind, version, memoryview(content)[_PREFIX.size :])
+    # The limit of requests does not apply: a stored record that cannot be read stops its shard.
+    body = memoryview(content)[_PREFIX.size :]
+    return read_message(kind, version, body, elements_max=len(body))
 
 
 def _read_prefix(content: Buffer) -> int:

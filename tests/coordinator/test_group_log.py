@@ -5,7 +5,12 @@ from __future__ import annotations
 import pytest
 
 from ottla.coordinator.effects import GroupRecord
-from ottla.coordinator.requests import DescribeClassicGroup
+from ottla.coordinator.requests import (
+    ConsumerHeartbeat,
+    DescribeClassicGroup,
+    DescribeConsumerGroup,
+)
+from ottla.model.limits import WIRE_REQUEST_ELEMENTS_MAX
 from ottla.wire.group_records import (
     GroupMetadataKey,
     GroupMetadataValue,
@@ -203,3 +208,26 @@ def test_records_of_very_old_brokers_are_understood() -> None:
     assert shell.waits(token)
     shell.wait(1)
     assert not shell.waits(token)
+
+
+@pytest.mark.slow
+def test_record_with_more_elements_than_a_request_may_have_is_loaded():
+    shell = Shell()
+    names = [f"{number:04x}" for number in range(WIRE_REQUEST_ELEMENTS_MAX + 1)]
+    shell.answered(
+        ConsumerHeartbeat(
+            group_id="g",
+            member_id="m",
+            member_epoch=0,
+            rebalance_timeout_ms=1,
+            subscribed_topic_names=names,
+            owned={},
+            client_id="",
+            client_host="",
+        )
+    )
+
+    shell.reload()
+
+    (member,) = shell.answered(DescribeConsumerGroup(group_id="g")).members
+    assert sorted(member.subscribed_topic_names) == names
