@@ -4,8 +4,8 @@
 
     [[left-out]]              # not run at all
     suite = "librdkafka*"     # patterns as of shells
-    cases = ["017?_share_*"]
-    reason = "Ottla does not support share groups"
+    cases = ["0016_*"]
+    reason = "reads metrics of Java over JMX"
 
     [[may-fail]]              # run, and excused when it does not pass
     suite = "kafka-python"

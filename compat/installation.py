@@ -1,4 +1,4 @@
-"""What the suites need, from package registries alone, pinned, in ``.compat/``.
+"""What the suites need, from package registries and one repository, pinned, in ``.compat/``.
 
 A component is a client or a suite with a directory of its own and a recipe. When the recipe has
 run, the directory gets a stamp: a hash over everything that is pinned for it. With the same stamp
@@ -40,6 +40,10 @@ KAFKA_PYTHON_VERSION: Final = "3.0.12"
 KAFKA_JAVASCRIPT_VERSION: Final = "1.10.1"
 LIBRDKAFKA_VERSION: Final = "2.15.1"
 """What :data:`KAFKA_JAVASCRIPT_VERSION` carries, its tests included."""
+CONFLUENT_TESTS_VERSION: Final = "2.15.0"
+CONFLUENT_TESTS_COMMIT: Final = "8b1c7a613434eee3d0e1287d624d7af04932f410"
+CONFLUENT_REPOSITORY: Final = "https://github.com/confluentinc/confluent-kafka-python"
+"""No package of confluent-kafka contains its tests."""
 KCAT_VERSION: Final = "1.7.1"
 KAFKA_VERSION: Final = "4.3.1"
 NODE_VERSION: Final = "22.23.3"
@@ -160,6 +164,16 @@ def _install_kafka_python_tests(directory: Path) -> None:
     tests = directory / f"kafka_python-{KAFKA_PYTHON_VERSION}" / "test"
     (tests / "__init__.py").touch()
     (tests / "service.py").write_text(_SERVICE)
+
+
+def _install_confluent_tests(directory: Path) -> None:
+    """Check out the tests, without a fixture that deletes the topics of concurrent runs."""
+    need_programs({"git": "git"})
+    run("git", "init", "--quiet", directory)
+    source = (CONFLUENT_REPOSITORY, CONFLUENT_TESTS_COMMIT)
+    download("git", "fetch", "--quiet", "--depth=1", *source, cwd=directory)
+    run("git", "checkout", "--quiet", CONFLUENT_TESTS_COMMIT, "--", "tests", cwd=directory)
+    (directory / "tests" / "integration" / "share_consumer" / "conftest.py").unlink()
 
 
 def _install_packages(directory: Path, environment: Mapping[str, str] | None = None) -> None:
@@ -335,6 +349,11 @@ COMPONENTS: Final = {
             version=KAFKA_PYTHON_VERSION,
             recipe=_install_kafka_python_tests,
             needs=("python-clients",),
+        ),
+        Component(
+            name="confluent-kafka-tests",
+            version=CONFLUENT_TESTS_COMMIT,
+            recipe=_install_confluent_tests,
         ),
         Component(name="kcat", version=KCAT_VERSION, recipe=_install_kcat),
         Component(

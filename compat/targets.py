@@ -41,6 +41,9 @@ _GROUP_SETTINGS: Final = {
     "group.min.session.timeout.ms": "1000",  # tests use short ones, to be done sooner
 }
 
+SHORT_LOCKS_ALLOWED: Final = (("group.share.min.record.lock.duration.ms", "1000"),)
+"""For the tests of share groups; Kafka's default is 15 s."""
+
 
 class TargetDidNotStartError(Exception):
     """Apache Kafka did not open its port in time; the message has its last words."""
@@ -74,11 +77,15 @@ class Shape:
     """Whether clients may create topics by naming them."""
     settings: tuple[tuple[str, str], ...] = ()
     """More of them, which only Ottla gets."""
+    common_settings: tuple[tuple[str, str], ...] = ()
+    """Settings that Apache Kafka gets too."""
     is_secured: bool = False
     """Whether clients have to log in; see :mod:`compat.secured`."""
     client_certificates: bool = True
     """Whether the listener for certificates wants one, where clients have to log in."""
 
+
+SHARE_SHAPE: Final = Shape(common_settings=SHORT_LOCKS_ALLOWED)
 
 Start = Callable[[Shape, Path], AbstractContextManager[Target]]
 """Starts a target of some shape, with its files in a directory; it stops with the context."""
@@ -95,6 +102,7 @@ def ottla(shape: Shape, directory: Path) -> Iterator[Target]:
         "log.cleaner.backoff.ms": "1000",  # a test waits 20 s for a compaction
         **_RULES,
         **_GROUP_SETTINGS,
+        **dict(shape.common_settings),
         **dict(shape.settings),
     }
     # The names that librdkafka's test of reading from the nearest replica expects.
@@ -175,6 +183,7 @@ def kafka_node(
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n"
         "allow.everyone.if.no.acl.found=true\n"
         + "".join(f"{key}={value}\n" for key, value in _GROUP_SETTINGS.items())
+        + "".join(f"{key}={value}\n" for key, value in shape.common_settings)
         + properties_beside
     )
     java = ["java", _KAFKA_HEAP, "-cp", classpath]

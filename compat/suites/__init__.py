@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from compat.suites import (
+    confluent_share,
     connect,
     engines,
     exactly_once,
@@ -37,6 +38,7 @@ SUITES: Final[dict[str, Suite]] = {
         *old_clients.SUITES,
         *kafka_python.SUITES,
         *librdkafka.SUITES,
+        confluent_share.SUITE,
     )
 }
 """By name."""

@@ -96,11 +96,11 @@ def _run_tests(
     yield from parse(run, report)
 
 
-def parse(run: Run, report: Path) -> Iterator[CaseResult]:
+def parse(run: Run, report: Path, package: str = "test.integration") -> Iterator[CaseResult]:
     """Read the report of pytest; cases that are left out are reported as such."""
     seen: set[str] = set()
     for element in ET.parse(report).iter("testcase"):
-        module = element.get("classname", "").removeprefix("test.integration.")
+        module = element.get("classname", "").removeprefix(f"{package}.")
         name = f"{module.replace('.', '::')}::{element.get('name')}"
         if name in seen:
             continue

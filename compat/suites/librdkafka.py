@@ -1,9 +1,10 @@
-"""librdkafka's own tests, built from its sources, in four passes.
+"""librdkafka's own tests, built from its sources, in five passes.
 
 - ``librdkafka``: every case that talks to a broker, with the classic group protocol;
 - ``librdkafka-consumer``: the cases that subscribe, once more with the new one (KIP-848);
 - ``librdkafka-no-auto-create``: those for a cluster where naming a topic does not create it;
-- ``librdkafka-login``: those for a cluster where clients log in.
+- ``librdkafka-login``: those for a cluster where clients log in;
+- ``librdkafka-share``: those for share consumers.
 
 The list of cases is read from the suite's own ``test.c``. Its runner selects by four-digit number,
 so all cases of one number run in one process, each number with a time limit of its own: one that
@@ -32,15 +33,18 @@ from compat.installation import CACHE, LIBRDKAFKA_VERSION, ROOT, python_of
 from compat.results import CaseResult, Outcome
 from compat.secured import PASSWORD, USER
 from compat.suites.suite import LAST_WORDS_MAX, Run, Suite, run_program, stop_programs
-from compat.targets import Shape
+from compat.targets import SHORT_LOCKS_ALLOWED, Shape
 from compat.token_provider import USER as TOKEN_USER
 
 TIME_LIMIT_S: Final = 300.0
 """Of all cases of one number."""
 _LONGER_LIMITS_S: Final = {"0098": 900.0, "0113": 900.0}
 """0098 starts 32 JVMs, and 0113 waits for two dozen rebalances. They are started first."""
+SHARE_TIME_LIMIT_S: Final = 1_200.0
+"""Each of these cases has dozens of parts, which wait for locks to expire."""
+_SHARE_VERSION: Final = "4.2.0"
 ASSUMED_VERSION: Final = "4.0.0"
-"""Of the broker: the tests for newer ones are of share groups."""
+"""Of the broker, except for the tests of share groups."""
 
 _DECLARED: Final = re.compile(
     r"^    _TEST\((\w+),(.*?)(?=^    _TEST\(|^#|^    /\*|\Z)", re.MULTILINE | re.DOTALL
@@ -102,6 +106,11 @@ class Case:
     def number(self) -> str:
         """What the runner selects by."""
         return self.name[:4]
+
+    @property
+    def is_share(self) -> bool:
+        """Whether it tests share consumers."""
+        return "_share_consumer_" in self.name
 
 
 def declared(source: str) -> list[Case]:
@@ -182,15 +191,18 @@ def _run_unit(run: Run, unit: Unit, mode: Mapping[str, str]) -> list[CaseResult]
     options = ["-Q"] if run.quick else []
     if any("noautocreate" in case.scenario for case in unit.cases):
         options += ["-s", "noautocreate"]
+    is_share = unit.cases[0].is_share
     ended = run_program(
         ["./test-runner", "-p1", "-L", "-K", *options],
         output=output,
-        time_limit_s=_LONGER_LIMITS_S.get(unit.number, TIME_LIMIT_S),
+        time_limit_s=_LONGER_LIMITS_S.get(
+            unit.number, SHARE_TIME_LIMIT_S if is_share else TIME_LIMIT_S
+        ),
         cwd=home,
         environment={
             "TESTS": unit.number,
             "RDKAFKA_TEST_CONF": str(_configured(run, unit.number)),
-            "TEST_KAFKA_VERSION": ASSUMED_VERSION,
+            "TEST_KAFKA_VERSION": _SHARE_VERSION if is_share else ASSUMED_VERSION,
             "LD_LIBRARY_PATH": f"{home.parent}/src:{home.parent}/src-cpp",
             "KAFKA_PATH": str(ROOT / "compat" / "shims"),
             "BROKERS": run.target.bootstrap,
@@ -231,7 +243,8 @@ def _chosen(run: Run, *, auto_create: bool, protocol: str) -> list[Case]:
         case
         for case in declared((tests / "test.c").read_text())
         if ("noautocreate" in case.scenario) != auto_create
-        and (protocol == "classic" or subscribes(tests, case))
+        and case.is_share == (protocol == "share")
+        and (protocol != "consumer" or subscribes(tests, case))
         and (not run.quick or case.number in _QUICK)
         and (case.number in _LOGIN) == (run.target.logins is not None)
     ]
@@ -315,7 +328,7 @@ def _cases(run: Run, *, auto_create: bool, protocol: str) -> Iterator[CaseResult
     chosen = _chosen(run, auto_create=auto_create, protocol=protocol)
     yield from _left_out(run, chosen)
     units = _units(run, chosen)
-    mode = {} if protocol == "classic" else {"TEST_CONSUMER_GROUP_PROTOCOL": protocol}
+    mode = {"TEST_CONSUMER_GROUP_PROTOCOL": protocol} if protocol == "consumer" else {}
     again = []
     with ThreadPoolExecutor(run.jobs) as pool:
         units.sort(key=lambda unit: unit.number not in _LONGER_LIMITS_S)
@@ -373,6 +386,7 @@ def _suite(
         shape=Shape(
             auto_create=auto_create,
             settings=tuple(settings.items()),
+            common_settings=SHORT_LOCKS_ALLOWED if protocol == "share" else (),
             is_secured=is_secured,
         ),
         in_quick=quick,
@@ -405,5 +419,8 @@ SUITES: Final = (
         quick=False,
         settings=_LOG_IN_AGAIN,
         is_secured=True,
+    ),
+    _suite(
+        "librdkafka-share", " of share consumers", auto_create=True, protocol="share", quick=False
     ),
 )

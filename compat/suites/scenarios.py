@@ -30,6 +30,7 @@ from compat.installation import (
 )
 from compat.results import CaseResult, Outcome
 from compat.suites.suite import LAST_WORDS_MAX, Run, Suite, run_program
+from compat.targets import SHARE_SHAPE
 
 CLIENTS: Final = ROOT / "compat" / "clients"
 TIME_LIMIT_S: Final = 900.0
@@ -131,14 +132,14 @@ def _node(client: str, title: str, component: str = "node-clients", *, quick: bo
     )
 
 
-def _java(bootstrap: str) -> Sequence[str | Path]:
+def _java(bootstrap: str, program: str = "Scenario") -> Sequence[str | Path]:
     classpath = f"{CACHE}/java-clients/jars/*{os.pathsep}{CACHE}/java-programs"
     quiet = "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"
-    return "java", "-Xmx256m", quiet, "-cp", classpath, "Scenario", bootstrap
+    return "java", "-Xmx256m", quiet, "-cp", classpath, program, bootstrap
 
 
-def _java_tools(bootstrap: str) -> Sequence[str | Path]:
-    return CLIENTS / "java" / "tools.sh", bootstrap, f"{CACHE}/java-clients/jars/*"
+def _java_tools(bootstrap: str, script: str = "tools.sh") -> Sequence[str | Path]:
+    return CLIENTS / "java" / script, bootstrap, f"{CACHE}/java-clients/jars/*"
 
 
 SUITES: Final = (
@@ -182,4 +183,28 @@ SUITES: Final = (
     ),
     _python("faststream", "python-clients"),
     _python("quixstreams", "quixstreams"),
+    Suite(
+        name="franz-go-share",
+        title=f"franz-go {FRANZ_GO_VERSION}, share groups",
+        needs=("franz-go",),
+        cases=_cases(lambda bootstrap: (CACHE / "franz-go" / "scenario", bootstrap, "share")),
+        shape=SHARE_SHAPE,
+        in_quick=False,
+    ),
+    Suite(
+        name="java-share",
+        title=f"Kafka's Java client {KAFKA_VERSION}, share groups",
+        needs=("java-programs",),
+        cases=_cases(lambda bootstrap: _java(bootstrap, "ShareScenario")),
+        shape=SHARE_SHAPE,
+        in_quick=False,
+    ),
+    Suite(
+        name="java-share-tools",
+        title=f"Kafka's command-line tools {KAFKA_VERSION}, share groups",
+        needs=("java-clients",),
+        cases=_cases(lambda bootstrap: _java_tools(bootstrap, "share_tools.sh")),
+        shape=SHARE_SHAPE,
+        in_quick=False,
+    ),
 )

@@ -1,4 +1,4 @@
-// Transactions with franz-go, step by step: franz-go 127.0.0.1:9092
+// Transactions or share groups with franz-go, step by step: franz-go 127.0.0.1:9092 [share]
 //
 // One line for each step: "ok NAME", or "not ok NAME: why".
 package main
@@ -32,9 +32,14 @@ func main() {
 		bootstrap: strings.Split(os.Args[1], ","),
 		name:      fmt.Sprintf("franz-go-%d", time.Now().UnixNano()),
 	}
-	this.step("produce and consume", this.roundTrip)
-	this.step("a transaction is committed, another is aborted", this.transactions)
-	this.step("consume, process and produce in transactions", this.process)
+	if slices.Contains(os.Args[2:], "share") {
+		this.step("accept, release, reject and renew", this.acknowledgements)
+		this.step("strict fetch", this.strictFetch)
+	} else {
+		this.step("produce and consume", this.roundTrip)
+		this.step("a transaction is committed, another is aborted", this.transactions)
+		this.step("consume, process and produce in transactions", this.process)
+	}
 	if this.failed {
 		os.Exit(1)
 	}
