@@ -34,3 +34,11 @@ def test_every_lazy_name_is_public() -> None:
 def test_name_that_does_not_exist_is_an_ordinary_error() -> None:
     with pytest.raises(AttributeError, match="Konsumer"):
         ottla.client.Konsumer  # noqa: B018  # mypy: not needed, __getattr__ takes any name
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["Producer", "Consumer", "Admin", "Worker"])
+def test_each_client_can_be_the_first_import(name):
+    program = f"from ottla.client import {name}"
+
+    assert subprocess.run([sys.executable, "-c", program], check=False).returncode == 0
