@@ -44,7 +44,7 @@ from ottla.console.topic_changes import (
 )
 from ottla.console.topics import change_topic, partitions_page, topic_page, topics_page
 from ottla.http.asgi import Application
-from ottla.http.server import LOGIN
+from ottla.http.errors import LOGIN
 from ottla.model import wording
 from ottla.model.errors import (
     AuthenticationError,

@@ -1,8 +1,8 @@
-"""Serves one HTTP request with an ASGI application, such as the console.
+"""Serves one HTTP request with an ASGI application, such as the console or an API.
 
-The request body is small, and is read completely before the application runs. The response is sent
-in chunks, each with its own write timeout, so that a page can stream updates for as long as its
-client stays connected.
+The console gets its small body whole. An API reads the body itself, after it has authenticated the
+client; only then is a client that sent ``Expect: 100-continue`` told to proceed. A response can
+stream for as long as its client stays connected and reads.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from urllib.parse import unquote_to_bytes
 
 import h11
 
-from ottla.http.client import Client
-from ottla.model.limits import HTTP_RESPONSE_TIMEOUT_S
+from ottla.http.connection import Connection
+from ottla.http.errors import HttpRequestError
 from ottla.runtime.logging import Event, Severity, emit
 
 Message = MutableMapping[str, Any]
@@ -26,58 +26,51 @@ Application = Callable[[Message, Receive, Send], Awaitable[None]]
 
 PAGE_FAILED = Event("http.page_failed", Severity.ERROR)
 
-_READ_BYTES: Final = 4_096
-_APOLOGY: Final = b"This page failed; the broker's log says why.\n"
+CONNECTION: Final = "ottla.connection"
+"""The extension of the scope that has the ``client``, and a function to ``abort``."""
 
 
 class Exchange:
-    """A request and its answer."""
+    """A request and its response."""
 
-    def __init__(
-        self,
-        connection: h11.Connection,
-        reader: asyncio.StreamReader,
-        writer: asyncio.StreamWriter,
-        *,
-        client: Client,
-        request: h11.Request,
-        body: bytes,
-    ) -> None:
-        """``body`` is the whole body of ``request``."""
+    def __init__(self, connection: Connection, request: h11.Request, body: bytes | None) -> None:
+        """``body`` is the whole body of ``request``; ``None``: it has not been read."""
         self._connection = connection
-        self._reader = reader
-        self._writer = writer
-        self._client = client
         self._request = request
-        self._body: bytes | None = body
+        self._body = body
+        self._has_more_body = True
 
-    async def run(self, application: Application) -> None:
-        """Have ``application`` answer. What fails in it is logged, and costs this request only."""
-        answering = asyncio.ensure_future(application(self._scope(), self._receive, self._send))
+    async def run(self, load: Callable[[], Application]) -> bool:
+        """Let the application respond; return false after a failure, which is logged."""
+        responding = asyncio.ensure_future(self._respond(load))
         try:
-            await asyncio.wait((answering,))
+            await asyncio.wait((responding,))
         finally:
-            answering.cancel()
-        error = None if answering.cancelled() else answering.exception()
+            if responding.cancel():
+                await asyncio.wait((responding,))
+            error = None if responding.cancelled() else responding.exception()
         if error is None or isinstance(error, ConnectionError | TimeoutError | ssl.SSLError):
-            return  # a reader that went away is no failure
+            return True  # a client that disconnects is not a failure
         target = self._request.target.partition(b"?")[0].decode("ascii")
         emit(PAGE_FAILED, path=target, error=error)
-        if self._connection.our_state is h11.SEND_RESPONSE:
-            start = {"type": "http.response.start", "status": 500, "headers": []}
-            await self._send(start)
-            await self._send({"type": "http.response.body", "body": _APOLOGY})
+        return False
+
+    async def _respond(self, load: Callable[[], Application]) -> None:
+        await load()(self._scope(), self._receive, self._send)
 
     def _scope(self) -> Message:
         path, _, query = self._request.target.partition(b"?")
-        client = self._client
-        chain = [] if client.certificate is None else [client.certificate]
+        client = self._connection.client
+        extensions: Message = {CONNECTION: {"client": client, "abort": self._connection.abort}}
+        if client.is_encrypted:
+            chain = [] if client.certificate is None else [client.certificate]
+            extensions["tls"] = {"client_cert_chain": chain}
         return {
             "type": "http",
             "asgi": {"version": "3.0", "spec_version": "2.3"},
             "http_version": self._request.http_version.decode("ascii"),
             "method": self._request.method.decode("ascii"),
-            "scheme": "https" if self._client.is_encrypted else "http",
+            "scheme": "https" if client.is_encrypted else "http",
             "path": unquote_to_bytes(path).decode("utf-8", "replace"),
             "raw_path": path,
             "query_string": query,
@@ -85,32 +78,25 @@ class Exchange:
             "headers": list(self._request.headers),
             "client": client.remote,
             "server": client.local,
-            "extensions": {"tls": {"client_cert_chain": chain}} if client.is_encrypted else {},
+            "extensions": extensions,
         }
 
     async def _receive(self) -> Message:
-        body, self._body = self._body, None
-        if body is not None:
-            return {"type": "http.request", "body": body, "more_body": False}
-        while data := await self._reader.read(_READ_BYTES):
-            self._connection.receive_data(data)  # the next request, for later
-        self._connection.receive_data(b"")
-        return {"type": "http.disconnect"}
+        if not self._has_more_body:
+            await self._connection.wait_disconnected()
+            return {"type": "http.disconnect"}
+        if self._body is not None:
+            body, self._body, self._has_more_body = self._body, None, False
+        else:
+            try:
+                body, self._has_more_body = await self._connection.read_body()
+            except h11.RemoteProtocolError as error:
+                raise HttpRequestError(400, f"malformed HTTP request: {error}") from None
+        return {"type": "http.request", "body": body, "more_body": self._has_more_body}
 
     async def _send(self, message: Message) -> None:
         if message["type"] == "http.response.start":
-            self._write(h11.Response(status_code=message["status"], headers=message["headers"]))
+            self._connection.start_response(message["status"], message["headers"])
             return
         body = message.get("body", b"")
-        if body and self._request.method != b"HEAD":
-            self._write(h11.Data(data=body))
-        if not message.get("more_body", False):
-            self._write(h11.EndOfMessage())
-        async with asyncio.timeout(HTTP_RESPONSE_TIMEOUT_S):
-            await self._writer.drain()
-
-    def _write(self, event: h11.Response | h11.Data | h11.EndOfMessage) -> None:
-        if self._writer.is_closing():
-            raise ConnectionResetError("the client has disconnected")
-        if data := self._connection.send(event):
-            self._writer.write(data)
+        await self._connection.write_body(body, is_last=not message.get("more_body", False))

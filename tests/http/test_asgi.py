@@ -8,12 +8,13 @@ import struct
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any
 
-import h11
 import pytest
 import uvloop
 
 from ottla.http.asgi import Message, Receive, Send
-from ottla.http.server import HTTP_BODY_BYTES_MAX, HttpServer, _receive
+from ottla.http.client import Client
+from ottla.http.connection import Connection
+from ottla.http.server import HTTP_BODY_BYTES_MAX, HttpServer
 from ottla.metrics.registry import BrokerMetrics
 from tests.http.test_server import body, status
 
@@ -114,10 +115,12 @@ def test_reset_just_before_permission_to_send_a_body_is_no_failure():
         with socket.create_server(("127.0.0.1", 0)) as listening:
             client = socket.create_connection(listening.getsockname())
             reader, writer = await asyncio.open_connection(sock=listening.accept()[0])
-        connection = h11.Connection(h11.SERVER)
-        connection.receive_data(
+        address = client.getsockname()
+        connection = Connection(reader, writer, Client.of(address, address, None))
+        client.sendall(
             b"POST / HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n"
         )
+        await connection.read_request(10)
         client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         client.close()
         with pytest.raises(ConnectionResetError):
@@ -125,7 +128,7 @@ def test_reset_just_before_permission_to_send_a_body_is_no_failure():
 
         # A write to the closed transport would raise RuntimeError, which nothing expects.
         with pytest.raises(ConnectionResetError):
-            await _receive(connection, reader, writer, body_max=HTTP_BODY_BYTES_MAX)
+            await connection.read_body()
 
     uvloop.run(reset_while_waiting())
 

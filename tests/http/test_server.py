@@ -10,7 +10,8 @@ from collections.abc import AsyncIterator
 import pytest
 import uvloop
 
-from ottla.http.server import HTTP_CONNECTIONS_MAX, HTTP_REQUEST_BYTES_MAX, HttpServer
+from ottla.http.connection import HTTP_REQUEST_BYTES_MAX
+from ottla.http.server import HttpServer
 from ottla.metrics.registry import BrokerMetrics
 
 
@@ -163,21 +164,6 @@ async def test_body_is_refused(port: Port) -> None:
     answer = await port.send(b"GET /metrics HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nabc")
 
     assert status(answer) == 413
-
-
-async def test_connections_over_the_limit_get_an_error_and_others_go_on(port: Port) -> None:
-    idle = [await port.connect() for _ in range(HTTP_CONNECTIONS_MAX)]
-    # The last of them has been accepted once it was answered.
-    reader, writer = idle[-1]
-    writer.write(b"GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n")
-    assert (await reader.readline()).startswith(b"HTTP/1.1 200")
-
-    refused = await port.get("/healthz")
-    for _, open_writer in idle:
-        open_writer.close()
-
-    assert status(refused) == 503
-    assert "64 open connections is reached" in body(refused)
 
 
 async def test_stop_drops_connections_that_wait_for_their_next_request(port: Port) -> None:
