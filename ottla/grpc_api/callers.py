@@ -137,7 +137,7 @@ class Callers:
         if not known and not self._checks_users:
             raise AuthenticationError("no such user")  # at once: no client gets this error
         user, _, password = login.partition(":")
-        return self._passwords.first_match(known or [(user, password)]), None
+        return await self._passwords.first_match_in_thread(known or [(user, password)]), None
 
 
 def _client_id(metadata: Mapping[str, str | bytes]) -> str:

@@ -6,6 +6,7 @@ of SCRAM (RFC 5802) are in :mod:`ottla.security.scram`.
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 import hmac
 import secrets
@@ -13,16 +14,21 @@ from collections import OrderedDict
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
-from ottla.model.errors import AuthenticationError, OttlaError
+from ottla.model.errors import AuthenticationError, AuthenticationUnavailableError, OttlaError
 from ottla.model.users import ScramCredential, ScramMechanism, UserMechanism
 
 ITERATIONS: Final = 4096
 """RFC 7677's; what Kafka's tools use, too."""
 
+LOGIN_WAIT_MAX_S: Final = 10
+"""How long a password waits for its check, which takes milliseconds, behind other logins."""
+
 _SALT_BYTES: Final = 20
 _CHECKED_MAX: Final = 10_000
 
 Credentials = Mapping[UserMechanism, ScramCredential]
+_Attempt = tuple[str, str, ScramMechanism, ScramCredential]
+"""A user, a password, and a credential to check it against."""
 
 
 class WrongCredentialsError(AuthenticationError):
@@ -74,6 +80,7 @@ class Passwords:
             each: secrets.token_bytes(hashlib.new(each.digest).digest_size)
             for each in ScramMechanism
         }
+        self._hashing = asyncio.Lock()
         self._checked: OrderedDict[bytes, ScramCredential] = OrderedDict()
         """What was right before, because finding that out takes milliseconds: the password's
         fingerprint with a key of this process, and the credential that it was right for."""
@@ -88,24 +95,53 @@ class Passwords:
         A user may have another password for each mechanism, and either counts. Raises
         :exc:`WrongCredentialsError`.
         """
-        attempts = [
+        attempts = self._attempts(logins)
+        return self._remembered(attempts) or self._accept(_first_right(attempts), logins)
+
+    async def first_match_in_thread(self, logins: Sequence[tuple[str, str]]) -> str:
+        """Like :meth:`first_match`, but hash outside the event loop, one login at a time.
+
+        Raises :exc:`AuthenticationUnavailableError` if too many logins are waiting.
+        """
+        if user := self._remembered(self._attempts(logins)):
+            return user
+        try:
+            async with asyncio.timeout(LOGIN_WAIT_MAX_S):
+                await self._hashing.acquire()
+        except TimeoutError:
+            raise AuthenticationUnavailableError(
+                f"the password could not be checked within {LOGIN_WAIT_MAX_S} s, because too many "
+                "logins are waiting; retry here or on another broker"
+            ) from None
+        try:
+            attempts = self._attempts(logins)
+            return self._remembered(attempts) or self._accept(
+                await asyncio.to_thread(_first_right, attempts), logins
+            )
+        finally:
+            self._hashing.release()
+
+    def _attempts(self, logins: Sequence[tuple[str, str]]) -> list[_Attempt]:
+        return [
             (user, password, mechanism, self.credential_or_decoy(user, mechanism))
             for user, password in logins
             for mechanism in ScramMechanism
         ]
+
+    def _remembered(self, attempts: Sequence[_Attempt]) -> str | None:
         for user, password, _, credential in attempts:
             if self._checked.get(self._fingerprint(user, password)) == credential:
                 return user
-        for user, password, mechanism, credential in attempts:
-            salt, iterations = credential.salt, credential.iterations
-            salted = _salted(password, mechanism, salt, iterations)
-            expected = credential_of_salted(salted, mechanism, salt, iterations).stored_key
-            if hmac.compare_digest(expected, credential.stored_key):
-                if len(self._checked) >= _CHECKED_MAX:
-                    self._checked.popitem(last=False)
-                self._checked[self._fingerprint(user, password)] = credential
-                return user
-        raise WrongCredentialsError(self.why_wrong(logins[0][0]))
+        return None
+
+    def _accept(self, right: _Attempt | None, logins: Sequence[tuple[str, str]]) -> str:
+        if right is None:
+            raise WrongCredentialsError(self.why_wrong(logins[0][0]))
+        user, password, _, credential = right
+        if len(self._checked) >= _CHECKED_MAX:
+            self._checked.popitem(last=False)
+        self._checked[self._fingerprint(user, password)] = credential
+        return user
 
     def has_user(self, user: str) -> bool:
         """Whether the user has a password."""
@@ -133,6 +169,17 @@ class Passwords:
 
     def _fingerprint(self, user: str, password: str) -> bytes:
         return hmac.digest(self._key, f"{user}\0{password}".encode(), "sha256")
+
+
+def _first_right(attempts: Sequence[_Attempt]) -> _Attempt | None:
+    for attempt in attempts:
+        _, password, mechanism, credential = attempt
+        salt, iterations = credential.salt, credential.iterations
+        salted = _salted(password, mechanism, salt, iterations)
+        expected = credential_of_salted(salted, mechanism, salt, iterations).stored_key
+        if hmac.compare_digest(expected, credential.stored_key):
+            return attempt
+    return None
 
 
 def _salted(password: str, mechanism: ScramMechanism, salt: bytes, iterations: int) -> bytes:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 
 from ottla.model.errors import AuthenticationError
@@ -26,3 +28,20 @@ def test_user_that_does_not_exist_has_the_same_salt_each_time() -> None:
 
     assert passwords.decoy("ben", SHA_256).salt == passwords.decoy("ben", SHA_256).salt
     assert passwords.decoy("ben", SHA_256).salt != passwords.decoy("ann", SHA_256).salt
+
+
+async def test_password_is_hashed_outside_the_event_loop_and_only_once():
+    kept = {UserMechanism("ann", SHA_256): credential_for("secret", SHA_256)}
+    passwords = Passwords(lambda: kept)
+
+    async def is_done_at_once():
+        checking = asyncio.ensure_future(passwords.first_match_in_thread([("ann", "secret")]))
+        await asyncio.sleep(0)
+        is_done = checking.done()
+        assert await checking == "ann"
+        return is_done
+
+    assert [await is_done_at_once(), await is_done_at_once()] == [False, True]
+    kept[UserMechanism("ann", SHA_256)] = credential_for("changed", SHA_256)
+    with pytest.raises(AuthenticationError):
+        await passwords.first_match_in_thread([("ann", "secret")])
