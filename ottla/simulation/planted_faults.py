@@ -43,7 +43,7 @@ from ottla.simulation.planted_in_coordinators import (
     wait_for_replaced_leaders,
 )
 from ottla.simulation.planted_in_journal import release_without_syncs, truncate_without_checkpoint
-from ottla.simulation.planted_in_schedules import cancel_replacements, deliver_without_barrier
+from ottla.simulation.planted_in_schedules import cancel_replacements, forget_cancellations
 from ottla.simulation.scenario import Profile
 from ottla.simulation.schedules import ScheduleWorkload
 from ottla.simulation.watched import WatchedPartition
@@ -536,16 +536,16 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         what="the tombstone of a delivered record cancels the record that has replaced it",
         profile=replace(_SCHEDULES, machinery=Machinery(plant=cancel_replacements)),
         found_by=frozenset({"ScheduledIsDelivered"}),
+        seeds_max=30,
     ),
-    "deposed-scheduler": PlantedFault(
-        what="a deposed leader delivers a record that was cancelled at its successor",
+    "forgotten-cancellation": PlantedFault(
+        what="a new leader delivers scheduled records that were cancelled",
         profile=replace(
             _SCHEDULES,
-            machinery=Machinery(plant=deliver_without_barrier),
-            weights={"partition": 1, "pause": 1},
+            machinery=Machinery(plant=forget_cancellations),
+            weights={"kill": 1},
         ),
         found_by=frozenset({"CancelledIsNotDelivered"}),
-        seeds_max=60,
     ),
     "two-owners": PlantedFault(
         what="a partition is given to a member before another has given it up",

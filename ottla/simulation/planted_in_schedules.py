@@ -6,7 +6,6 @@ from ottla.broker.wiring import BrokerParts
 from ottla.cluster.scheduling.schedule import Schedule
 from ottla.coordinator.scheduling.entries import entry_digest
 from ottla.coordinator.scheduling.timetable import Due, Timetable
-from ottla.model.ids import Offset
 
 
 class _IgnoresReplacements(Timetable):
@@ -18,9 +17,20 @@ class _CancelsReplacements(Schedule):
     timetable_type = _IgnoresReplacements
 
 
-class _DeliversWithoutBarrier(Schedule):
-    async def _confirm_leadership(self, barrier_end: Offset) -> None:
-        del barrier_end
+class _IgnoresTombstones(Timetable):
+    is_loading = True
+
+    def apply(self, offset: int, key: bytes, value: bytes | None) -> None:
+        if value is not None or not self.is_loading:
+            super().apply(offset, key, value)
+
+    def take_due(self, *, wall_ms: int, now_ms: int) -> list[Due]:
+        self.is_loading = False
+        return super().take_due(wall_ms=wall_ms, now_ms=now_ms)
+
+
+class _ForgetsCancellations(Schedule):
+    timetable_type = _IgnoresTombstones
 
 
 def cancel_replacements(parts: BrokerParts) -> None:
@@ -28,6 +38,6 @@ def cancel_replacements(parts: BrokerParts) -> None:
     parts.scheduler.schedule_type = _CancelsReplacements
 
 
-def deliver_without_barrier(parts: BrokerParts) -> None:
-    """Let a deposed leader deliver."""
-    parts.scheduler.schedule_type = _DeliversWithoutBarrier
+def forget_cancellations(parts: BrokerParts) -> None:
+    """Let a new leader skip tombstones while it loads the log."""
+    parts.scheduler.schedule_type = _ForgetsCancellations

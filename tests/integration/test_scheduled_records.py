@@ -68,11 +68,23 @@ async def lateness_ms(producer, address, *, count, per_second):
     return [time.time() * 1000 - int(each.value) async for each in read(address, "soon", count)]
 
 
+async def plain_latency_ms(producer, address):
+    """From a plain send until a consumer has the record: the part that is not the scheduler's."""
+    latencies_ms, records = [], read(address, "plain", 300)
+    for _ in range(300):
+        began_s = time.monotonic()
+        await producer.send_and_wait("plain", b"")
+        await anext(records)
+        latencies_ms.append((time.monotonic() - began_s) * 1000)
+    await records.aclose()
+    return latencies_ms[1:]
+
+
 @pytest.mark.skipif(sys.platform != "linux", reason="reads /proc")
 async def test_pending_records_take_little_memory_and_do_not_make_others_late(tmp_path):
     with ClusterProcesses(data_directory=tmp_path) as cluster:
         async with Admin(cluster.bootstrap) as admin, Producer(cluster.bootstrap) as producer:
-            await admin.create_topics([NewTopic(name, 3) for name in ("soon", "later")])
+            await admin.create_topics([NewTopic(name, 3) for name in ("soon", "later", "plain")])
             await producer.send_and_wait("later", b"", delay=3_600)
             (topic,) = await admin.describe_topics([SCHEDULED_RECORDS])
             leader = cluster.brokers[topic.partitions[0].leader]
@@ -85,10 +97,12 @@ async def test_pending_records_take_little_memory_and_do_not_make_others_late(tm
             assert producer.statistics().records_failed == 0
             await asyncio.sleep(1)  # for the segments to be written
             late_ms = await lateness_ms(producer, cluster.bootstrap, count=5_000, per_second=1_000)
+            plain_ms = await plain_latency_ms(producer, cluster.bootstrap)
     print(  # noqa: T201 -- the figures are the point
         f"{PENDING} pending: {rate:.0f} accepted/s, {record_bytes:.0f} bytes each; late by "
-        f"{percentile(late_ms, 0.5):.0f} ms (median), {percentile(late_ms, 0.99):.0f} ms (p99)"
+        f"{percentile(late_ms, 0.5):.0f} ms (median), {percentile(late_ms, 0.99):.0f} ms (p99); "
+        f"a plain record takes {percentile(plain_ms, 0.5):.0f} and {percentile(plain_ms, 0.99):.0f}"
     )
     assert min(late_ms) >= 0
     assert record_bytes < 200
-    assert percentile(late_ms, 0.5) < 100  # the tail depends on the machine's load
+    assert percentile(late_ms, 0.99) < 100 + 4 * percentile(plain_ms, 0.99)  # for busy machines

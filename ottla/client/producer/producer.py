@@ -135,8 +135,7 @@ class Producer:
     ) -> RecordHandle:
         """Queue a record for sending. Await the returned handle for its acknowledgement.
 
-        Waits only while the buffer is full or a new topic's metadata is loading, for at most
-        ``max_block_ms``.
+        Waits for at most ``max_block_ms``, while the buffer is full or a topic's metadata loads.
 
         Args:
             topic: the topic to write to.
@@ -153,8 +152,7 @@ class Producer:
             BufferFullError: the buffer was full for ``max_block_ms``.
             MessageTooLargeError: the record is larger than ``max_request_size``.
             UnknownTopicOrPartitionError: the topic or partition does not exist.
-            ClientClosedError: the producer was not started, or was stopped.
-            OttlaError: the producer has failed permanently; every call raises the cause.
+            OttlaError: the producer is not running (``ClientClosedError``), or has failed.
         """
         session = self._usable()
         accumulator = session.accumulator
@@ -182,12 +180,7 @@ class Producer:
             )
         except BufferFullError:
             handle = await session.append_when_there_is_space(
-                queues,
-                key,
-                value,
-                headers=headers,
-                partition=partition,
-                timestamp_ms=timestamp_ms,
+                queues, key, value, headers=headers, partition=partition, timestamp_ms=timestamp_ms
             )
         if end_span is not None:
             handle.add_done_callback(end_span)

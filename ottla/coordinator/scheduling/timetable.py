@@ -36,7 +36,7 @@ from ottla.coordinator.scheduling.entries import (
 from ottla.coordinator.scheduling.records import BARRIER_KEY, Payload, Target, due_ms_of
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicId, TopicPartition
-from ottla.model.limits import KIB
+from ottla.model.limits import BATCH_BYTES_MAX, KIB
 from ottla.record.builder import BatchBuilder
 from ottla.record.key_hash import partition_for_key
 
@@ -63,6 +63,8 @@ class _Lane(Struct, eq=False):
     parked: DueQueue = field(default_factory=DueQueue)
     in_flight: dict[Delivery, None] = field(default_factory=dict)
     retry_at_ms: int = 0
+    batch_bytes_max: int = BATCH_BYTES_MAX
+    """Lowered when a batch is rejected: the leader's own settings may be stricter."""
 
     @property
     def is_full(self) -> bool:
@@ -288,7 +290,7 @@ class Timetable:
             if added is not None:
                 delivery.records.append(due)
                 return None
-        builder = BatchBuilder(size_bytes_max=target.batch_bytes_max)
+        builder = BatchBuilder(size_bytes_max=min(target.batch_bytes_max, lane.batch_bytes_max))
         builder.append(key=key, value=value, headers=headers, timestamp_ms=round_.wall_ms)
         name = TopicPartition(target.name, number)
         delivery = round_.filling[number] = Delivery(name, target.topic_id, builder, lane, [due])
@@ -303,13 +305,15 @@ class Timetable:
         self._finished += delivery.records
 
     def failed(self, delivery: Delivery, error: OttlaError, *, wall_ms: int, now_ms: int) -> None:
-        """Take note that a delivery failed. Its records stay pending."""
+        """Take note that a delivery failed. Its records stay pending; a rejected batch is split."""
         lane = delivery.lane
         del lane.in_flight[delivery]
         if error.retriable:
             lane.retry_at_ms = now_ms + RETRY_MS
+        elif len(delivery.records) > 1:
+            lane.batch_bytes_max = delivery.builder.size_bytes // 2
         for due in delivery.records:
-            if error.retriable:
+            if error.retriable or len(delivery.records) > 1:
                 self._push(due.topic, lane.parked, due.entry)
             elif self._index.has(due.entry):
                 self._postpone(due, wall_ms)

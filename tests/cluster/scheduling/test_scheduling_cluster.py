@@ -28,7 +28,7 @@ def leader_of(cluster, partition=LOG):
     return cluster.machines[cluster.image.partition(partition).leader]
 
 
-def schedule(cluster, target, values, *, delay_ms, sequence=0):
+def schedule(cluster, target, values, *, delay_ms, sequence=0, key=None):
     """Send one batch of an idempotent producer, and return its result."""
     process, results = leader_of(cluster).process, []
     builder = BatchBuilder(producer_id=7, producer_epoch=0, base_sequence=sequence)
@@ -38,7 +38,7 @@ def schedule(cluster, target, values, *, delay_ms, sequence=0):
         ("schedule.delay.ms", b"%d" % delay_ms),
     ]
     for value in values:
-        builder.append(key=None, value=value, headers=headers, timestamp_ms=1)
+        builder.append(key=key, value=value, headers=headers, timestamp_ms=1)
 
     async def produce():
         pending = await process.broker.services.produce.prepare_and_begin(
@@ -74,6 +74,23 @@ def test_a_batch_that_was_overtaken_is_not_mistaken_for_a_retry(cluster):
     target = TopicPartition("web", 0)
     schedule(cluster, target, [b"second"], delay_ms=0, sequence=1)
     assert isinstance(schedule(cluster, target, [b"first"], delay_ms=0), OutOfOrderSequenceError)
+
+
+def test_a_deposed_leader_does_not_deliver_what_was_cancelled_at_its_successor(cluster):
+    deposed = leader_of(cluster)
+    other = next(each for each in cluster.machines if each is not deposed)
+    (target,) = cluster.led_by(other, "lone")
+    schedule(cluster, target, [b"first"], delay_ms=0)  # opens the stream to the target's leader
+    schedule(cluster, target, [b"cancelled"], delay_ms=7_000, sequence=1, key=b"a")
+    due_ms = cluster.world.now_ms + 7_000
+    deposed.process.pause()
+    cluster.until(lambda: cluster.image.partition(LOG).leader not in (deposed.id, -1), 6_000)
+    cluster.wait(200)
+    schedule(cluster, target, [None], delay_ms=0, sequence=2, key=b"a")
+    cluster.world.run_until(due_ms + 100)
+    deposed.process.resume()
+    cluster.wait(500)
+    assert delivered(cluster, target) == [b"first"]
 
 
 def test_a_clock_that_is_set_back_postpones_the_delivery(cluster):

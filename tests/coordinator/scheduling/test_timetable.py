@@ -179,6 +179,15 @@ def test_batches_fit_the_target():
     assert max(each.builder.size_bytes for each in deliveries) <= 1_000
 
 
+def test_a_batch_that_the_leader_rejects_is_split_and_retried_at_once():
+    leader = Leader()
+    for name in (b"a", b"b", b"c"):
+        leader.schedule(name, 1, partition=0)
+    (delivery,) = leader.deliveries(1)
+    leader.fail(delivery, 1, MessageTooLargeError)
+    assert [values([each]) for each in leader.deliveries(1)] == [[b"a"], [b"b"], [b"c"]]
+
+
 def test_a_rejected_record_is_postponed_without_delaying_the_next():
     leader = Leader()
     leader.schedule(b"large", 1, value=bytes(2_000), partition=0)
