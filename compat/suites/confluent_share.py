@@ -48,6 +48,8 @@ def _run_part(run: Run, count: int, part: int) -> list[CaseResult]:
         cwd=CACHE / "confluent-kafka-tests",
         environment={
             "BROKERS": run.target.bootstrap,
+            "KAFKA_HOME": str(ROOT / "compat" / "shims"),
+            "KAFKA_JARS": str(CACHE / "java-clients" / "jars"),
             "OTTLA_PART": f"{part}/{count}",
             "PYTHONPATH": str(ROOT / "compat" / "shims"),
         },
@@ -65,7 +67,7 @@ def _run_part(run: Run, count: int, part: int) -> list[CaseResult]:
 SUITE: Final = Suite(
     name="confluent-kafka-share",
     title=f"confluent-kafka, its own tests of share consumers ({CONFLUENT_TESTS_VERSION})",
-    needs=("python-clients", "confluent-kafka-tests"),
+    needs=("python-clients", "java-clients", "confluent-kafka-tests"),
     cases=cases,
     shape=Shape(
         brokers=1,

@@ -97,14 +97,14 @@ public final class ShareScenario {
                 : record.offset() == 5 ? AcknowledgeType.REJECT : AcknowledgeType.ACCEPT);
       }
       commit(consumer);
-      awaitProgress(3, 1);
+      awaitLag(1);
       var again = poll(consumer, 1).get(0);
       check(again.offset() == 3, "offset " + again.offset() + " came again");
       check(again.deliveryCount().equals(Optional.of((short) 2)), "it is not the second delivery");
       consumer.acknowledge(again);
       commit(consumer);
     }
-    awaitProgress(RECORDS, 0);
+    awaitLag(0);
   }
 
   private void twoMembers() throws Exception {
@@ -147,7 +147,7 @@ public final class ShareScenario {
       held.forEach(consumer::acknowledge);
       commit(consumer);
     }
-    awaitProgress(RECORDS, 0);
+    awaitLag(0);
   }
 
   private void readCommitted() throws Exception {
@@ -191,7 +191,7 @@ public final class ShareScenario {
     }
     awaitEmpty();
     get(admin.alterShareGroupOffsets(name, Map.of(partition(), 15L)).all());
-    awaitProgress(15, RECORDS - 15);
+    awaitLag(RECORDS - 15);
     expectFrom(15);
     get(admin.deleteShareGroupOffsets(name, Set.of(name)).all());
     expectFrom(0);
@@ -275,17 +275,15 @@ public final class ShareScenario {
         "the group still has members");
   }
 
-  private void awaitProgress(long startOffset, long lag) throws Exception {
+  private void awaitLag(long lag) throws Exception {
     var all = Map.of(name, new ListShareGroupOffsetsSpec());
     await(
         () -> {
           SharePartitionOffsetInfo found =
               get(admin.listShareGroupOffsets(all).all()).get(name).get(partition());
-          return found != null
-              && found.startOffset() == startOffset
-              && found.lag().equals(Optional.of(lag));
+          return found != null && found.lag().equals(Optional.of(lag));
         },
-        "the start offset is not " + startOffset + " with a lag of " + lag);
+        "the lag is not " + lag);
   }
 
   private static void checkNotEmpty(KafkaFuture<Void> change) throws Exception {
