@@ -272,3 +272,12 @@ def test_state_equals_a_model_after_compaction_and_rewriting(shell, seed):
     ]
 
     assert stored == sorted(each for each in model.items() if each[0] >= start)
+
+
+def test_causes_of_two_thousand_unwritten_dead_letters_survive_a_failover(shell):
+    letters = [StoredRange(n, n + 1, ARCHIVING, 1, 0, f"{n:1000}") for n in range(2_000)]
+    shell.write(shell.read(), 0, 0, *letters)
+
+    shell.reload()
+
+    assert shell.read().ranges == letters

@@ -14,8 +14,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from msgspec.structs import replace
-
 from ottla.config.share_settings import RECORD_LOCKS_MAX
 from ottla.coordinator.effects import GroupRecord
 from ottla.coordinator.requests import NO_LEADER_EPOCH
@@ -23,6 +21,7 @@ from ottla.coordinator.share.ranges import FINISHED, merged
 from ottla.coordinator.share.requests import ShareOffset
 from ottla.model.errors import FencedLeaderEpochError, FencedStateEpochError, InvalidRequestError
 from ottla.model.ids import NO_OFFSET, LeaderEpoch, Offset, TopicPartition
+from ottla.model.limits import MIB
 from ottla.model.share_state import (
     RecordState,
     SharePartitionId,
@@ -40,10 +39,8 @@ UPDATE_SLOTS_MAX: Final = 256
 STORED_RANGES_MAX: Final = 3 * RECORD_LOCKS_MAX
 """A leader needs one for each unfinished record, and one for the finished records after each."""
 
-CAUSE_CHARACTERS_PER_PARTITION_MAX: Final = 256 * 1024
-SHORT_CAUSE_CHARACTERS: Final = 40
-"""If unwritten dead letters pile up, the causes beyond the limit above are stored truncated to
-this, so that a snapshot always fits into a batch."""
+CAUSE_BYTES_PER_RECORD_MAX: Final = 5 * MIB
+"""With the most ranges, a snapshot then still fits into a batch. Further causes are left out."""
 
 _RECORD_OVERHEAD_RANGES: Final = 4
 """A record without ranges is about as large as this many ranges."""
@@ -145,38 +142,25 @@ class PartitionState:
         if is_empty or write.sequence <= self._sequence:
             return None
         _check_write(write)
-        changes = self._within_cause_limit(write.ranges)
-        ranges = self._merged(changes, write.start_offset)
+        ranges = self._merged(write.ranges, write.start_offset)
         if len(ranges) > STORED_RANGES_MAX:
             raise InvalidRequestError(
                 f"{self._name} would have {len(ranges)} ranges; the limit is {STORED_RANGES_MAX}"
             )
         self._sequence, self._dead_records = write.sequence, write.dead_records
         self._start_offset, self._ranges = write.start_offset, ranges
-        self._updated_ranges += len(changes) + _RECORD_OVERHEAD_RANGES
+        self._updated_ranges += len(write.ranges) + _RECORD_OVERHEAD_RANGES
         if self._updated_ranges >= len(ranges) or self._last_slot == UPDATE_SLOTS_MAX:
             return self._new_snapshot()
         self._last_slot += 1
         self._highest_slot = max(self._highest_slot, self._last_slot)
         key = state_key(self._group_id, self._partition, self._last_slot)
-        return GroupRecord(key, self._value(changes))
+        return GroupRecord(key, self._value(write.ranges))
 
     def _merged(self, changes: Sequence[StoredRange], start_offset: Offset) -> list[StoredRange]:
         # A leader lowers the start only if the log was truncated, and the ranges with it.
         stored = self._ranges if start_offset >= self._start_offset else ()
         return merged(stored, changes, start_offset)
-
-    def _within_cause_limit(self, changes: Sequence[StoredRange]) -> Sequence[StoredRange]:
-        if not any(each.cause for each in changes):
-            return changes
-        left = CAUSE_CHARACTERS_PER_PARTITION_MAX - sum(len(each.cause) for each in self._ranges)
-        kept = []
-        for each in changes:
-            left -= len(each.cause)
-            kept.append(
-                each if left >= 0 else replace(each, cause=each.cause[:SHORT_CAUSE_CHARACTERS])
-            )
-        return kept
 
     def _check_leader(self, leader_epoch: LeaderEpoch) -> None:
         if leader_epoch < self._leader_epoch:
@@ -240,17 +224,7 @@ class PartitionState:
                 read_number=self._read_number,
                 start_offset=self._start_offset,
                 dead_records=self._dead_records,
-                ranges=[
-                    ShareStateRange(
-                        first_offset=each.first_offset,
-                        end_offset=each.end_offset,
-                        state=each.state,
-                        delivery_count=each.delivery_count,
-                        not_before_ms=each.not_before_ms,
-                        cause=each.cause,
-                    )
-                    for each in ranges
-                ],
+                ranges=list(_written_ranges(ranges)),
             )
         )
 
@@ -262,6 +236,20 @@ def state_key(group_id: str, partition: SharePartitionId, slot: int) -> bytes:
             group_id=group_id, topic_id=partition.topic_id, partition=partition.partition, slot=slot
         )
     )
+
+
+def _written_ranges(ranges: Sequence[StoredRange]) -> Iterator[ShareStateRange]:
+    cause_bytes = 0
+    for each in ranges:
+        cause_bytes += len(each.cause.encode())
+        yield ShareStateRange(
+            first_offset=each.first_offset,
+            end_offset=each.end_offset,
+            state=each.state,
+            delivery_count=each.delivery_count,
+            not_before_ms=each.not_before_ms,
+            cause=each.cause if cause_bytes <= CAUSE_BYTES_PER_RECORD_MAX else "",
+        )
 
 
 def _stored_range(read: ShareStateRange) -> StoredRange:
