@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from typing import cast
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, cast
 
 from ottla.cluster.api.services import (
     FetchFailed,
@@ -22,6 +22,12 @@ from ottla.model.ids import NO_OFFSET, NO_TIMESTAMP_MS, LeaderEpoch, Offset, Top
 from ottla.record.batch import RecordBatch, split_batches
 from ottla.runtime.files import Buffer
 from ottla.v1 import log_pb2, types_pb2
+
+_PARTITION_OVERHEAD_BYTES: Final = 96
+"""The fields of one partition in a fetch response, apart from its topic, records and error."""
+
+_ERROR_BYTES: Final = 160
+"""What a fetch reserves for each partition's error, apart from the topic name that it repeats."""
 
 # --- Produce ------------------------------------------------------------------------
 
@@ -103,6 +109,35 @@ def to_fetch(
     ]
 
 
+def record_bytes_max(topics: Iterable[str]) -> int:
+    """Return how many bytes of records fit a default channel, given each partition's topic."""
+    others = sum(2 * len(topic) + _PARTITION_OVERHEAD_BYTES + _ERROR_BYTES for topic in topics)
+    return max(1, ANSWER_BYTES_MAX - others)
+
+
+def within_default_limit(
+    results: Iterable[PartitionFetched | FetchFailed],
+) -> list[list[PartitionFetched | FetchFailed]]:
+    """Divide one round of a stream of batches into responses that fit a default channel."""
+    responses: list[list[PartitionFetched | FetchFailed]] = [[]]
+    size_bytes = 0
+    for result in results:
+        added_bytes = _overhead_bytes(result)
+        if isinstance(result, PartitionFetched):
+            added_bytes += len(result.records)
+        if size_bytes and size_bytes + added_bytes > ANSWER_BYTES_MAX:
+            responses.append([])
+            size_bytes = 0
+        responses[-1].append(result)
+        size_bytes += added_bytes
+    return responses
+
+
+def _overhead_bytes(result: PartitionFetched | FetchFailed) -> int:
+    error_bytes = len(str(result.error)) if isinstance(result, FetchFailed) else 0
+    return _PARTITION_OVERHEAD_BYTES + len(result.topic_partition.topic) + error_bytes
+
+
 def fetched(results: Iterable[PartitionFetched | FetchFailed]) -> bytes:
     """Return a serialized ``FetchResponse`` with batches.
 
@@ -125,11 +160,12 @@ def fetched(results: Iterable[PartitionFetched | FetchFailed]) -> bytes:
 
 
 def fetched_records(
-    results: Iterable[PartitionFetched | FetchFailed], *, max_bytes: int = ANSWER_BYTES_MAX
+    results: Sequence[PartitionFetched | FetchFailed], *, max_bytes: int = ANSWER_BYTES_MAX
 ) -> log_pb2.FetchResponse:
     """Answer a fetch request with records; what does not fit is left to the next request."""
     response = log_pb2.FetchResponse()
-    room_bytes = min(max_bytes or ANSWER_BYTES_MAX, ANSWER_BYTES_MAX)
+    limit_bytes = record_bytes_max(result.topic_partition.topic for result in results)
+    room_bytes = limit_bytes = min(max_bytes or limit_bytes, limit_bytes)
     for result in results:
         if isinstance(result, FetchFailed):
             _add_failed(response, result.topic_partition, result.error)
@@ -137,6 +173,9 @@ def fetched_records(
             _add(response, result).next_offset = result.offset
         else:
             part = next(structured.parts_of(result, max_bytes=room_bytes))
+            if room_bytes < min(part.size_bytes, limit_bytes):  # Only the first may be larger.
+                _add(response, result).next_offset = result.offset
+                continue
             _add_part(response, result, part)
             room_bytes -= part.size_bytes
     return response
@@ -152,15 +191,18 @@ def streamed_records(
     response = log_pb2.FetchResponse()
     size_bytes = 0
     for result in results:
-        if isinstance(result, FetchFailed):
-            _add_failed(response, result.topic_partition, result.error)
-            continue
-        for part in structured.parts_of(result):
-            if size_bytes + part.size_bytes > ANSWER_BYTES_MAX and size_bytes:
+        parts = (None,) if isinstance(result, FetchFailed) else structured.parts_of(result)
+        for part in parts:
+            added_bytes = _overhead_bytes(result) + (0 if part is None else part.size_bytes)
+            if size_bytes and size_bytes + added_bytes > ANSWER_BYTES_MAX:
                 yield response
                 response = log_pb2.FetchResponse()
                 size_bytes = 0
-            size_bytes += part.size_bytes
+            size_bytes += added_bytes
+            if isinstance(result, FetchFailed):
+                _add_failed(response, result.topic_partition, result.error)
+                continue
+            assert part is not None
             _add_part(response, result, part)
             if part.error is not None:
                 if part.records:

@@ -4,12 +4,15 @@ The *reader* passes the client's messages to the service's stream, and the *writ
 becomes readable. gRPC's flow control holds the writer back if the client does not read, and credit
 does if the client's buffer is full. A client that closes its side keeps receiving until its credit
 is used up, which ends the call.
+
+The service charges credit for batches. A reader of ``Record`` messages never sees those, so it is
+refunded whatever exceeds the size of its responses: granting that size again is always enough.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -19,7 +22,7 @@ from ottla.cluster.api.gate import StreamEnd
 from ottla.cluster.api.services import FetchFailed, FetchService, FetchStream, PartitionFetched
 from ottla.grpc_api import convert
 from ottla.grpc_api.slow_readers import start_sending
-from ottla.grpc_api.structured import in_background
+from ottla.grpc_api.structured import ANSWER_BYTES_MAX, in_background
 from ottla.grpc_common.streams import WRITE_ENDS_MS, next_request
 from ottla.model.ids import TopicPartition
 from ottla.runtime.response_memory import Reservation
@@ -45,26 +48,21 @@ async def serve_fetch_stream(
     stream = service.open_stream(
         max_wait_ms=first.max_wait_ms,
         min_bytes=first.min_bytes,
-        max_bytes=first.max_bytes,
+        max_bytes=first.max_bytes or ANSWER_BYTES_MAX,
         reservation=reservation,
     )
     try:
         _steer(stream, first)
-        await _serve(stream, context, end, reservation, structured=first.structured)
+        await _serve(stream, context, end, _write(stream, context, reservation, first))
     finally:
         stream.close()
 
 
 async def _serve(
-    stream: FetchStream,
-    context: FetchContext,
-    end: StreamEnd,
-    reservation: Reservation,
-    *,
-    structured: bool,
+    stream: FetchStream, context: FetchContext, end: StreamEnd, write: Coroutine[None, None, None]
 ) -> None:
     """Read and write until the writer is done, a side fails, the broker stops or the call ends."""
-    writer = asyncio.create_task(_write(stream, context, reservation, structured=structured))
+    writer = asyncio.create_task(write)
     others = [
         asyncio.create_task(_read(stream, context)),
         asyncio.create_task(_refuse_when_closing(end)),
@@ -100,13 +98,21 @@ async def _read(stream: FetchStream, context: FetchContext) -> None:
 
 
 async def _write(
-    stream: FetchStream, context: FetchContext, reservation: Reservation, *, structured: bool
+    stream: FetchStream,
+    context: FetchContext,
+    reservation: Reservation,
+    first: log_pb2.FetchStreamRequest,
 ) -> None:
     async for results in stream.responses():
-        if structured:
+        if first.structured:
             await _write_records(stream, context, results, reservation)
-        else:
+        elif first.max_bytes:
             await _write_batches(context, results, reservation)
+        else:
+            responses = convert.within_default_limit(results)
+            results.clear()
+            for response in responses:
+                await _write_batches(context, response, reservation)
         results.clear()  # The stream still refers to the list.
         reservation.release()
 
@@ -128,13 +134,17 @@ async def _write_records(
 ) -> None:
     failed: list[TopicPartition] = []
     responses = convert.streamed_records(results, failed)
-    size_bytes = size_of(results)
+    unsent_bytes = size_bytes = size_of(results)
     while response := await in_background(size_bytes, partial(next, responses, None)):
         stream.remove(failed)
         failed.clear()
-        reservation.keep(max(reservation.held_bytes, size_bytes + response.ByteSize()))
+        response_bytes = response.ByteSize()
+        unsent_bytes -= response_bytes
+        reservation.keep(max(reservation.held_bytes, size_bytes + response_bytes))
         start_sending(reservation, context)
         await context.write(response)
+    if unsent_bytes > 0:
+        stream.grant(unsent_bytes)
 
 
 def size_of(results: Sequence[PartitionFetched | FetchFailed]) -> int:

@@ -242,7 +242,10 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
             )
             call.leave_out((self._clock.now_ms() - began_ms) / 1000)
             if has_changed:
+                assignment = answer.assignment
                 answer = await self._groups.submit(_nothing_new(requested, answer.member_epoch))
+                if answer.assignment is None:  # A complete heartbeat always gets one.
+                    answer = replace(answer, assignment=assignment)
         return heartbeat_response(answer, self._cluster.image)
 
 
@@ -334,7 +337,16 @@ def _nothing_new(requested: ConsumerHeartbeat, member_epoch: int) -> ConsumerHea
 
 
 def _has_changes(requested: ConsumerHeartbeat, answer: ConsumerHeartbeatResult) -> bool:
-    return answer.assignment is not None or answer.member_epoch != requested.member_epoch
+    """Whether the response tells the member anything that its heartbeat did not state."""
+    if answer.member_epoch != requested.member_epoch:
+        return True
+    if answer.assignment is None:
+        return False
+    return requested.owned is None or _as_set(requested.owned) != _as_set(answer.assignment)
+
+
+def _as_set(partitions: Mapping[TopicId, Sequence[int]]) -> set[tuple[TopicId, int]]:
+    return {(topic_id, number) for topic_id, numbers in partitions.items() for number in numbers}
 
 
 def _partitions_in(

@@ -164,7 +164,8 @@ class LogServicer(log_pb2_grpc.LogServicer):
             convert.to_fetch(request),
             max_wait_ms=request.max_wait_ms,
             min_bytes=request.min_bytes,
-            max_bytes=request.max_bytes,
+            max_bytes=request.max_bytes
+            or convert.record_bytes_max(each.topic for each in request.partitions),
             waited=call.leave_out,
             reservation=reservation,
         )

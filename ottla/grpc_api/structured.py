@@ -16,7 +16,7 @@ from typing import Final, TypeVar
 
 from ottla.cluster.api.services import PartitionFetched
 from ottla.model.errors import InvalidRecordError, MessageTooLargeError, OttlaError
-from ottla.model.limits import BATCH_BYTES_MAX, ORDINARY_REQUEST_BYTES
+from ottla.model.limits import BATCH_BYTES_MAX, MIB
 from ottla.record.batch import split_batches
 from ottla.record.builder import BatchBuilder
 from ottla.record.compression import Codec
@@ -29,13 +29,14 @@ T = TypeVar("T")
 INLINE_BYTES_MAX: Final = 64 << 10
 """What takes a millisecond or two to translate is not worth a thread."""
 
-ANSWER_BYTES_MAX: Final = ORDINARY_REQUEST_BYTES // 2
-"""Where an answer is cut. One record more may go in, and there are other fields."""
+ANSWER_BYTES_MAX: Final = 4 * MIB - (64 << 10)
+"""The size of a response, unless its only record is larger. gRPC libraries accept 4 MiB by default.
+"""
 
-RECORD_BYTES_MAX: Final = BATCH_BYTES_MAX - ANSWER_BYTES_MAX
+RECORD_BYTES_MAX: Final = BATCH_BYTES_MAX - 4 * MIB
 """A larger record is not sent in this form: the answer could be too large for a message."""
 
-_RECORD_OVERHEAD_BYTES: Final = 32
+_RECORD_OVERHEAD_BYTES: Final = 36
 """Tags, lengths, offset and timestamp of one record."""
 
 _CODECS: Final = {
@@ -127,7 +128,7 @@ def parts_of(
 ) -> Iterator[StructuredPart]:
     """Take apart what was read; the last part has the error if it could not be read to the end.
 
-    Each part has about ``max_bytes``, at most one record more. There is at least one part.
+    A part has at most ``max_bytes``, unless its only record is larger. There is at least one part.
     """
     part = StructuredPart(read.offset)
     try:
@@ -139,7 +140,7 @@ def parts_of(
                     f"{size_bytes} bytes, but decoded records are limited to {RECORD_BYTES_MAX}; "
                     "fetch it as a batch"
                 )
-            if part.size_bytes >= max_bytes:
+            if part.records and part.size_bytes + size_bytes > max_bytes:
                 yield part
                 part = StructuredPart(part.next_offset)
             part.add(record, size_bytes)

@@ -2,7 +2,7 @@
 
 A failed *part* of a request is an ``ottla.v1.Error`` in the response. A failed *request* is a gRPC
 status, with the same ``Error`` as a detail (``google.rpc.Status`` in the trailer
-``grpc-status-details-bin``).
+``grpc-status-details-bin``). The name of its code is also in the text trailer ``ottla-error``.
 
 An unexpected exception is an *incident*: it is logged with its traceback under a number, and the
 caller gets only that number. Such an exception affects one request and says nothing about the state
@@ -21,6 +21,7 @@ from ottla.model.errors import OttlaError
 from ottla.v1 import types_pb2
 
 DETAILS_TRAILER: Final = "grpc-status-details-bin"
+NAME_TRAILER: Final = "ottla-error"
 
 MESSAGE_CHARACTERS_MAX: Final = 500
 """Of one error. A status is sent as headers, all of which together have 8 KiB, and says it twice;
@@ -51,9 +52,8 @@ async def abort(context: Context, error: OttlaError) -> NoReturn:
     detail = any_pb2.Any()
     detail.Pack(message)
     status = status_pb2.Status(code=code.value[0], message=message.message, details=[detail])
-    await context.abort(
-        code, message.message, trailing_metadata=((DETAILS_TRAILER, status.SerializeToString()),)
-    )
+    trailers = ((DETAILS_TRAILER, status.SerializeToString()), (NAME_TRAILER, error.name))
+    await context.abort(code, message.message, trailing_metadata=trailers)
 
 
 async def abort_incident(context: Context, method: str, error: Exception) -> NoReturn:

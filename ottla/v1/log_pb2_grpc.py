@@ -12,7 +12,8 @@ class LogStub:
     unchanged. Clients that cannot build batches send and receive `Record` messages instead, which
     costs the broker work for every record.
 
-    Send each request to the broker that leads its partitions (Cluster.GetMetadata).
+    Send each request to the broker that leads its partitions (Cluster.GetMetadata). The service
+    PubSub is simpler, and works at any broker.
 
     Limits of every method: a message has at most 104 MiB, enough for the largest batch
     ("max.message.bytes"); a larger one ends the call with RESOURCE_EXHAUSTED. A response is that
@@ -73,7 +74,8 @@ class LogServicer:
     unchanged. Clients that cannot build batches send and receive `Record` messages instead, which
     costs the broker work for every record.
 
-    Send each request to the broker that leads its partitions (Cluster.GetMetadata).
+    Send each request to the broker that leads its partitions (Cluster.GetMetadata). The service
+    PubSub is simpler, and works at any broker.
 
     Limits of every method: a message has at most 104 MiB, enough for the largest batch
     ("max.message.bytes"); a larger one ends the call with RESOURCE_EXHAUSTED. A response is that
@@ -124,9 +126,10 @@ class LogServicer:
         adds partitions, seeks in them (by listing them again with another offset), or removes them. A
         partition that fails is reported once and dropped; the stream continues. A client that closes
         its side keeps receiving until the credit is used up; then the call ends. The broker charges
-        the bytes of `records` (or of the batches behind structured records) to the credit. A batch
-        larger than the remaining credit is sent if the credit is positive, which makes the credit
-        negative.
+        the bytes of `batches` to the credit; for structured records, the bytes of their batches or of
+        the responses, whichever is less. So granting the size of each response again is always enough.
+        A batch larger than the remaining credit is sent if the credit is positive, which makes the
+        credit negative.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -208,7 +211,8 @@ class Log:
     unchanged. Clients that cannot build batches send and receive `Record` messages instead, which
     costs the broker work for every record.
 
-    Send each request to the broker that leads its partitions (Cluster.GetMetadata).
+    Send each request to the broker that leads its partitions (Cluster.GetMetadata). The service
+    PubSub is simpler, and works at any broker.
 
     Limits of every method: a message has at most 104 MiB, enough for the largest batch
     ("max.message.bytes"); a larger one ends the call with RESOURCE_EXHAUSTED. A response is that

@@ -32,7 +32,8 @@ class LogStub:
     unchanged. Clients that cannot build batches send and receive `Record` messages instead, which
     costs the broker work for every record.
 
-    Send each request to the broker that leads its partitions (Cluster.GetMetadata).
+    Send each request to the broker that leads its partitions (Cluster.GetMetadata). The service
+    PubSub is simpler, and works at any broker.
 
     Limits of every method: a message has at most 104 MiB, enough for the largest batch
     ("max.message.bytes"); a larger one ends the call with RESOURCE_EXHAUSTED. A response is that
@@ -75,9 +76,10 @@ class LogStub:
     adds partitions, seeks in them (by listing them again with another offset), or removes them. A
     partition that fails is reported once and dropped; the stream continues. A client that closes
     its side keeps receiving until the credit is used up; then the call ends. The broker charges
-    the bytes of `records` (or of the batches behind structured records) to the credit. A batch
-    larger than the remaining credit is sent if the credit is positive, which makes the credit
-    negative.
+    the bytes of `batches` to the credit; for structured records, the bytes of their batches or of
+    the responses, whichever is less. So granting the size of each response again is always enough.
+    A batch larger than the remaining credit is sent if the credit is positive, which makes the
+    credit negative.
     """
     ListOffsets: _grpc.UnaryUnaryMultiCallable[_log_pb2.ListOffsetsRequest, _log_pb2.ListOffsetsResponse]
     """Find offsets: the earliest, the latest, the first at or after a timestamp, the one with the
@@ -98,7 +100,8 @@ class LogAsyncStub(LogStub):
     unchanged. Clients that cannot build batches send and receive `Record` messages instead, which
     costs the broker work for every record.
 
-    Send each request to the broker that leads its partitions (Cluster.GetMetadata).
+    Send each request to the broker that leads its partitions (Cluster.GetMetadata). The service
+    PubSub is simpler, and works at any broker.
 
     Limits of every method: a message has at most 104 MiB, enough for the largest batch
     ("max.message.bytes"); a larger one ends the call with RESOURCE_EXHAUSTED. A response is that
@@ -138,9 +141,10 @@ class LogAsyncStub(LogStub):
     adds partitions, seeks in them (by listing them again with another offset), or removes them. A
     partition that fails is reported once and dropped; the stream continues. A client that closes
     its side keeps receiving until the credit is used up; then the call ends. The broker charges
-    the bytes of `records` (or of the batches behind structured records) to the credit. A batch
-    larger than the remaining credit is sent if the credit is positive, which makes the credit
-    negative.
+    the bytes of `batches` to the credit; for structured records, the bytes of their batches or of
+    the responses, whichever is less. So granting the size of each response again is always enough.
+    A batch larger than the remaining credit is sent if the credit is positive, which makes the
+    credit negative.
     """
     ListOffsets: _aio.UnaryUnaryMultiCallable[_log_pb2.ListOffsetsRequest, _log_pb2.ListOffsetsResponse]  # type: ignore[assignment]
     """Find offsets: the earliest, the latest, the first at or after a timestamp, the one with the
@@ -160,7 +164,8 @@ class LogServicer(metaclass=_abc_1.ABCMeta):
     unchanged. Clients that cannot build batches send and receive `Record` messages instead, which
     costs the broker work for every record.
 
-    Send each request to the broker that leads its partitions (Cluster.GetMetadata).
+    Send each request to the broker that leads its partitions (Cluster.GetMetadata). The service
+    PubSub is simpler, and works at any broker.
 
     Limits of every method: a message has at most 104 MiB, enough for the largest batch
     ("max.message.bytes"); a larger one ends the call with RESOURCE_EXHAUSTED. A response is that
@@ -222,9 +227,10 @@ class LogServicer(metaclass=_abc_1.ABCMeta):
         adds partitions, seeks in them (by listing them again with another offset), or removes them. A
         partition that fails is reported once and dropped; the stream continues. A client that closes
         its side keeps receiving until the credit is used up; then the call ends. The broker charges
-        the bytes of `records` (or of the batches behind structured records) to the credit. A batch
-        larger than the remaining credit is sent if the credit is positive, which makes the credit
-        negative.
+        the bytes of `batches` to the credit; for structured records, the bytes of their batches or of
+        the responses, whichever is less. So granting the size of each response again is always enough.
+        A batch larger than the remaining credit is sent if the credit is positive, which makes the
+        credit negative.
         """
 
     @_abc_1.abstractmethod

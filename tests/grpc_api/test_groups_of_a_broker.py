@@ -229,6 +229,27 @@ async def test_held_heartbeat_is_answered_at_its_time(groups: GroupsAsyncStub) -
     assert not answer.HasField("assignment")
 
 
+async def test_complete_heartbeat_waits_if_it_owns_its_assignment(groups: GroupsAsyncStub) -> None:
+    member = Member(groups)
+    joined = await member.join()
+    began_s = monotonic()
+
+    answer = await member.join(owned=joined.assignment, max_wait_ms=60)
+
+    assert monotonic() - began_s > 0.05
+    assert assigned(answer) == WEB_0_AND_1
+
+
+async def test_complete_heartbeat_returns_at_once_if_it_lacks_a_partition(
+    groups: GroupsAsyncStub,
+) -> None:
+    member = Member(groups)
+    await member.join()
+
+    async with asyncio.timeout(10):
+        assert assigned(await member.join(max_wait_ms=20_000)) == WEB_0_AND_1
+
+
 async def test_held_heartbeat_is_answered_when_there_is_a_change(groups: GroupsAsyncStub) -> None:
     one, other = Member(groups), Member(groups)
     await one.join()

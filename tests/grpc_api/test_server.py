@@ -87,6 +87,25 @@ async def test_reflection_lists_every_service(channel: grpc.aio.Channel) -> None
     assert {"ottla.v1.Log", "ottla.v1.Topics", "ottla.v1.Configs", "ottla.v1.Cluster"} <= names
 
 
+@pytest.mark.parametrize(
+    ("symbol", "is_found"),
+    [("ottla.v1.Log.Produce", True), ("ottla.v1.Log.Nothing", False), ("nothing", False)],
+)
+async def test_reflection_finds_methods(channel, symbol, is_found) -> None:
+    stub = reflection_pb2_grpc.ServerReflectionStub(channel)
+    request = reflection_pb2.ServerReflectionRequest(file_containing_symbol=symbol)
+
+    answer = await stub.ServerReflectionInfo(iter([request])).read()
+
+    assert answer.HasField("file_descriptor_response") == is_found
+
+
+async def test_failed_call_names_its_error_in_a_text_trailer(channel: grpc.aio.Channel) -> None:
+    error = await status_of(log_pb2_grpc.LogStub(channel).Produce(log_pb2.ProduceRequest(acks=5)))
+
+    assert error.trailing_metadata()["ottla-error"] == "INVALID_REQUIRED_ACKS"
+
+
 async def test_closed_gate_refuses_with_a_retriable_status(
     running: Server, channel: grpc.aio.Channel
 ) -> None:

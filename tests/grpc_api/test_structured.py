@@ -56,7 +56,7 @@ def malformed() -> bytes:
 
 
 def test_what_was_read_is_cut_where_an_answer_is_large_enough() -> None:
-    parts = list(parts_of(read(batch(*[1000] * 10), next_offset=10), max_bytes=3000))
+    parts = list(parts_of(read(batch(*[1000] * 10), next_offset=10), max_bytes=3500))
 
     assert [[record.offset for record in part.records] for part in parts] == [
         [0, 1, 2], [3, 4, 5], [6, 7, 8], [9],
@@ -118,7 +118,7 @@ def test_stream_sends_a_batch_that_expands_in_several_messages() -> None:
     offsets = [r.offset for response in responses for r in response.partitions[0].records]
     assert offsets == list(range(20))
     assert len(responses) > 1
-    assert max(response.ByteSize() for response in responses) <= REQUEST_BYTES_MAX
+    assert max(response.ByteSize() for response in responses) <= 4 << 20
     assert failed == []
 
 
@@ -152,7 +152,7 @@ async def test_batch_that_expands_to_many_messages_can_be_read(broker: RunningBr
         response = await broker.log.Fetch(
             log_pb2.FetchRequest(partitions=[requested], structured=True)
         )
-        assert response.ByteSize() <= REQUEST_BYTES_MAX
+        assert response.ByteSize() <= 4 << 20
         offsets += [record.offset for record in response.partitions[0].records]
         offset = response.partitions[0].next_offset
 

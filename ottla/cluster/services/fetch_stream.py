@@ -103,16 +103,17 @@ class BrokerFetchStream:
     def grant(self, credit_bytes: int) -> None:
         """Allow that many more bytes.
 
+        The total is capped, not rejected: a client that grants the size of each response returns
+        a little more than it was charged, and would reach any limit in the end.
+
         Raises:
-            InvalidRequestError: it is below 0, or more in all than a stream may have.
+            InvalidRequestError: it is below 0, or more than a stream may have.
         """
-        total = self._credit_bytes + credit_bytes
-        if credit_bytes < 0 or total > FETCH_CREDIT_BYTES_MAX:
+        if not 0 <= credit_bytes <= FETCH_CREDIT_BYTES_MAX:
             raise InvalidRequestError(
-                f"cannot add {credit_bytes} bytes of credit to {self._credit_bytes}; grant 0 or "
-                f"more, and at most {FETCH_CREDIT_BYTES_MAX} in total"
+                f"cannot add {credit_bytes} bytes of credit; grant 0 to {FETCH_CREDIT_BYTES_MAX}"
             )
-        self._credit_bytes = total
+        self._credit_bytes = min(self._credit_bytes + credit_bytes, FETCH_CREDIT_BYTES_MAX)
         self._watchlist.wake()
 
     def end_of_credit(self) -> None:

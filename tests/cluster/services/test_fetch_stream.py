@@ -176,11 +176,11 @@ async def test_impossible_credit_is_refused(reader: Reader, credit: int) -> None
         reader.stream.grant(credit)
 
 
-async def test_credit_that_adds_up_to_too_much_is_refused(reader: Reader) -> None:
+async def test_credit_that_adds_up_to_too_much_is_capped(reader: Reader) -> None:
     reader.stream.grant(FETCH_CREDIT_BYTES_MAX)
+    reader.stream.grant(1)
 
-    with pytest.raises(InvalidRequestError):
-        reader.stream.grant(1)
+    assert f"credit {FETCH_CREDIT_BYTES_MAX}>" in repr(reader.stream)
 
 
 async def test_stream_that_collects_sends_what_its_credit_paid_for(world: World) -> None:
