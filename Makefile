@@ -109,7 +109,8 @@ proto: $(READY)      ## generate ottla/v1 from proto/, ottla/wire/messages from 
 	@$(PY) scripts/generate_protos.py
 	@$(PY) scripts/generate_messages.py
 
-proto-check: $(READY) ## fail if generated code is stale
+proto-check: $(READY) ## fail if generated code is stale, or a .proto file breaks a rule
+	@$(PY) scripts/lint_protos.py
 	@$(PY) scripts/generate_protos.py --check
 	@$(PY) scripts/generate_messages.py --check
 

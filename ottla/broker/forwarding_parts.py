@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from concurrent.futures import Executor
 
 from msgspec import Struct
 
@@ -40,6 +41,7 @@ def wire_forwarding(
     replicas: ReplicaManager,
     *,
     commits: CommitWaiters,
+    readers: Executor,
     address_of: Callable[[BrokerImage], Address],
 ) -> ForwardingParts:
     """Make the parts. Internal topics and transactional batches cannot be forwarded."""
@@ -50,8 +52,10 @@ def wire_forwarding(
             raise BrokerNotAvailableError(f"broker {wanted} is not in this broker's metadata")
         return address_of(broker)
 
-    produce = BrokerProduceService(replicas, commits=commits, clock=control.surroundings.clock)
-    local = LocalLeader(replicas, produce)
+    produce = BrokerProduceService(
+        replicas, commits=commits, clock=control.surroundings.clock, accepts_publishers=True
+    )
+    local = LocalLeader(replicas, produce, readers)
     remote = RemoteLeaders(control.channels, address_by_id, broker_id=control.broker_id)
     forwarder = BrokerForwarder(
         control.metadata,

@@ -27,7 +27,12 @@ if TYPE_CHECKING:
 else:
     ServerInterceptor = grpc.aio.ServerInterceptor
 
-_BRING_RECORDS: Final = ("/ottla.v1.Log/Produce", "/ottla.v1.Log/ProduceStream")
+_BRING_RECORDS: Final = (
+    "/ottla.v1.Log/Produce",
+    "/ottla.v1.Log/ProduceStream",
+    "/ottla.v1.PubSub/Publish",
+    "/ottla.v1.PubSub/PublishStream",
+)
 
 
 class AdmittedContext:

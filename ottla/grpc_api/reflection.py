@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import cast
 
 import grpc
 from google.protobuf import descriptor_pool
@@ -32,4 +33,5 @@ class _PoolWithMethods:
 
 def enable_reflection(services: Sequence[str], server: grpc.aio.Server) -> None:
     """Describe ``services``, which are full names, to tools such as ``grpcurl``."""
-    reflection.enable_server_reflection(services, server, pool=_PoolWithMethods())
+    pool = cast("descriptor_pool.DescriptorPool", _PoolWithMethods())
+    reflection.enable_server_reflection(services, server, pool=pool)

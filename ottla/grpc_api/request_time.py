@@ -1,7 +1,7 @@
 """Delays gRPC responses to enforce the client's request time quota (``request_percentage``).
 
-Calls of the ``Log`` service are left out: most are streams, whose requests are counted one by one
-by the services behind them (:mod:`ottla.cluster.services.throttled_records`).
+``Publish`` and the calls of the ``Log`` service are left out: the services behind them count each
+request, also on a stream (:mod:`ottla.cluster.services.throttled_records`).
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 else:
     ServerInterceptor = grpc.aio.ServerInterceptor
 
-_LEFT_OUT: Final = "/ottla.v1.Log/"
+_LEFT_OUT: Final = ("/ottla.v1.Log/", "/ottla.v1.PubSub/Publish")
 
 
 class RequestTime(ServerInterceptor):

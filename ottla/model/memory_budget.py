@@ -58,6 +58,11 @@ class MemoryBudget(Struct, frozen=True):
         return min(_FORWARDING_BYTES_MAX, self.limit_bytes // 16)
 
     @property
+    def publish_bytes(self) -> int:
+        """For the records of publish requests, until they are committed."""
+        return self.forwarding_bytes
+
+    @property
     def grpc_message_bytes(self) -> int:
         """The largest gRPC request. It is in memory up to four times; 512 MiB admit any batch."""
         return min(REQUEST_BYTES_MAX, self.limit_bytes // 5)

@@ -33,18 +33,20 @@ class ForwardRequest(_message.Message):
 class ForwardResponse(_message.Message):
     __slots__ = ("runs",)
     class Result(_message.Message):
-        __slots__ = ("error", "base_offset", "end_offset", "log_append_time_ms", "log_start_offset")
+        __slots__ = ("error", "base_offset", "end_offset", "log_append_time_ms", "log_start_offset", "is_repeat")
         ERROR_FIELD_NUMBER: _ClassVar[int]
         BASE_OFFSET_FIELD_NUMBER: _ClassVar[int]
         END_OFFSET_FIELD_NUMBER: _ClassVar[int]
         LOG_APPEND_TIME_MS_FIELD_NUMBER: _ClassVar[int]
         LOG_START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+        IS_REPEAT_FIELD_NUMBER: _ClassVar[int]
         error: _types_pb2.Error
         base_offset: int
         end_offset: int
         log_append_time_ms: int
         log_start_offset: int
-        def __init__(self, error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., base_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., log_append_time_ms: _Optional[int] = ..., log_start_offset: _Optional[int] = ...) -> None: ...
+        is_repeat: bool
+        def __init__(self, error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., base_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., log_append_time_ms: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., is_repeat: _Optional[bool] = ...) -> None: ...
     class Run(_message.Message):
         __slots__ = ("number", "results")
         NUMBER_FIELD_NUMBER: _ClassVar[int]

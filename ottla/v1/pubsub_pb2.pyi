@@ -26,14 +26,16 @@ class PublishRequest(_message.Message):
     def __init__(self, topic: _Optional[str] = ..., records: _Optional[_Iterable[_Union[_types_pb2.Record, _Mapping]]] = ..., publisher: _Optional[str] = ..., sequence: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., partition: _Optional[int] = ..., partition_count: _Optional[int] = ...) -> None: ...
 
 class PublishResponse(_message.Message):
-    __slots__ = ("records", "sequence", "partition_count")
+    __slots__ = ("records", "sequence", "partition_count", "duplicate")
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     PARTITION_COUNT_FIELD_NUMBER: _ClassVar[int]
+    DUPLICATE_FIELD_NUMBER: _ClassVar[int]
     records: _containers.RepeatedCompositeFieldContainer[PublishedRecord]
     sequence: int
     partition_count: int
-    def __init__(self, records: _Optional[_Iterable[_Union[PublishedRecord, _Mapping]]] = ..., sequence: _Optional[int] = ..., partition_count: _Optional[int] = ...) -> None: ...
+    duplicate: bool
+    def __init__(self, records: _Optional[_Iterable[_Union[PublishedRecord, _Mapping]]] = ..., sequence: _Optional[int] = ..., partition_count: _Optional[int] = ..., duplicate: _Optional[bool] = ...) -> None: ...
 
 class PublishedRecord(_message.Message):
     __slots__ = ("partition", "offset")

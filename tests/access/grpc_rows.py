@@ -135,6 +135,12 @@ async def creates_by_metadata(broker: SecuredBroker) -> bool:
     return await broker.was_created(name)
 
 
+async def creates_by_publishing(broker: SecuredBroker) -> bool:
+    name = broker.unused_topic_name()
+    await call(broker, "PubSub.Publish", topic=name, records=[{"value": b"1"}])
+    return await broker.was_created(name)
+
+
 def config_rows(name: str, operation: str, **fields: Any) -> list[Row]:
     kinds = (("topic", "TOPIC", TOPIC), ("cluster", "BROKER", "0"), ("group", "GROUP", GROUP))
     return [
@@ -157,6 +163,11 @@ BOBS_RULE = {"resource_type": 2, "name": TOPIC, "pattern_type": 3, "principal": 
 STRANGER = {"group_id": GROUP, "member_id": "stranger", "member_epoch": 1}
 
 GRPC_ROWS = [
+    row("PubSub.Publish", "write topic", topic=TOPIC, records=[{"value": b"1"}]),
+    row("PubSub.PublishStream", "write topic", topic=TOPIC, records=[{"value": b"1"}]),
+    Row("PubSub.Publish", "write topic and create topic or write topic and create cluster",
+        creates_by_publishing, "creates a topic"),
+
     row("Log.Produce", "write topic", **APPEND),
     row("Log.ProduceStream", "write topic", **APPEND),
     row("Log.Produce", "write topic and write transactional_id", "in a transaction",

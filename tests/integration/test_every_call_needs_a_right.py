@@ -20,6 +20,7 @@ from ottla.v1 import (
     configs_pb2,
     groups_pb2,
     log_pb2,
+    pubsub_pb2,
     topics_pb2,
     transactions_pb2,
 )
@@ -35,6 +36,7 @@ MODULES = (
     configs_pb2,
     groups_pb2,
     log_pb2,
+    pubsub_pb2,
     topics_pb2,
     transactions_pb2,
 )
@@ -48,6 +50,7 @@ VALUES = {
     "mechanism": 1,
     "type": 2,
     "latest": True,
+    "sequence": 1,
     "topic_id": b"t" * 16,
     "directory_id": b"d" * 16,
     "principal": "User:private",

@@ -19,6 +19,9 @@ from ottla.record.builder import Headers
 PUBLISH_RECORDS_MAX: Final = 10_000
 """Records in one request. This bounds the work per request, and keeps a response under 200 kB."""
 
+PUBLISH_HEADERS_MAX: Final = 1_000
+"""Headers of one record, which is encoded in one piece: a few milliseconds."""
+
 
 class RecordToPublish(Struct, frozen=True, gc=False):
     """One record; without ``timestamp_ms``, it gets the broker's time."""
@@ -51,6 +54,8 @@ class Published(Struct, frozen=True):
     """The partition and offset of each record, in the order of the request."""
     partition_count: int
     """How many partitions the topic has now."""
+    is_repeat: bool = False
+    """Whether an earlier attempt of this numbered request had appended some of the records."""
 
 
 class PublishStream(Protocol):

@@ -31,6 +31,7 @@ from msgspec import Struct, field
 
 from ottla.cluster.api.access import AccessService
 from ottla.cluster.api.admin import AdministrationService, ConfigsService
+from ottla.cluster.api.publish import PublishService
 from ottla.cluster.api.transactions import TransactionMarkersService, TransactionsService
 from ottla.controller.requests import CreatedTopic, NewPartitions, NewTopic
 from ottla.coordinator.requests import GroupListing, GroupRequest, ListGroups
@@ -95,6 +96,8 @@ class PartitionAppended(Struct, frozen=True, gc=False):
     end_offset: Offset
     log_append_time_ms: int
     log_start_offset: Offset
+    is_repeat: bool = False
+    """Only for a publisher's batch: the partition already had one with its number."""
 
 
 class PendingProduce(Protocol):
@@ -617,5 +620,7 @@ class Services(Struct, frozen=True, kw_only=True):
     markers: TransactionMarkersService
     quotas: QuotasService
     access: AccessService
+    publish: PublishService | None = None
+    """Built on top of the others, so it is added last."""
     history: History = field(default_factory=History)
     """Unfiltered: a server sends only the part that its caller may describe."""

@@ -7,6 +7,7 @@ the next one, but a transient failure ends the run, so that a retry cannot chang
 from __future__ import annotations
 
 from collections.abc import Sequence
+from concurrent.futures import Executor
 from typing import Final, Protocol
 
 from msgspec import Struct
@@ -17,6 +18,7 @@ from ottla.cluster.api.services import (
     PendingProduce,
     ProduceService,
 )
+from ottla.cluster.forwarding.repeats import confirm_repeat
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.model.errors import CorruptMessageError, OttlaError, Result, UnknownTopicIdError
 from ottla.model.ids import LeaderEpoch, TopicId, TopicPartition
@@ -53,7 +55,10 @@ def is_transient(error: OttlaError) -> bool:
 class LocalLeader:
     """The :class:`Leader` of the partitions that this broker leads."""
 
-    def __init__(self, partitions: ReplicaManager, produce: ProduceService) -> None:
+    def __init__(
+        self, partitions: ReplicaManager, produce: ProduceService, readers: Executor
+    ) -> None:
+        self._readers = readers
         self._partitions = partitions
         self._produce = produce
 
@@ -69,9 +74,21 @@ class LocalLeader:
                 if is_last:
                     break
         return [
-            each if isinstance(each, OttlaError) else (each.results() or await each.wait())[0]
-            for each in begun
+            each if isinstance(each, OttlaError) else await self._result(run, batch, each)
+            for batch, each in zip(run.batches, begun, strict=True)
         ]
+
+    async def _result(
+        self, run: Run, batch: bytes, pending: PendingProduce
+    ) -> Result[PartitionAppended]:
+        (result,) = pending.results() or await pending.wait()
+        if isinstance(result, PartitionAppended) and result.is_repeat:
+            try:
+                partition = self._partitions.led(run.topic_partition)
+                await confirm_repeat(partition, RecordBatch.at(batch), result, self._readers)
+            except OttlaError as error:
+                return error.with_traceback(None)
+        return result
 
     async def _begin(self, run: Run, batch: bytes) -> PendingProduce:
         partition = self._partitions.led(run.topic_partition)

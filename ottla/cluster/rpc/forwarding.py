@@ -214,6 +214,7 @@ def _result(result: pb.ForwardResponse.Result) -> Result[PartitionAppended]:
         Offset(result.end_offset),
         result.log_append_time_ms,
         Offset(result.log_start_offset),
+        result.is_repeat,
     )
 
 
@@ -304,6 +305,7 @@ class _ServedCall:
                     end_offset=result.end_offset,
                     log_append_time_ms=result.log_append_time_ms,
                     log_start_offset=result.log_start_offset,
+                    is_repeat=result.is_repeat,
                 )
         self._wake.set()
 

@@ -19,6 +19,7 @@ from ottla.cluster.controller.client import ControllerClient
 from ottla.controller.requests import AllocateProducerIds
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.ids import BrokerEpoch, BrokerId, ProducerEpoch, ProducerId
+from ottla.model.publishers import PUBLISHER_ID_MIN
 
 PRODUCER_ID_WAIT_MAX_MS: Final = 10_000
 """How long a request for a producer id waits for a controller. After that, a starting producer gets
@@ -55,7 +56,7 @@ class BrokerProducerIdsService:
     ) -> tuple[ProducerId, ProducerEpoch]:
         if current is not None:
             producer_id, epoch = current
-            if producer_id < 0 or not 0 <= epoch <= PRODUCER_EPOCH_MAX:
+            if not 0 <= producer_id < PUBLISHER_ID_MIN or not 0 <= epoch <= PRODUCER_EPOCH_MAX:
                 raise InvalidRequestError(
                     f"producer id {producer_id} with epoch {epoch} was never issued; omit both to "
                     "get a new id"

@@ -17,6 +17,9 @@ an older epoch                                   INVALID_PRODUCER_EPOCH
 no transaction, while the producer has one open  INVALID_TXN_STATE
 ===============================================  =======================================
 
+A publisher (:mod:`ottla.model.publishers`) numbers its requests instead. Any higher number is
+accepted, the number of one of the five is a duplicate, and any other is out of order.
+
 A producer expires when it has been idle for the expiration time, unless it has an open transaction.
 Above ``PRODUCERS_PER_PARTITION_MAX``, the producer that has been idle longest is evicted first.
 Idle time is measured from the append by the broker's clock, because a producer also retries records
@@ -55,6 +58,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import NO_OFFSET, NO_TIMESTAMP_MS, Offset, ProducerEpoch, ProducerId
 from ottla.model.limits import BATCHES_REMEMBERED_PER_PRODUCER, SEQUENCE_MAX
+from ottla.model.publishers import PUBLISHER_ID_MIN, number_of
 from ottla.record.batch import CONTROL_BIT, NO_SEQUENCE, TRANSACTIONAL_BIT, BatchHeader
 from ottla.record.checksum import crc32c
 from ottla.storage.log.earlier_batches import EarlierBatch
@@ -179,6 +183,8 @@ class ProducerStates:
             # A coordinator's own, on a producer's behalf: it numbers nothing.
             self.check_epoch(header.producer_id, header.producer_epoch)
             return None
+        if known is not None and header.producer_id >= PUBLISHER_ID_MIN:
+            return _check_publisher(header, known)
         if known is not None and known.epoch == header.producer_epoch:
             if (
                 previous is None
@@ -193,15 +199,9 @@ class ProducerStates:
         if previous is not None:
             assert previous.producer_id == header.producer_id, (previous, header)
             known = _after(known, previous)
-        if known is None:
-            return None
-        _check_epoch_and_sequence(header, known)
-        if known.transaction_first_offset != NO_OFFSET and not header.is_transactional:
-            raise InvalidTransactionStateError(
-                f"producer {header.producer_id} has had a transaction open since offset "
-                f"{known.transaction_first_offset}, but this batch is not transactional; commit or "
-                "abort first"
-            )
+        if known is not None:
+            _check_epoch_and_sequence(header, known)
+            _check_transaction(header, known)
         return None
 
     def check_all(self, headers: Sequence[BatchHeader]) -> list[Duplicate | None]:
@@ -502,6 +502,34 @@ def _find_duplicate(header: BatchHeader, batches: Iterable[_Batch]) -> Duplicate
     return None
 
 
+def _check_transaction(header: BatchHeader, known: _Producer) -> None:
+    if known.transaction_first_offset != NO_OFFSET and not header.is_transactional:
+        raise InvalidTransactionStateError(
+            f"producer {header.producer_id} has had a transaction open since offset "
+            f"{known.transaction_first_offset}, but this batch is not transactional; commit or "
+            "abort first"
+        )
+
+
+def _check_publisher(header: BatchHeader, known: _Producer) -> Duplicate | None:
+    """A duplicate is only a candidate: the caller compares it with the batch in the log."""
+    if not known.batches:
+        return None
+    number = number_of(header.producer_epoch, header.base_sequence)
+    latest = number_of(known.epoch, known.batches[-1].first_sequence)
+    if number > latest:
+        return None
+    for batch in reversed(known.batches):
+        if batch.first_sequence == header.base_sequence:
+            base_offset = Offset(batch.last_offset - batch.offset_delta)
+            return Duplicate(base_offset, Offset(batch.last_offset), batch.timestamp_ms)
+    raise OutOfOrderSequenceError(
+        f"sequence {number} is too low: this publisher has reached {latest}, and only its last "
+        f"{BATCHES_REMEMBERED_PER_PRODUCER} requests can be repeated; after a restart, use a new "
+        "publisher name or higher numbers"
+    )
+
+
 def _check_epoch(producer_id: int, epoch: int, known: _Producer) -> None:
     if epoch < known.epoch:
         raise InvalidProducerEpochError(
@@ -548,7 +576,9 @@ def _after(known: _Producer | None, previous: BatchHeader) -> _Producer:
 
 
 def _remember(producer: _Producer, header: BatchHeader, base_offset: int) -> None:
-    if producer.epoch != header.producer_epoch:
+    if header.producer_id >= PUBLISHER_ID_MIN:
+        producer.epoch = ProducerEpoch(header.producer_epoch)  # only the high bits of a number
+    elif producer.epoch != header.producer_epoch:
         _enter_epoch(producer, ProducerEpoch(header.producer_epoch))
     producer.timestamp_ms = header.max_timestamp
     delta = header.last_offset_delta

@@ -1,0 +1,33 @@
+"""Wires a broker's publish service."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+
+from ottla.broker.control_wiring import ControlParts
+from ottla.cluster.api.forwarding import Forwarder
+from ottla.cluster.api.services import Services
+from ottla.cluster.partitions.settings import PartitionSettings
+from ottla.cluster.publish.service import BrokerPublishService
+from ottla.cluster.publish.targets import Targets
+from ottla.model.image import ClusterImage
+from ottla.model.replacing import replace
+from ottla.runtime.memory import memory_budget
+
+
+def with_publish(
+    services: Services,
+    control: ControlParts,
+    forwarder: Forwarder,
+    settings_of: Callable[[Mapping[str, str], ClusterImage], PartitionSettings],
+) -> Services:
+    """Add the service to ``services``, which already apply the caller's rights."""
+    publish = BrokerPublishService(
+        Targets(control.metadata, services.access, services.cluster, settings_of),
+        forwarder,
+        services.quotas,
+        wall_ms=control.surroundings.clock.wall_ms,
+        incarnation_id=control.incarnation_id,
+        bytes_max=memory_budget().publish_bytes,
+    )
+    return replace(services, publish=publish)

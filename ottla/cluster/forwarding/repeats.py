@@ -1,0 +1,70 @@
+"""Confirms that a publisher's repeated request has the records of the committed one.
+
+A partition's producer state knows only the number. A client that restarts with its old name may use
+that number again for new records, which would be acknowledged and lost. So the leader reads the
+committed batch and compares. Timestamps are not compared, because each broker sets its own.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from concurrent.futures import Executor
+from functools import partial
+
+from ottla.cluster.api.services import PartitionAppended
+from ottla.cluster.partitions.partition import Partition
+from ottla.model.errors import OffsetOutOfRangeError, OutOfOrderSequenceError
+from ottla.model.publishers import number_of
+from ottla.record.batch import RecordBatch
+from ottla.record.records import iterate_records
+from ottla.storage.log.log import PartitionLog
+from ottla.storage.segment.damage import DamagedLogError
+
+
+async def confirm_repeat(
+    partition: Partition, sent: RecordBatch, first: PartitionAppended, readers: Executor
+) -> None:
+    """Return if the committed batch ``first`` has the records of ``sent``.
+
+    Raises:
+        OutOfOrderSequenceError: it has others, or they are no longer in the log.
+        StorageError: it could not be read.
+    """
+    comparing = asyncio.get_running_loop().run_in_executor(
+        readers, partial(_is_stored, partition.log, sent, first)
+    )
+    try:
+        if await partition.directory.unless_stalled(comparing):
+            return
+    except DamagedLogError as error:
+        partition.damage_found(error)
+        raise
+    raise OutOfOrderSequenceError(
+        f"this publisher has already used sequence "
+        f"{number_of(sent.header.producer_epoch, sent.header.base_sequence)} in "
+        f"{partition.topic_partition}, for records that differ or have been deleted; after a "
+        "restart, use a new publisher name or higher numbers"
+    )
+
+
+def _is_stored(log: PartitionLog, sent: RecordBatch, first: PartitionAppended) -> bool:
+    try:
+        read = log.read(first.base_offset, max_bytes=1, end_offset=first.end_offset)
+    except OffsetOutOfRangeError:
+        return False
+    if read is None or not read.records:
+        return False
+    stored = RecordBatch.at(read.records)
+    if _identity(stored) != _identity(sent):
+        return False
+    if bytes(stored.records) == bytes(sent.records):
+        return True
+    return all(
+        (one.key, one.value, one.headers) == (other.key, other.value, other.headers)
+        for one, other in zip(iterate_records(stored), iterate_records(sent), strict=True)
+    )
+
+
+def _identity(batch: RecordBatch) -> tuple[int, ...]:
+    header = batch.header
+    return header.producer_id, header.producer_epoch, header.base_sequence, header.record_count

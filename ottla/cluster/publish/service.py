@@ -1,0 +1,239 @@
+"""Publish: authorizes a request, plans its chunks, and passes them to the forwarder.
+
+An unnumbered request shares batches with others (:mod:`ottla.cluster.publish.shared_batches`).
+A numbered one gets its own batch in each partition, which depends only on the request. So a repeat
+at any broker builds the same batches, and each leader recognises those that it already has
+(:mod:`ottla.cluster.forwarding.repeats`).
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from ottla.cluster.api.access import CALLER
+from ottla.cluster.api.forwarding import Forwarder
+from ottla.cluster.api.publish import Publication, Published, RecordToPublish
+from ottla.cluster.api.services import PartitionAppended, QuotasService
+from ottla.cluster.deadline import Deadline
+from ottla.cluster.publish.memory import PublishMemory
+from ottla.cluster.publish.pacer import Pacer
+from ottla.cluster.publish.pending import PendingPublication
+from ottla.cluster.publish.plan import (
+    Chunk,
+    Plan,
+    builder_for,
+    check_fields,
+    fill,
+)
+from ottla.cluster.publish.shared_batches import SharedBatches
+from ottla.cluster.publish.stream import BrokerPublishStream, Prepared
+from ottla.cluster.publish.targets import Targets
+from ottla.cluster.services.produce import PRODUCE_TIMEOUT_DEFAULT_MS
+from ottla.cluster.services.throttled_records import caller_names
+from ottla.model.errors import InvalidRequestError, OttlaError, RequestTimedOutError
+from ottla.model.ids import TopicPartition
+from ottla.model.limits import KIB
+from ottla.model.publishers import publisher_id
+from ottla.record.key_hash import partition_for_key
+from ottla.runtime.busy_time import measured
+
+FIRST_SLICE_UNITS: Final = 16
+"""The work that a request is granted before its size is known."""
+
+SLICE_UNITS: Final = 250
+"""The work that a large request is granted at a time."""
+
+LARGE_REQUESTS_MAX: Final = 4
+"""Requests of several slices that are decoded at a time; their memory is not counted yet."""
+
+INLINE_KEY_BYTES_MAX: Final = 4 * KIB
+"""Longer keys are hashed on a thread; this many bytes take a third of a millisecond."""
+
+RECORD_MEMORY_BYTES: Final = 250
+"""The Python objects of a queued record, in addition to its bytes."""
+
+CHUNK_MEMORY_BYTES: Final = 1_500
+"""The Python objects of a chunk and its request."""
+
+_KEY_BYTES_PER_UNIT: Final = 16
+
+
+class BrokerPublishService:
+    """See :class:`~ottla.cluster.api.publish.PublishService`."""
+
+    def __init__(
+        self,
+        targets: Targets,
+        forwarder: Forwarder,
+        quotas: QuotasService,
+        *,
+        wall_ms: Callable[[], int],
+        incarnation_id: bytes,
+        bytes_max: int,
+    ) -> None:
+        """``incarnation_id`` names this run of the broker as the publisher of shared batches."""
+        self._targets = targets
+        self._forwarder = forwarder
+        self._quotas = quotas
+        self._wall_ms = wall_ms
+        self._pacer = Pacer()
+        self._large = asyncio.Semaphore(LARGE_REQUESTS_MAX)
+        self.memory: Final = PublishMemory(bytes_max)
+        self._shared = SharedBatches(
+            forwarder,
+            self._pacer,
+            producer_id=publisher_id("", incarnation_id.hex()),
+            released=self._release,
+        )
+
+    async def publish(self, publication: Publication) -> Published:
+        return await (await self._prepare(publication))().future
+
+    def open_stream(self) -> BrokerPublishStream:
+        return BrokerPublishStream(self._prepare)
+
+    async def _prepare(self, publication: Publication) -> Prepared:
+        """Do everything that can reject a request; the result sends it, without waiting."""
+        check_fields(publication)
+        timeout_ms = publication.timeout_ms or PRODUCE_TIMEOUT_DEFAULT_MS
+        deadline = Deadline(timeout_ms)
+        planning = self._plan(publication, deadline)
+        time_rate = self._quotas.time_rate(*caller_names()) if self._quotas.has_quotas else None
+        plan, batches = await (measured(planning, time_rate.spend) if time_rate else planning)
+        return partial(self._send, plan, batches, timeout_ms, deadline.left_ms)
+
+    async def _plan(self, publication: Publication, deadline: Deadline) -> tuple[Plan, list[bytes]]:
+        topic, settings = await self._targets.find(publication)
+        await self._pacer.take(FIRST_SLICE_UNITS)
+        await self._wait_for_memory(topic.name, deadline)
+        plan = Plan(publication, topic, settings, self._wall_ms())
+        records = iter(publication.records)
+        is_complete = await self._add_slice(publication, plan, records, FIRST_SLICE_UNITS)
+        if not plan.record_count:
+            raise InvalidRequestError("the request has no records; send at least one")
+        while not is_complete:
+            await self._wait_for_memory(topic.name, deadline)
+            async with self._large:
+                is_admitted = self.memory.has_space(topic.name)
+                while is_admitted and not is_complete:
+                    await self._pacer.take(SLICE_UNITS)
+                    is_complete = await self._add_slice(publication, plan, records, SLICE_UNITS)
+        return plan, await self._numbered_batches(publication, plan)
+
+    async def _wait_for_memory(self, topic: str, deadline: Deadline) -> None:
+        if self.memory.has_space(topic):
+            return
+        with suppress(TimeoutError):
+            async with asyncio.timeout(deadline.left_ms / 1000):
+                await self.memory.wait_for_space(topic)
+                return
+        raise RequestTimedOutError(
+            f"the request timed out while {self.memory.used_bytes} bytes of earlier records were "
+            f"waiting for their leaders; nothing was published to topic {topic}, so retry later"
+        )
+
+    async def _add_slice(
+        self, publication: Publication, plan: Plan, records: Iterator[RecordToPublish], units: int
+    ) -> bool:
+        """Add records for about ``units`` of work; return whether they were the last."""
+        count = publication.partition_count or len(plan.topic.partitions)
+        for record in records:
+            key, partition = record.key, publication.partition
+            if partition is not None:
+                pass
+            elif key is None:
+                partition = plan.keyless_partition
+            elif len(key) <= INLINE_KEY_BYTES_MAX:
+                partition = partition_for_key(key, count)
+                units -= len(key) // _KEY_BYTES_PER_UNIT
+            else:
+                partition = await asyncio.to_thread(partition_for_key, key, count)
+            units -= plan.add(record, partition)
+            if units <= 0:
+                break
+        plan.check_records()
+        return units > 0
+
+    async def _numbered_batches(self, publication: Publication, plan: Plan) -> list[bytes]:
+        """Build each chunk's batch if the request is numbered."""
+        if not publication.publisher:
+            return []
+        producer_id = publisher_id(CALLER.get().principal, publication.publisher)
+        batches = []
+        for chunk in plan.chunks:
+            builder, records = builder_for(producer_id, publication.sequence), chunk.records
+            step = max(1, len(records) * SLICE_UNITS // chunk.units)
+            for start in range(0, len(records), step):
+                if plan.record_count > FIRST_SLICE_UNITS:
+                    await self._pacer.take(min(chunk.units, SLICE_UNITS))
+                fill(builder, records[start : start + step], plan.wall_ms)
+            batches.append(builder.build())
+            plan.check_size(batches[-1])
+            records.clear()
+        return batches
+
+    def _send(
+        self, plan: Plan, batches: list[bytes], timeout_ms: int, left_ms: int
+    ) -> PendingPublication:
+        topic = plan.topic
+        request = PendingPublication(
+            plan, timeout_ms=timeout_ms, left_ms=left_ms, throttle_ms=self._spend_quota(plan)
+        )
+        self.memory.add(topic.name, sum(map(_memory_bytes, plan.chunks)))
+        if not batches:
+            self._shared.add(plan, request)
+            return request
+        for chunk, batch in zip(plan.chunks, batches, strict=True):
+            appended = self._forwarder.append(
+                TopicPartition(topic.name, chunk.partition),
+                batch,
+                timeout_ms=left_ms,
+                topic_id=topic.topic_id,
+            )
+            appended.add_done_callback(partial(self._settle, topic.name, chunk, request))
+            request.future.add_done_callback(partial(_withdraw, appended))
+        return request
+
+    def _settle(
+        self,
+        topic: str,
+        chunk: Chunk,
+        request: PendingPublication,
+        appended: asyncio.Future[PartitionAppended],
+    ) -> None:
+        self._release(topic, chunk)
+        if appended.cancelled():
+            return
+        try:
+            result = appended.result()
+        except OttlaError as error:
+            request.fail(error.with_traceback(None))
+        else:
+            request.committed(chunk, result.base_offset, is_repeat=result.is_repeat)
+
+    def _release(self, topic: str, chunk: Chunk) -> None:
+        self.memory.release(topic, _memory_bytes(chunk))
+
+    def _spend_quota(self, plan: Plan) -> Callable[[], int]:
+        """Charge the caller for a request; return what says how long its response must wait."""
+        if not self._quotas.has_quotas:
+            return lambda: 0
+        names = caller_names()
+        byte_rate = self._quotas.producer_rate(*names, (plan.topic.name,))
+        if byte_rate is not None:
+            byte_rate.spend(((plan.topic.name, plan.quota_bytes),))
+        rates = [rate for rate in (byte_rate, self._quotas.time_rate(*names)) if rate is not None]
+        return lambda: max((rate.wait_ms() for rate in rates), default=0)
+
+
+def _memory_bytes(chunk: Chunk) -> int:
+    """Its records are held twice: as objects, and in a batch."""
+    return CHUNK_MEMORY_BYTES + 2 * chunk.size_bytes + RECORD_MEMORY_BYTES * len(chunk.indexes)
+
+
+def _withdraw(appended: asyncio.Future[PartitionAppended], _: object) -> None:
+    appended.cancel()

@@ -1,0 +1,40 @@
+"""``ottla.v1.PubSub``: plain records, at any broker."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ottla.cluster.api.publish import PublishService
+from ottla.cluster.api.services import Services
+from ottla.grpc_api.calls import Calls
+from ottla.grpc_api.publish import PublishCall, publish
+from ottla.v1 import pubsub_pb2, pubsub_pb2_grpc
+
+if TYPE_CHECKING:
+    from ottla.grpc_common.errors import Context
+
+
+class PubSubServicer(pubsub_pb2_grpc.PubSubServicer):
+    """Translates; see ``proto/ottla/v1/pubsub.proto`` for what each method means."""
+
+    def __init__(self, services: Services, calls: Calls) -> None:
+        self._services = services
+        self._calls = calls
+
+    async def Publish(
+        self, request: pubsub_pb2.PublishRequest, context: Context
+    ) -> pubsub_pb2.PublishResponse:
+        async with self._calls.call("Publish", context):
+            return await publish(self._publish, request)
+
+    async def PublishStream(  # type: ignore[override]
+        self, request_iterator: object, context: Context
+    ) -> None:
+        del request_iterator  # The context reads, so that reading can pause.
+        async with self._calls.stream("PublishStream", context) as call:
+            await PublishCall(self._publish.open_stream(), context, call).run()
+
+    @property
+    def _publish(self) -> PublishService:
+        assert self._services.publish is not None, "a broker's services include it"
+        return self._services.publish
