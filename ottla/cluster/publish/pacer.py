@@ -31,7 +31,7 @@ class Pacer:
 
     async def take(self, units: int) -> None:
         """Wait until ``units`` of work may be done."""
-        if self._spent < UNITS_PER_ITERATION and not self._waiting:
+        if self._spent < UNITS_PER_ITERATION:
             self._spent += units
             self._schedule()
             return
