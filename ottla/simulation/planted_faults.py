@@ -43,7 +43,9 @@ from ottla.simulation.planted_in_coordinators import (
     wait_for_replaced_leaders,
 )
 from ottla.simulation.planted_in_journal import release_without_syncs, truncate_without_checkpoint
+from ottla.simulation.planted_in_publishing import AppendsOlderRepeats
 from ottla.simulation.planted_in_schedules import cancel_replacements, forget_cancellations
+from ottla.simulation.publishers import PublishWorkload
 from ottla.simulation.scenario import Profile
 from ottla.simulation.schedules import ScheduleWorkload
 from ottla.simulation.watched import WatchedPartition
@@ -546,6 +548,16 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             weights={"kill": 1},
         ),
         found_by=frozenset({"CancelledIsNotDelivered"}),
+    ),
+    "published-twice": PlantedFault(
+        what="a leader recognises a repeat only of a publisher's latest request",
+        profile=replace(
+            _SMALL,
+            services=((1.0, PublishWorkload),),
+            machinery=Machinery(partition=AppendsOlderRepeats),
+            pause_max_ms=(500, 900),
+        ),
+        found_by=frozenset({"PublishedOnce"}),
     ),
     "two-owners": PlantedFault(
         what="a partition is given to a member before another has given it up",

@@ -48,6 +48,7 @@ from ottla.simulation.nemesis import WEIGHTS, Nemesis
 from ottla.simulation.network import Network
 from ottla.simulation.node import BrokerMachine
 from ottla.simulation.people import Operator
+from ottla.simulation.publishers import PublishWorkload
 from ottla.simulation.recovery import (
     Reader,
     check_everything,
@@ -553,7 +554,7 @@ QUEUES: Final = replace(
     pause_max_ms=(100, 500),
     poll_max_ms=(500, 1_000),
     duration_ms=(4_000, 8_000),
-    services=((1 / 2, ScheduleWorkload),),
+    services=((1 / 2, ScheduleWorkload), (1 / 2, PublishWorkload)),
 )
 """Share groups and the other services that brokers run on behalf of clients."""
 

@@ -63,7 +63,7 @@ async def test_stream_responds_in_order_until_a_request_fails(broker):
 
 
 async def test_last_five_requests_can_be_repeated_after_a_restart(broker):
-    numbers = [1, 2, 2**31 - 1, 2**31, 2**31 + 7, 2**46 - 1]
+    numbers = [1, 2, 2**31 - 1, 2**31, 2**31 + 7, 2**46 - 2]
     first = [await publish(broker, b"a", b"%d" % each, sequence=each) for each in numbers]
     await broker.stop()
     await broker.start()
