@@ -58,7 +58,6 @@ def test_every_file_of_tests_that_a_page_names_exists() -> None:
 def test_the_guide_to_the_grpc_api_names_every_method() -> None:
     contract = ROOT / "proto" / "ottla" / "v1"
     page = (DOCS / "grpc-api.md").read_text()
-    between_brokers = {
         "controller",
         "forwarding",
         "lags",
@@ -70,7 +69,6 @@ def test_the_guide_to_the_grpc_api_names_every_method() -> None:
     methods = {
         (path.name, method)
         for path in contract.glob("*.proto")
-        if path.stem not in between_brokers
         for method in re.findall(r"^  rpc (\w+)", path.read_text(), re.MULTILINE)
     }
     listed = {
