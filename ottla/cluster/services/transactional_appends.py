@@ -25,6 +25,7 @@ from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.services.transaction_verification import TransactionVerifier, Verification
 from ottla.model.errors import (
     InvalidTransactionStateError,
+    NotEnoughReplicasError,
     OttlaError,
     OutOfOrderSequenceError,
 )
@@ -87,6 +88,7 @@ class TransactionalAppends:
 
         Raises:
             InvalidTransactionStateError: its partition does not take part in the transaction.
+            NotEnoughReplicasError: it must be verified again, which a retry does.
             OutOfOrderSequenceError: batches before it are missing.
         """
         producer = f"producer {header.producer_id}"
@@ -109,11 +111,16 @@ class TransactionalAppends:
         if (
             not isinstance(verification, Verification)
             or verification.producer != _producer_of(header)
-            or not verification.holds_for(partition)
+            or verification.is_void
         ):
             raise InvalidTransactionStateError(
                 f"the transaction of {producer} at epoch {header.producer_epoch} has ended in "
                 f"{part.topic_partition}; abort it and begin a new one"
+            )
+        if not verification.holds_for(partition):
+            raise NotEnoughReplicasError(
+                f"nothing was appended, because the leader epoch of {part.topic_partition} changed "
+                f"while the transaction of {producer} was being verified; retry"
             )
         states = partition.log.producer_states
         is_first = part.transaction.adds_partitions and not states.knows(header.producer_id)

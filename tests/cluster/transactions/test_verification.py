@@ -82,7 +82,7 @@ async def test_record_that_comes_after_the_marker_is_refused(world: Transactiona
     assert world.stable_end() == world.log_end() == 1
 
 
-async def test_answer_does_not_outlive_the_leadership_in_which_it_was_asked_for(
+async def test_batch_verified_in_an_earlier_leader_epoch_can_be_retried(
     world: TransactionalWorld,
 ) -> None:
     world.coordinator.may_answer.clear()
@@ -93,7 +93,8 @@ async def test_answer_does_not_outlive_the_leadership_in_which_it_was_asked_for(
 
     world.coordinator.may_answer.set()
 
-    assert error_of(await writing) is InvalidTransactionStateError
+    assert error_of(await writing) is NotEnoughReplicasError
+    assert (await world.written()).base_offset == 0
 
 
 async def test_batch_whose_request_names_no_transactional_id_is_refused(
