@@ -47,6 +47,24 @@ def test_retries_are_known_after_several_clean_stops() -> None:
     assert offsets_of_retries(world, range(5)) == [0, 1, 2, 3, 4]
 
 
+def test_snapshot_from_before_the_deleted_segments_is_not_used():
+    world = world_with_batches(1, segment_bytes=200)
+    world.restart()
+    for sequence in range(1, 6):
+        world.append(batch(producer=7, sequence=sequence))
+    world.append_each(4)
+    world.log.flush()
+    world.log.delete_records_before(Offset(8)).remove()
+    world.checkpoint()
+    for name in world.disk.list(world.log.directory):
+        if name.endswith(".snapshot") and int(name.partition(".")[0]) > 1:
+            world.disk.remove(world.log.directory / name)
+
+    world.kill()
+
+    assert not world.append(batch(producer=7, sequence=6)).duplicate
+
+
 def test_retries_are_known_after_a_truncation() -> None:
     world = world_with_batches(12, segment_bytes=200)
     world.log.flush()

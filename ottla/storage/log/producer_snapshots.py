@@ -62,13 +62,16 @@ class ProducerSnapshots:
             file.close()
         return path
 
-    def load(self, producers: ProducerStates, *, offset_max: int) -> int | None:
-        """Load the newest sound snapshot at or below ``offset_max``; return its offset.
+    def load(self, producers: ProducerStates, *, offset_min: int, offset_max: int) -> int | None:
+        """Load the newest sound snapshot between the two offsets, inclusive; return its offset.
 
-        ``None``, and no producers, if there is none. Damaged ones are removed.
+        ``None``, and no producers, if there is none. Damaged ones are removed. ``offset_min`` is
+        where the first segment begins: the batches after an older snapshot cannot be replayed.
         """
         while index := bisect_right(self._offsets, offset_max):
             offset = self._offsets[index - 1]
+            if offset < offset_min:
+                break
             try:
                 snapshot = self._file_system.read(self._path(offset))
                 producers.load(snapshot)

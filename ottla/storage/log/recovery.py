@@ -386,7 +386,8 @@ class _Recovery:
         self._find_producers(trusted, end_offset=end_offset)
 
     def _find_producers(self, trusted: Sequence[Segment], *, end_offset: int) -> None:
-        known = self._snapshots.load(self._producers, offset_max=end_offset)
+        first = self._segments[0].base_offset
+        known = self._snapshots.load(self._producers, offset_min=first, offset_max=end_offset)
         replay(self._producers, trusted, start_offset=known or 0, end_offset=end_offset)
 
     def _load_epochs(self, trusted: Sequence[Segment]) -> bool:

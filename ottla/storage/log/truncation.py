@@ -103,7 +103,8 @@ def _cut_end(
     )
     segment.truncate_to(end_offset, position)
     state.leader_epochs.truncate_to_end(Offset(end_offset))
-    known = state.snapshots.load(state.producers, offset_max=end_offset)
+    first = state.segments.all[0].base_offset
+    known = state.snapshots.load(state.producers, offset_min=first, offset_max=end_offset)
     replay(state.producers, state.segments, start_offset=known or 0, end_offset=end_offset)
     state.durability.after_truncation(end_offset)
     return removed
