@@ -201,7 +201,7 @@ def _run_unit(run: Run, unit: Unit, mode: Mapping[str, str]) -> list[CaseResult]
         cwd=home,
         environment={
             "TESTS": unit.number,
-            "RDKAFKA_TEST_CONF": str(_configured(run, unit.number)),
+            "RDKAFKA_TEST_CONF": str(_configured(run, unit.number, is_share=is_share)),
             "TEST_KAFKA_VERSION": _SHARE_VERSION if is_share else ASSUMED_VERSION,
             "LD_LIBRARY_PATH": f"{home.parent}/src:{home.parent}/src-cpp",
             "KAFKA_PATH": str(ROOT / "compat" / "shims"),
@@ -285,7 +285,7 @@ def _left_out(run: Run, cases: Sequence[Case]) -> Iterator[CaseResult]:
                 )
 
 
-def _configured(run: Run, number: str) -> Path:
+def _configured(run: Run, number: str, *, is_share: bool) -> Path:
     """Write the configuration of the runner, and return where it is."""
     path = run.directory / f"{run.suite}-{number}.conf"
     settings = {
@@ -293,6 +293,9 @@ def _configured(run: Run, number: str) -> Path:
         "broker.address.family": "v4",
         "test.topic.random": "true",
     }
+    if is_share:
+        # Their own limits cover many parts each, and are too short for a machine with two cores.
+        settings["test.timeout.multiplier"] = "3"
     if run.target.logins is not None:
         settings |= {
             "security.protocol": "SASL_PLAINTEXT",
