@@ -22,6 +22,7 @@ from ottla.cluster.rpc.signing import Sign
 from ottla.controller.raft.engine import RaftEngine
 from ottla.coordinator.shard import GroupShard
 from ottla.coordinator.transactions.shard import TransactionShard
+from ottla.delivery.machine import DeliveryMachine
 from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.runtime.clock import Clock
 from ottla.runtime.files import FileSystem
@@ -68,6 +69,7 @@ class BrokerEnvironment(Struct, frozen=True, kw_only=True):
     engine: Callable[..., RaftEngine] = RaftEngine
     partition: type[Partition] = Partition
     due_reports: type[DueReports] = DueReports
+    delivery: type[DeliveryMachine] = DeliveryMachine
     groups: type[GroupShard] = GroupShard
     transactions: type[TransactionShard] = TransactionShard
 

@@ -12,6 +12,9 @@ from typing import Final
 from ottla.broker.group_parts import lag_measure
 from ottla.broker.wiring import BrokerParts, address_of
 from ottla.cluster.coordinator.lags import sample_groups
+from ottla.cluster.delivery.description import sample_delivery
+from ottla.cluster.delivery.service import BrokerDeliveryService
+from ottla.cluster.partitions.lag_meter import LagMeter
 from ottla.config.broker_config import BrokerConfig
 from ottla.coordinator.transactions.metadata import TransactionMetadata
 from ottla.metrics.history import LAG_INTERVAL_MS, LAG_SERIES_MAX, TRAFFIC_INTERVAL_MS, History
@@ -28,9 +31,13 @@ HISTORY_PARTITIONS_MAX: Final = 1_000
 class BrokerSampler:
     """Of one broker whose logs are open."""
 
-    def __init__(self, parts: BrokerParts, config: BrokerConfig) -> None:
+    def __init__(
+        self, parts: BrokerParts, config: BrokerConfig, delivery: BrokerDeliveryService
+    ) -> None:
+        self._delivery = delivery
         self._parts = parts
         self._clock = parts.control.surroundings.clock
+        self._meter = LagMeter(parts.replicas.by_topic_id, self._clock)
         self._measure = lag_measure(parts.control, parts.replicas, partial(address_of, config))
 
     async def sample(self) -> BrokerSample:
@@ -43,11 +50,15 @@ class BrokerSampler:
             self._measure,
             broker_id=parts.broker_id,
         )
+        delivery = await sample_delivery(
+            self._delivery.partitions(), self._meter, sessions=self._delivery.session_count
+        )
         return replace(
             parts.description.sample(image),
             failed_compactions=parts.compactor.failed_count,
             cluster=self._cluster(image),
             groups=groups,
+            delivery=delivery,
             transactions=self._transactions(),
             scheduled=parts.scheduler.sample(),
         )

@@ -133,7 +133,7 @@ def parts_of(
     part = StructuredPart(read.offset)
     try:
         for record in _records(read):
-            size_bytes = _size_of(record)
+            size_bytes = message_bytes(record)
             if size_bytes > RECORD_BYTES_MAX:
                 raise MessageTooLargeError(
                     f"the record at offset {record.offset} of {read.topic_partition} has "
@@ -161,7 +161,8 @@ def _records(read: PartitionFetched) -> Iterator[Record]:
                 yield record
 
 
-def _size_of(record: Record) -> int:
+def message_bytes(record: Record) -> int:
+    """Return an upper bound for the size of a record as a message."""
     size_bytes = _RECORD_OVERHEAD_BYTES + len(record.key or b"") + len(record.value or b"")
     for key, value in record.headers:
         size_bytes += _RECORD_OVERHEAD_BYTES + len(key.encode()) + len(value or b"")

@@ -14,7 +14,7 @@ response cannot express is raised as :exc:`DisconnectError` and closes the conne
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Hashable, Iterable
 from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
 
 from msgspec import Struct, field
@@ -62,6 +62,8 @@ class Connection(Struct, frozen=True, kw_only=True):
     sasl: SaslSession | None = None
     """On listeners where clients prove who they are."""
     awaited: Awaited = field(default_factory=Awaited)
+    on_close: dict[Hashable, Callable[[], None]] = field(default_factory=dict)
+    """What handlers must release when the connection is gone."""
 
 
 class RequestContext(Struct, frozen=True, kw_only=True):

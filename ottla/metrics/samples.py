@@ -64,6 +64,32 @@ class GroupsSample(NamedTuple):
     lags_left_out: int = 0
 
 
+class SharePartitionSample(NamedTuple):
+    """One share group in one partition. Totals count from when this leader loaded the state."""
+
+    group: str
+    topic: str
+    partition: int
+    records: Mapping[str, int]
+    """The unfinished records, by state."""
+    oldest_age_seconds: int | None
+    acknowledged: Mapping[str, int]
+    """Records, by the type of their acknowledgement."""
+    expired_locks: int
+    deleted_records: int
+    dead_records: int
+    dead_letters: int
+    dead_letter_failures: int
+
+
+class DeliverySample(NamedTuple):
+    """The share groups in the partitions that this broker leads."""
+
+    sessions: int = 0
+    partitions: Sequence[SharePartitionSample] = ()
+    left_out: int = 0
+
+
 class TransactionsSample(NamedTuple):
     """The transactions that this broker coordinates."""
 
@@ -104,5 +130,6 @@ class BrokerSample(Struct, frozen=True, kw_only=True):
     failed_compactions: int = 0
     cluster: ClusterSample = field(default_factory=ClusterSample)
     groups: GroupsSample = field(default_factory=GroupsSample)
+    delivery: DeliverySample = field(default_factory=DeliverySample)
     transactions: TransactionsSample = field(default_factory=TransactionsSample)
     scheduled: ScheduledSample = field(default_factory=ScheduledSample)

@@ -8,6 +8,7 @@ from typing import Final
 from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.metrics_core import Metric
 
+from ottla.metrics.delivery import delivery_metrics
 from ottla.metrics.samples import (
     BrokerSample,
     ClusterSample,
@@ -48,6 +49,7 @@ def state_gauges(sample: BrokerSample) -> Iterable[Metric]:
     yield from _directory_gauges(sample.directories)
     yield from _group_gauges(sample.groups)
     yield from _lag_gauges(sample.groups)
+    yield from delivery_metrics(sample.delivery)
     yield from _transaction_gauges(sample.transactions)
     yield from scheduled_metrics(sample.scheduled)
 

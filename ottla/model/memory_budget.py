@@ -53,6 +53,11 @@ class MemoryBudget(Struct, frozen=True):
         return min(KAFKA_UNSENT_BYTES_MAX, self.response_bytes)
 
     @property
+    def share_cache_bytes(self) -> int:
+        """For batches that were read for share groups, and are delivered piece by piece."""
+        return min(_KEPT_BYTES_MAX, self.limit_bytes // 32)
+
+    @property
     def forwarding_bytes(self) -> int:
         """For batches that this broker queues for the leaders of partitions."""
         return min(_FORWARDING_BYTES_MAX, self.limit_bytes // 16)

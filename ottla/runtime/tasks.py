@@ -60,6 +60,11 @@ class TaskSupervisor:
         _, late = await asyncio.wait([task], timeout=timeout_ms / _MILLISECONDS_PER_SECOND)
         return not late
 
+    def cancel_all(self) -> None:
+        """Cancel every task, without waiting for its end."""
+        for task in self._tasks:
+            task.cancel()
+
     def _start(
         self, name: str, work: Coroutine[object, object, None], *, may_return: bool
     ) -> asyncio.Task[None]:

@@ -77,7 +77,8 @@ class ShareGroupsServicer:
 
     def Consume(self, request_iterator, context):
         """Receive records and acknowledge them. When the stream ends, the records that it still holds are
-        released. A client that closes its side first gets the results of its acknowledgements.
+        released. A client that closes its side first gets the results of its acknowledgements;
+        if its last `max_records_held` was 0, the release does not count as an attempt.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

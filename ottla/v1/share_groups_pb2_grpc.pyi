@@ -44,7 +44,8 @@ class ShareGroupsStub:
     """Join the group, keep the session alive, or leave."""
     Consume: _grpc.StreamStreamMultiCallable[_share_groups_pb2.ShareConsumeRequest, _share_groups_pb2.ShareConsumeResponse]
     """Receive records and acknowledge them. When the stream ends, the records that it still holds are
-    released. A client that closes its side first gets the results of its acknowledgements.
+    released. A client that closes its side first gets the results of its acknowledgements;
+    if its last `max_records_held` was 0, the release does not count as an attempt.
     """
     Describe: _grpc.UnaryUnaryMultiCallable[_share_groups_pb2.DescribeShareGroupRequest, _share_groups_pb2.DescribeShareGroupResponse]
     """The group's members."""
@@ -74,7 +75,8 @@ class ShareGroupsAsyncStub(ShareGroupsStub):
     """Join the group, keep the session alive, or leave."""
     Consume: _aio.StreamStreamMultiCallable[_share_groups_pb2.ShareConsumeRequest, _share_groups_pb2.ShareConsumeResponse]  # type: ignore[assignment]
     """Receive records and acknowledge them. When the stream ends, the records that it still holds are
-    released. A client that closes its side first gets the results of its acknowledgements.
+    released. A client that closes its side first gets the results of its acknowledgements;
+    if its last `max_records_held` was 0, the release does not count as an attempt.
     """
     Describe: _aio.UnaryUnaryMultiCallable[_share_groups_pb2.DescribeShareGroupRequest, _share_groups_pb2.DescribeShareGroupResponse]  # type: ignore[assignment]
     """The group's members."""
@@ -113,7 +115,8 @@ class ShareGroupsServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_abc.Iterator[_share_groups_pb2.ShareConsumeResponse], _abc.AsyncIterator[_share_groups_pb2.ShareConsumeResponse]]:
         """Receive records and acknowledge them. When the stream ends, the records that it still holds are
-        released. A client that closes its side first gets the results of its acknowledgements.
+        released. A client that closes its side first gets the results of its acknowledgements;
+        if its last `max_records_held` was 0, the release does not count as an attempt.
         """
 
     @_abc_1.abstractmethod

@@ -16,6 +16,7 @@ from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
 
 import ottla.v1
+from ottla.v1 import share_groups_pb2, share_groups_pb2_grpc
 from tests.access.kafka_rows import (
     AUTO_CREATE,
     CREATE,
@@ -129,6 +130,30 @@ def row(
     return Row(name, requires, is_served, variant)
 
 
+async def consumes_records(broker: SecuredBroker) -> bool:
+    stream = share_groups_pb2_grpc.ShareGroupsStub(broker.channel).Consume(
+        metadata=[("authorization", broker.authorization)], timeout=20
+    )
+    request = share_groups_pb2.ShareConsumeRequest
+    try:
+        await stream.write(
+            request(group_id=SHARE_GROUP, member_id="member", add=PARTITIONS, max_records_held=1)
+        )
+        (partition,) = (await stream.read()).partitions
+        if partition.error.code:
+            return False
+        offset = partition.acquired[0].first_offset
+        given_back = {"first_offset": offset, "end_offset": offset + 1, "type": "RETURN"}
+        acknowledgements = [{"topic": TOPIC, "ranges": [given_back]}]
+        await stream.write(request(max_records_held=0, acknowledgements=acknowledgements))
+        await stream.read()
+    except grpc.aio.AioRpcError as error:
+        return is_accepted(error.code())
+    finally:
+        stream.cancel()
+    return SECRET.encode() in partition.batches
+
+
 async def creates_by_metadata(broker: SecuredBroker) -> bool:
     name = broker.unused_topic_name()
     await call(broker, "Cluster.GetMetadata", topics=[name], allow_auto_creation=True)
@@ -220,6 +245,12 @@ GRPC_ROWS = [
         group_id=SHARE_GROUP, partitions=PARTITIONS),
     row("ShareGroups.DescribeOffsets", "describe group and describe topic", "of all topics",
         group_id=SHARE_GROUP, shows=TOPIC),
+    row("ShareGroups.Consume", "read group and read topic", "acknowledges",
+        acknowledgements=[{"topic": TOPIC, "ranges": [{"end_offset": 1, "type": "ACCEPT"}]}],
+        group_id=SHARE_GROUP, member_id="member"),
+    Row("ShareGroups.Consume", "read group and read topic", consumes_records, "returns records"),
+    row("ShareGroups.DescribeDelivery", "describe group and describe topic",
+        group_id=SHARE_GROUP, partitions=PARTITIONS),
     row("ShareGroups.AlterOffsets", "read group and read topic",
         group_id=SHARE_GROUP, partitions=PARTITIONS),
     row("ShareGroups.DeleteOffsets", "delete group and read topic",

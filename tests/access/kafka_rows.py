@@ -147,6 +147,15 @@ async def fetches_records(broker: SecuredBroker) -> bool:
     return SECRET.encode() in bytes(response.responses[0].partitions[0].records or b"")
 
 
+async def acknowledges_in_session(broker: SecuredBroker) -> bool:
+    member = {"group_id": SHARE_GROUP, "member_id": "member"}
+    await send(broker, "SHARE_FETCH", 2, topics=[], **member)
+    response = await send(
+        broker, "SHARE_ACKNOWLEDGE", 2, share_session_epoch=-1, acknowledge_types=1, **member
+    )
+    return is_accepted(response, "read group and read topic")
+
+
 async def creates_by_metadata(broker: SecuredBroker) -> bool:
     name = broker.unused_topic_name()
     await send(broker, "METADATA", 9, name=name, allow_auto_topic_creation=True)
@@ -247,6 +256,11 @@ KAFKA_ROWS = [
     row("ALTER_SHARE_GROUP_OFFSETS", "read group and read topic", group_id=SHARE_GROUP),
     row("DELETE_SHARE_GROUP_OFFSETS", "delete group and read topic",
         group_id=SHARE_GROUP, topic_name=MISSING_TOPIC),
+    row("SHARE_FETCH", "read group and read topic", group_id=SHARE_GROUP, member_id="member",
+        acknowledgement_batches=[], max_records=1, max_bytes=1000),
+    row("SHARE_ACKNOWLEDGE", "read group", "without a session", share_session_epoch=1,
+        group_id=SHARE_GROUP, member_id="stranger"),
+    Row("SHARE_ACKNOWLEDGE", "read group and read topic", acknowledges_in_session),
     # Topics and settings
     row("METADATA", "describe topic", "by name", topic_id=NO_ID),
     row("METADATA", "describe topic", "by id", versions=(12,), name=None),

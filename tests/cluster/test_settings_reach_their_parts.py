@@ -14,6 +14,7 @@ from typing import NamedTuple
 import pytest
 from msgspec.structs import astuple
 
+from ottla.broker.delivery_parts import wire_delivery
 from ottla.broker.lifecycle import Broker
 from ottla.broker.wiring import BrokerParts, services
 from ottla.config.broker_config import BadConfigurationError, BrokerConfig, broker_config
@@ -125,7 +126,8 @@ async def assembled(**settings: str) -> AsyncIterator[Assembled]:
 async def put_together(**settings: str) -> dict[str, object]:
     """Return what is in the parts of a broker."""
     async with assembled(**settings) as (broker, parts, config, disk):
-        served = services(parts, config, gate=broker._gate, clock=broker._clock)
+        delivery = wire_delivery(parts, config, broker._gate)
+        served = services(parts, config, delivery, gate=broker._gate, clock=broker._clock)
         server = await broker._bind_kafka()
         server.serve(broker._kafka_apis(parts, served), served.quotas)
         parts.control.membership._broker_epoch = BrokerEpoch(1)  # as if it had registered

@@ -526,6 +526,7 @@ def new_server(logs: ListedLogs, gate: Gate, transactions: Any = None, **others)
         cluster=EmptyCluster(),
         administration=NothingToAdminister(),
         groups=NoGroups(),
+        delivery=None,
         transactions=transactions or ScriptedTransactions(),
         markers=ScriptedMarkers(),
         quotas=NoQuotas(),

@@ -66,7 +66,6 @@ NEEDED = [
 
 NOT_SERVED = [
     ApiKey.GET_TELEMETRY_SUBSCRIPTIONS,
-    ApiKey.SHARE_FETCH,
 ]
 
 

@@ -17,6 +17,7 @@ from ottla.cluster.access.coordination import (
     AuthorizedMarkersService,
     AuthorizedTransactionsService,
 )
+from ottla.cluster.access.delivery import AuthorizedDeliveryService
 from ottla.cluster.access.records import (
     AuthorizedFetchService,
     AuthorizedOffsetsService,
@@ -152,6 +153,7 @@ def authorized(services: Services, authorizer: Authorizer, *, auto_create_topics
         ),
         administration=AuthorizedAdministrationService(services.administration, authorizer),
         groups=AuthorizedGroupsService(services.groups, authorizer, cluster),
+        delivery=AuthorizedDeliveryService(services.delivery, authorizer),
         transactions=AuthorizedTransactionsService(services.transactions, authorizer),
         markers=AuthorizedMarkersService(services.markers, authorizer),
     )

@@ -32,6 +32,7 @@ from msgspec import Struct, field
 from ottla.cluster.api.access import AccessService
 from ottla.cluster.api.admin import AdministrationService, ConfigsService
 from ottla.cluster.api.publish import PublishService
+from ottla.cluster.api.share import DeliveryService
 from ottla.cluster.api.transactions import TransactionMarkersService, TransactionsService
 from ottla.controller.requests import CreatedTopic, NewPartitions, NewTopic
 from ottla.coordinator.requests import GroupListing, GroupRequest, ListGroups
@@ -616,6 +617,7 @@ class Services(Struct, frozen=True, kw_only=True):
     cluster: ClusterService
     administration: AdministrationService
     groups: GroupsService
+    delivery: DeliveryService
     transactions: TransactionsService
     markers: TransactionMarkersService
     quotas: QuotasService

@@ -7,7 +7,7 @@ follow the conventions of :mod:`ottla.cluster.api.services`.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol
 
 from msgspec import Struct
@@ -32,6 +32,8 @@ class PartitionToAcknowledge(Struct, frozen=True):
 
     topic_partition: TopicPartition
     ranges: Sequence[Acknowledgement]
+    refusal: OttlaError | None = None
+    """Why none of them may be applied; it is this partition's result."""
 
 
 class PartitionAcknowledged(Struct, frozen=True):
@@ -91,6 +93,9 @@ class ShareSession(Protocol):
         Raises :exc:`InvalidRequestError` if the session would have too many partitions.
         """
 
+    def drop(self, topic_partition: TopicPartition, error: OttlaError) -> None:
+        """Give back a partition's records, and report ``error`` in the next :meth:`acquire`."""
+
     def limit_records_held(self, records_max: int) -> None:
         """Acquire only while the session holds fewer records; at first there is no such limit."""
 
@@ -146,8 +151,16 @@ class DeliveryDescription(Struct, frozen=True, kw_only=True):
 class DeliveryService(Protocol):
     """Delivers the records of the partitions that this broker leads to share groups."""
 
-    def open_session(self, group_id: str, member_id: str) -> ShareSession:
+    def check_group(self, group_id: str) -> None:
+        """Raise what :meth:`open_session` would raise because of the group."""
+
+    def open_session(
+        self, group_id: str, member_id: str, *, defaults: Mapping[str, str] | None = None
+    ) -> ShareSession:
         """Open a session without partitions; the caller must close it.
+
+        ``defaults`` are canonical group settings that apply where the group has none of its own.
+        All members share one state, so they apply to the whole group while it is active here.
 
         Raises:
             InvalidGroupIdError, InvalidRequestError: an id is empty or too long.

@@ -36,8 +36,9 @@ from ottla.wire.share_records import ShareStateKey, ShareStateRange, ShareStateV
 UPDATE_SLOTS_MAX: Final = 256
 """Updates between two snapshots. The largest snapshot then costs a few kilobytes per write."""
 
-STORED_RANGES_MAX: Final = 3 * RECORD_LOCKS_MAX
-"""A leader needs one for each unfinished record, and one for the finished records after each."""
+STORED_RANGES_MAX: Final = 7 * RECORD_LOCKS_MAX
+"""A leader needs one for each unfinished record, and one for the finished records after each.
+Besides the locked records, up to 22,000 may wait for another attempt or for their dead letters."""
 
 CAUSE_BYTES_PER_RECORD_MAX: Final = 5 * MIB
 """With the most ranges, a snapshot then still fits into a batch. Further causes are left out."""

@@ -94,6 +94,7 @@ class AdminServer:
             fetch=logs,
             offsets=logs,
             producer_ids=logs,
+            delivery=None,
             topics=topics,
             configs=BrokerConfigsService(
                 plane.driver, plane.metadata, broker_config(BROKER_CONFIGS)

@@ -1,0 +1,41 @@
+"""Wires the service that delivers records to share groups."""
+
+from __future__ import annotations
+
+from ottla.broker.wiring import BrokerParts
+from ottla.cluster.api.gate import Gate
+from ottla.cluster.delivery.context import DeliveryContext
+from ottla.cluster.delivery.service import BrokerDeliveryService
+from ottla.cluster.delivery.windows import WindowCache
+from ottla.cluster.services.offsets import BrokerOffsetsService
+from ottla.cluster.services.reading import ConsumerReader
+from ottla.config.broker_config import BrokerConfig
+from ottla.runtime.memory import memory_budget
+
+
+def wire_delivery(parts: BrokerParts, config: BrokerConfig, gate: Gate) -> BrokerDeliveryService:
+    """Make the service; the caller runs it."""
+    control = parts.control
+    clock = control.surroundings.clock
+    context = DeliveryContext(
+        settings=config.groups.coordinator.share,
+        metadata=control.metadata,
+        partitions=parts.replicas,
+        holds_lease=lambda: control.lease.is_held,
+        reads=parts.waiters.reads,
+        reader=ConsumerReader(parts.replicas, readers=parts.readers),
+        offsets=BrokerOffsetsService(
+            parts.replicas,
+            deletions=parts.waiters.deletions,
+            clock=clock,
+            readers=parts.readers,
+            remove_later=parts.maintenance.remove_later,
+        ),
+        windows=WindowCache(memory_budget().share_cache_bytes),
+        threads=parts.readers,
+        store=parts.coordinators.share_state,
+        forwarder=parts.forwarding.forwarder,
+        clock=clock,
+        machine=control.surroundings.delivery,
+    )
+    return BrokerDeliveryService(context, gate)

@@ -1,0 +1,1 @@
+"""The shell that delivers the partitions which this broker leads to share groups."""

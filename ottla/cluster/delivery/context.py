@@ -1,0 +1,40 @@
+"""What the parts of the delivery service share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from concurrent.futures import Executor
+
+from msgspec import Struct
+
+from ottla.cluster.api.forwarding import Forwarder
+from ottla.cluster.api.services import OffsetsService
+from ottla.cluster.api.share_state import ShareStateStore
+from ottla.cluster.delivery.windows import WindowCache
+from ottla.cluster.metadata_cache import MetadataCache
+from ottla.cluster.partitions.readers import Readers
+from ottla.cluster.partitions.replica_manager import ReplicaManager
+from ottla.cluster.services.reading import ConsumerReader
+from ottla.config.share_settings import ShareSettings
+from ottla.delivery.machine import DeliveryMachine
+from ottla.runtime.clock import Clock
+
+
+class DeliveryContext(Struct, frozen=True, kw_only=True):
+    """One for a broker."""
+
+    settings: ShareSettings
+    """The broker's, which a group may override."""
+    metadata: MetadataCache
+    partitions: ReplicaManager
+    holds_lease: Callable[[], bool]
+    """See :mod:`ottla.cluster.controller.lease`."""
+    reads: Readers
+    reader: ConsumerReader
+    offsets: OffsetsService
+    windows: WindowCache
+    threads: Executor
+    store: ShareStateStore
+    forwarder: Forwarder
+    clock: Clock
+    machine: type[DeliveryMachine] = DeliveryMachine

@@ -1,0 +1,267 @@
+"""Writes the dead letters of one share group in one partition (KIP-1191).
+
+A record is finished only after its dead letter is committed. Until then it is *archiving*, which is
+stored, so the next leader continues. A write that fails is retried with back-off for as long as it
+takes, and at once when the metadata changes. Dead letters are therefore written at least once.
+
+A dead letter that the topic rejects does not hold back the others.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from ottla.cluster.delivery.windows import Window, off_the_loop
+from ottla.config.share_settings import allows_dead_letters
+from ottla.config.topic_settings import DEAD_LETTERS_ALLOWED
+from ottla.delivery.machine import DeadRange, DeliveryMachine
+from ottla.model import dead_letters
+from ottla.model.errors import (
+    InvalidConfigError,
+    OttlaError,
+    RefusedError,
+    UnknownTopicOrPartitionError,
+)
+from ottla.model.ids import TopicId, TopicPartition
+from ottla.model.limits import KIB
+from ottla.model.share_delivery import AcquiredRange
+from ottla.record.batch import split_batches
+from ottla.record.builder import BatchBuilder, size_upper_bound
+from ottla.record.records import HEADERS_PER_RECORD_MAX, Record, iterate_records
+from ottla.runtime.files import Buffer
+from ottla.runtime.logging import Event, Severity, emit
+
+if TYPE_CHECKING:
+    from ottla.cluster.delivery.partition import SharePartition
+
+DEAD_LETTER_FAILED: Final = Event("share.dead_letter_failed", Severity.WARNING)
+"""A dead letter could not be written; its record stays unfinished until a retry succeeds."""
+
+DEAD_LETTER_BATCH_BYTES_MAX: Final = 256 * KIB
+"""Well below the default of ``max.message.bytes``. A single dead letter may be larger."""
+
+DEAD_LETTERS_AT_ONCE_MAX: Final = 200
+"""Records that are decoded, or encoded, without serving other requests."""
+
+DEAD_LETTER_TIMEOUT_MS: Final = 30_000
+"""For one append. It outlasts a change of leader, because a retry may write a duplicate."""
+
+DEAD_LETTER_RETRY_MS: Final = (100, 30_000)
+"""The first and the longest pause after a failure."""
+
+_READ_BYTES: Final = 16 * KIB
+
+
+class _Letter(NamedTuple):
+    offset: int
+    key: bytes | None
+    value: bytes | None
+    headers: list[tuple[str, bytes | None]]
+
+
+class _Target(NamedTuple):
+    topic_partition: TopicPartition
+    topic_id: TopicId
+
+
+class DeadLetterWriter:
+    """Runs a task while its partition has archiving records."""
+
+    def __init__(self, partition: SharePartition) -> None:
+        self._partition = partition
+        self._group = partition.group
+        self._context = partition.group.context
+        self._is_running = False
+        self._retry = asyncio.Event()
+        self.error = ""
+        """Why the last attempt failed; empty after one that wrote all dead letters."""
+        self.written = 0
+        self.failures = 0
+
+    def start(self) -> None:
+        """Write the dead letters that are due, unless that is under way."""
+        if not self._is_running:
+            self._is_running = True
+            self._group.tasks.run("dead letters", self._run())
+
+    def retry_now(self) -> None:
+        """End the pause after a failure, whose cause may be gone."""
+        self._retry.set()
+
+    async def _run(self) -> None:
+        pause_ms, pause_max_ms = DEAD_LETTER_RETRY_MS
+        while (machine := self._partition.state.machine) and machine.archiving_records:
+            self._retry.clear()
+            try:
+                error = await self._write_all(machine)
+            except OttlaError as failure:
+                error = failure
+            if error is None or self._partition.state.machine is not machine:
+                self.error, pause_ms = "", DEAD_LETTER_RETRY_MS[0]
+                continue
+            self._failed(error)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(pause_ms / 1000):
+                    await self._retry.wait()
+            pause_ms = min(2 * pause_ms, pause_max_ms)
+        self.error, self._is_running = "", False
+
+    def _failed(self, error: OttlaError) -> None:
+        self.error = str(error)
+        self.failures += 1
+        group_id, source = self._group.group_id, self._partition.topic_partition
+        emit(
+            DEAD_LETTER_FAILED,
+            about=(group_id, source),
+            group=group_id,
+            partition=str(source),
+            dead_letter_topic=self._group.settings.dead_letter_topic,
+            reason=self.error,
+        )
+
+    async def _write_all(self, machine: DeliveryMachine) -> OttlaError | None:
+        """Write what is archiving now; return the first rejection of a single dead letter."""
+        ranges = machine.dead_ranges()
+        if not self._group.settings.dead_letter_topic:  # An operator has removed the setting.
+            self._finish(machine, [(each.first_offset, each.end_offset) for each in ranges])
+            return None
+        target = self._target()
+        # Otherwise the next leader could deliver a record that already has a dead letter.
+        await self._partition.state.wait_stored()
+        rejection: OttlaError | None = None
+        letters: list[_Letter] = []
+        size_bytes = 0
+        async for letter in self._letters(machine, ranges):
+            letter_bytes = size_upper_bound(letter.key, letter.value, letter.headers)
+            if letters and (
+                size_bytes + letter_bytes > DEAD_LETTER_BATCH_BYTES_MAX
+                or len(letters) >= DEAD_LETTERS_AT_ONCE_MAX
+            ):
+                rejection = await self._append(machine, target, letters) or rejection
+                letters, size_bytes = [], 0
+            letters.append(letter)
+            size_bytes += letter_bytes
+        return await self._append(machine, target, letters) or rejection
+
+    def _target(self) -> _Target:
+        name = self._group.settings.dead_letter_topic
+        topic = self._context.metadata.image.topics.get(name)
+        setting = f"{DEAD_LETTERS_ALLOWED.key}=true"
+        if topic is None:
+            raise UnknownTopicOrPartitionError(
+                f"the dead-letter topic {name!r} does not exist; create it with {setting}"
+            )
+        if not allows_dead_letters(topic.configs):
+            raise InvalidConfigError(f"topic {name!r} does not accept dead letters; set {setting}")
+        number = self._partition.topic_partition.partition % len(topic.partitions)
+        return _Target(TopicPartition(name, number), topic.topic_id)
+
+    async def _append(
+        self, machine: DeliveryMachine, target: _Target, letters: Sequence[_Letter]
+    ) -> OttlaError | None:
+        """Append one batch, or its halves if it is rejected; raises transient errors."""
+        if not letters or self._partition.state.machine is not machine:
+            return None
+        try:
+            builder, now_ms = BatchBuilder(), self._context.clock.wall_ms()
+            for _, key, value, headers in letters:
+                builder.try_append(key=key, value=value, headers=headers, timestamp_ms=now_ms)
+            assert builder.record_count == len(letters), (builder.record_count, len(letters))
+            await self._context.forwarder.append(
+                target.topic_partition,
+                builder.build(),
+                timeout_ms=DEAD_LETTER_TIMEOUT_MS,
+                topic_id=target.topic_id,
+            )
+        except RefusedError as error:
+            if len(letters) == 1:
+                return RefusedError(
+                    f"topic {target.topic_partition.topic!r} rejects the dead letter for offset "
+                    f"{letters[0].offset}: {error}"
+                )
+            half = len(letters) // 2
+            rejection = await self._append(machine, target, letters[:half])
+            return await self._append(machine, target, letters[half:]) or rejection
+        self.written += len(letters)
+        self._finish(machine, [(letter.offset, letter.offset + 1) for letter in letters])
+        return None
+
+    def _finish(self, machine: DeliveryMachine, ranges: Sequence[tuple[int, int]]) -> None:
+        for first, end in ranges:
+            machine.archived(first, end)
+        self._partition.changed()
+
+    # --- Contents ---
+
+    async def _letters(
+        self, machine: DeliveryMachine, ranges: Sequence[DeadRange]
+    ) -> AsyncIterator[_Letter]:
+        for dead in ranges:
+            offset = dead.first_offset
+            while offset < dead.end_offset and self._partition.state.machine is machine:
+                end = min(dead.end_offset, offset + DEAD_LETTERS_AT_ONCE_MAX)
+                copies = self._group.settings.dead_letters_copy_record
+                originals: dict[int, Record] = {}
+                if copies:
+                    originals, end = await self._originals(offset, end)
+                for each in range(offset, end):
+                    is_lost = copies and each not in originals
+                    yield self._letter(each, dead, originals.get(each), is_lost=is_lost)
+                offset = end
+
+    async def _originals(self, first: int, end: int) -> tuple[dict[int, Record], int]:
+        """Return the records that still exist from ``first`` up to the returned offset."""
+        partition = self._partition
+        if first < partition.hosted.log.log_start_offset:
+            return {}, min(end, partition.hosted.log.log_start_offset)
+        partition.hosted.served_high_watermark  # noqa: B018 -- raises until it is known
+        window: Window | None = await partition.window_at(
+            first, read_bytes=_READ_BYTES, is_first=True, reservation=None
+        )
+        if window is None:
+            return {}, end
+        run_first, run_end = window.run_from(first)
+        if run_first > first:
+            return {}, min(end, run_first)
+        end, threads = min(end, run_end), self._context.threads
+        batches = await window.batches_of([AcquiredRange(first, end, 0)], threads)
+        decode = partial(_decoded, batches, range(first, end))
+        return await off_the_loop(threads, sum(map(len, batches)), decode), end
+
+    def _letter(
+        self, offset: int, dead: DeadRange, original: Record | None, *, is_lost: bool
+    ) -> _Letter:
+        topic, partition = self._partition.topic_partition
+        note = " (the original record was deleted, or cannot be decoded)" if is_lost else ""
+        facts = {
+            dead_letters.TOPIC: topic,
+            dead_letters.PARTITION: partition,
+            dead_letters.OFFSET: offset,
+            dead_letters.GROUP: self._group.group_id,
+            dead_letters.DELIVERY_COUNT: dead.delivery_count,
+            dead_letters.MESSAGE: dead.cause + note,
+        }
+        own: list[tuple[str, bytes | None]] = [
+            (name, str(value).encode(errors="replace")) for name, value in facts.items()
+        ]
+        if original is None:
+            return _Letter(offset, None, None, own)
+        # A dead letter that was sent again, and failed again, has headers of the same names.
+        kept = dead_letters.own_headers(original.headers)
+        headers = [*kept[: HEADERS_PER_RECORD_MAX - len(own)], *own]
+        return _Letter(offset, original.key, original.value, headers)
+
+
+def _decoded(batches: Sequence[Buffer], offsets: range) -> dict[int, Record]:
+    return {record.offset: record for record in _records(batches) if record.offset in offsets}
+
+
+def _records(batches: Sequence[Buffer]) -> Iterator[Record]:
+    for piece in batches:
+        for batch in split_batches(piece):
+            with suppress(OttlaError):  # Its dead letters say that it cannot be decoded.
+                yield from iterate_records(batch)

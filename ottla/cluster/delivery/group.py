@@ -1,0 +1,77 @@
+"""A share group on one leader: its settings, and its calls to the coordinator.
+
+A group has one call to the store at a time. The changes of all its partitions that accumulate
+meanwhile go into the next call, so the number of calls does not grow with the load.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Final
+
+from ottla.cluster.delivery.context import DeliveryContext
+from ottla.model.ids import TopicPartition
+from ottla.runtime.tasks import TaskSupervisor
+
+if TYPE_CHECKING:
+    from ottla.cluster.delivery.partition import SharePartition
+    from ottla.cluster.delivery.stored_state import StoredState
+
+_NO_CONFIGS: Final[Mapping[str, str]] = {}
+
+
+class DeliveryGroup:
+    """Exists while the group has sessions or partitions here."""
+
+    def __init__(self, group_id: str, context: DeliveryContext, tasks: TaskSupervisor) -> None:
+        self.group_id: Final = group_id
+        self.context: Final = context
+        self.tasks: Final = tasks
+        self.partitions: Final[dict[TopicPartition, SharePartition]] = {}
+        self.session_count = 0
+        self.settings = context.settings.of_group(_NO_CONFIGS)
+        self.defaults = _NO_CONFIGS
+        """Settings that a session has requested, for those that the group does not have."""
+        self._configs = _NO_CONFIGS
+        self._due: dict[StoredState, None] = {}
+        self._is_calling = False
+        self.refresh_settings()
+
+    @property
+    def is_unused(self) -> bool:
+        """Whether it can be forgotten."""
+        return not (self.partitions or self.session_count or self._is_calling)
+
+    def refresh_settings(self) -> None:
+        """Take the settings from the latest metadata."""
+        own = self.context.metadata.image.group_configs.get(self.group_id, _NO_CONFIGS)
+        configs = {**self.defaults, **own}
+        if configs != self._configs:
+            self._configs = configs
+            self.settings = self.context.settings.of_group(configs)
+
+    def request_call(self, state: StoredState) -> None:
+        """Include a partition in the next call to the store."""
+        self._due[state] = None
+        if not self._is_calling:
+            self._is_calling = True
+            self.tasks.run("share state", self._call_store())
+
+    async def _call_store(self) -> None:
+        store = self.context.store
+        while self._due:
+            due, self._due = self._due, {}
+            for state in due:
+                await state.choose_start()
+            unread = [state for state in due if not state.is_read]
+            writes = {state: write for state in due if (write := state.begin_write()) is not None}
+            if writes:
+                results = await store.write(self.group_id, list(writes.values()))
+                for (state, write), error in zip(writes.items(), results, strict=True):
+                    state.finish_write(write, error)
+            reads = {state: read for state in unread if (read := state.begin_read()) is not None}
+            if reads:
+                found = await store.read(self.group_id, list(reads.values()))
+                for state, result in zip(reads, found, strict=True):
+                    state.finish_read(result)
+        self._is_calling = False

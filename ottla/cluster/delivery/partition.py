@@ -1,0 +1,336 @@
+"""One share group in one partition, for one leader epoch: its sessions, timers and stored state.
+
+Sessions that find no records wait in a queue. When records become available, only the first one is
+woken, and gets the *turn*. After it has taken its share, the turn passes to the next one if records
+are left. A session that arrives meanwhile joins the queue. So members are served in rotation, and
+one record wakes one member.
+
+An acquisition needs no call to the coordinator, so a replaced leader would not notice that it was.
+It therefore delivers only while the broker holds its lease.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from functools import partial
+from typing import Any, Final
+
+from ottla.cluster.api.services import PartitionFetched, PartitionToFetch
+from ottla.cluster.delivery.dead_letters import DeadLetterWriter
+from ottla.cluster.delivery.group import DeliveryGroup
+from ottla.cluster.delivery.stored_state import StoredState
+from ottla.cluster.delivery.windows import Window
+from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.partitions.readers import Readers, Watch, Watchlist
+from ottla.delivery.machine import DeliveryMachine
+from ottla.delivery.spans import Holder
+from ottla.model.errors import GroupIdNotFoundError, NotLeaderOrFollowerError, OttlaError
+from ottla.model.ids import Offset
+from ottla.runtime.deadline_timer import DeadlineTimer
+from ottla.runtime.response_memory import Reservation
+
+LEADERSHIP_CHECK_INTERVAL_MS: Final = 50
+"""How often a leader that has no lease, or no high watermark yet, checks again."""
+
+WITHOUT_LEASE_MAX_MS: Final = 5_000
+"""After this long without a lease, members are told to look for another leader. It is longer than
+the election of a controller, which should not cost them their locks.
+"""
+
+
+class Member(Holder):
+    """A session, as its partitions see it."""
+
+    __slots__ = ()
+
+    @property
+    def can_acquire(self) -> bool:
+        """Whether it waits for records now, and has capacity for some."""
+        raise NotImplementedError
+
+    def notify(self, partition: SharePartition, *, has_turn: bool) -> None:
+        """Look at ``partition``: now if the member has the turn, otherwise at its next fetch."""
+        raise NotImplementedError
+
+    def locks_ended(self) -> None:
+        """Some of its locks ended without an acknowledgement."""
+        raise NotImplementedError
+
+    def lose(self, partition: SharePartition, error: OttlaError) -> None:
+        """Detach from ``partition``, and report ``error`` to the client."""
+        raise NotImplementedError
+
+
+class _LogWatch(Watchlist[Any]):
+    """Calls back after the next change of a log."""
+
+    __slots__ = ("_changed", "_watch")
+
+    def __init__(self, reads: Readers, partition: Partition, changed: Callable[[], None]) -> None:
+        super().__init__(reads)
+        self._changed = changed
+        self._watch = watch = Watch()
+        watch.watchlist, watch.topic_partition = self, partition.topic_partition
+        watch.read_committed, watch.has_news, watch.offset = False, True, Offset(0)
+        self.due[watch] = None
+
+    def arm(self) -> None:
+        if self.due:
+            self.take()
+
+    def stop(self) -> None:
+        self.remove((self._watch,))
+
+    def wake(self) -> None:
+        asyncio.get_running_loop().call_soon(self._changed)
+
+
+class SharePartition:
+    """See the module."""
+
+    def __init__(self, group: DeliveryGroup, hosted: Partition) -> None:
+        self.group: Final = group
+        self.hosted: Final = hosted
+        self.topic_partition: Final = hosted.topic_partition
+        self._context = context = group.context
+        self._leadership = hosted.leader
+        self.state: Final = StoredState(group, hosted, self)
+        self.dead_letters: Final = DeadLetterWriter(self)
+        self.members: Final[dict[Member, bool]] = {}
+        """The attached sessions, and whether the state was verified since each attached."""
+        self.queue: Final[dict[Member, None]] = {}
+        self.turn: Member | None = None
+        self.used_at_ms = context.clock.now_ms()
+        self.ended_by: OttlaError | None = None
+        self._windows: list[Window] = []
+        self._read_committed = group.settings.read_committed
+        self._log_start_offset = 0
+        self._without_lease_since_ms: int | None = None
+        self._timer = DeadlineTimer(context.clock, self._tick)
+        self._watch = _LogWatch(context.reads, hosted, self.changed)
+
+    def __repr__(self) -> str:
+        return f"<SharePartition {self.topic_partition} of {self.group.group_id!r}>"
+
+    # --- Sessions ---
+
+    @property
+    def has_readers(self) -> bool:
+        """Whether any session is attached."""
+        return bool(self.members)
+
+    def attach(self, member: Member) -> None:
+        """Add a session. It gets records after a check that the state was not reset."""
+        self.members[member] = False
+        self.state.request(partial(self._verified, member))
+
+    def _verified(self, member: Member, error: OttlaError | None) -> None:
+        if member not in self.members or self.ended_by is not None:
+            return
+        if error is None:
+            self.members[member] = True
+        elif isinstance(error, GroupIdNotFoundError):
+            member.lose(self, error)
+        else:
+            self.attach(member)
+
+    def detach(self, member: Member, *, counts_as_attempt: bool) -> None:
+        """Remove a session, and release its records."""
+        del self.members[member]
+        self.used_at_ms = self._context.clock.now_ms()
+        if self.state.machine is not None:
+            self.state.machine.release_all(member, counts_as_attempt=counts_as_attempt)
+        self.leave_queue(member)
+
+    def leave_queue(self, member: Member) -> None:
+        """Offer no more records to a session, and pass on its turn."""
+        self.queue.pop(member, None)
+        if self.turn is member:
+            self.turn = None
+        self.changed()
+
+    # --- What can be delivered ---
+
+    def check_leadership(self) -> bool:
+        """Return whether this broker still leads in the same epoch; if not, end."""
+        if self.hosted.leadership is not self._leadership:
+            self.end(
+                NotLeaderOrFollowerError(
+                    f"the leader of {self.topic_partition} has changed, which ends all locks; "
+                    "refresh the metadata"
+                )
+            )
+        return self.ended_by is None
+
+    def deliverable_end(self) -> int | None:
+        """Return the offset below which records may be delivered; ``None``: none may, for now."""
+        if not self.check_leadership():
+            return None
+        clock = self._context.clock
+        if not self._context.holds_lease():
+            if self._without_lease_since_ms is None:
+                self._without_lease_since_ms = clock.now_ms()
+            self._timer.ring_by(clock.now_ms() + LEADERSHIP_CHECK_INTERVAL_MS)
+            return None
+        self._without_lease_since_ms = None
+        if self._leadership.served_high_watermark is None:
+            self._timer.ring_by(clock.now_ms() + LEADERSHIP_CHECK_INTERVAL_MS)
+            return None
+        return self.committed_end() if self.state.is_current else None
+
+    def committed_end(self) -> Offset:
+        """Return the end of the log at the group's isolation level."""
+        end_offset = self.hosted.high_watermark
+        if self._read_committed:
+            return self.hosted.log.last_stable_offset(end_offset)
+        return end_offset
+
+    async def window_at(
+        self, offset: int, *, read_bytes: int, is_first: bool, reservation: Reservation | None
+    ) -> Window | None:
+        """Return the batches from ``offset``, from the cache or the log.
+
+        ``None``: the response has no room for the first of them. Raises what a read raises.
+        """
+        for window in self._windows:
+            if window.first_offset <= offset < window.end_offset:
+                return window
+        committed = self._read_committed
+        requested = PartitionToFetch(
+            self.topic_partition,
+            Offset(offset),
+            leader_epoch=self._leadership.leader_epoch,
+            read_committed=committed,
+            without_aborted=committed,
+            topic_id=self.hosted.topic_id,
+        )
+        held_bytes = 0 if reservation is None else reservation.held_bytes
+        try:
+            reading = self._context.reader.read(
+                requested,
+                requested.offset,
+                read_bytes,
+                minimum_one=is_first,
+                reservation=reservation,
+            )
+            read = reading if isinstance(reading, PartitionFetched) else await reading
+        finally:
+            if reservation is not None:
+                reservation.keep(held_bytes)
+        if read.next_offset <= offset:
+            return None
+        window = Window(read.records, offset, read.next_offset)
+        await window.find_runs(self._context.threads)
+        if committed == self._read_committed:
+            self.keep(window)
+        return window
+
+    def keep(self, window: Window) -> None:
+        """Cache a window that was just used."""
+        if self.ended_by is None:
+            self._context.windows.keep(window, self._windows)
+
+    def drop_windows(self) -> None:
+        """Free the cached batches."""
+        self._context.windows.clear(self._windows)
+
+    # --- Changes ---
+
+    def changed(self) -> None:
+        """Perform what the machine, the log or the queue needs after any change."""
+        machine = self.state.machine
+        if not self.check_leadership():
+            return
+        if machine is not None:
+            if self.hosted.log.log_start_offset != self._log_start_offset:
+                self._log_start_offset = self.hosted.log.log_start_offset
+                machine.delete_before(self._log_start_offset)
+            if machine.has_changes:
+                self.state.request()
+            if machine.archiving_records:
+                self.dead_letters.start()
+            self._timer.ring_by(machine.next_deadline_ms)
+        if self.queue:
+            self._watch.arm()
+            if self.turn is None:
+                self._give_turn(machine)
+
+    def _give_turn(self, machine: DeliveryMachine | None) -> None:
+        end_offset = self.deliverable_end()
+        if machine is None or end_offset is None:
+            return
+        if machine.offer(end_offset, with_suspects=True) is None:
+            return
+        only_suspects = machine.offer(end_offset, with_suspects=False) is None
+        notified = []
+        for member in self.queue:
+            if self.members[member] and not (only_suspects and member.suspects):
+                notified.append(member)
+                if member.can_acquire:
+                    self.turn = member
+                    break
+        for member in notified:
+            del self.queue[member]
+            member.notify(self, has_turn=member is self.turn)
+
+    def _tick(self) -> None:
+        now_ms, since_ms = self._context.clock.now_ms(), self._without_lease_since_ms
+        if (
+            since_ms is not None
+            and self.deliverable_end() is None
+            and self._without_lease_since_ms is not None
+            and now_ms - since_ms >= WITHOUT_LEASE_MAX_MS
+        ):
+            self.end(
+                NotLeaderOrFollowerError(
+                    f"this broker has not reached the controller for {now_ms - since_ms} ms, and "
+                    f"may no longer lead {self.topic_partition}; refresh the metadata"
+                )
+            )
+        if self.state.machine is not None:
+            _tell(self.state.machine.tick(now_ms))
+        self.changed()
+
+    def metadata_changed(self) -> None:
+        """Apply the group's settings, and notice a change of leader."""
+        settings = self.group.settings
+        if self.state.machine is not None:
+            self.state.machine.settings = settings
+        if settings.read_committed != self._read_committed:
+            self._read_committed = settings.read_committed
+            self.drop_windows()
+        self.dead_letters.retry_now()
+        self.changed()
+
+    def discarded(self, machine: DeliveryMachine | None) -> None:
+        """End all locks: the state was reset or deleted. The sessions continue with the new one."""
+        self._log_start_offset = 0
+        if machine is not None:
+            holders = machine.holders
+            for holder in holders:
+                machine.release_all(holder, counts_as_attempt=False)
+            _tell(holders)
+        for member, is_verified in list(self.members.items()):
+            if is_verified:
+                self.attach(member)
+
+    def end(self, error: OttlaError) -> None:
+        """Stop for good; sessions and unconfirmed acknowledgements get ``error``."""
+        if self.ended_by is not None:
+            return
+        self.ended_by = error
+        del self.group.partitions[self.topic_partition]
+        for member in list(self.members):
+            member.lose(self, error)
+        self.state.close(error)
+        self.dead_letters.retry_now()
+        self._timer.stop()
+        self._watch.stop()
+        self.drop_windows()
+
+
+def _tell(holders: list[Holder]) -> None:
+    for holder in holders:
+        assert isinstance(holder, Member), holder
+        holder.locks_ended()

@@ -1,0 +1,226 @@
+"""The delivery service: sessions, and the state of the groups in the partitions that it leads.
+
+A group's state in a partition is loaded when a session or an operator first needs it, and dropped
+when it has been idle for a while. The state of a *queue*, which is a share group that has settings
+and the name of a topic, is always loaded. So a queue that nobody works on still has metrics, and
+its dead letters are written after a change of leader.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from ottla.cluster.api.gate import Gate
+from ottla.cluster.api.share import DeliveryDescription, PartitionToShare
+from ottla.cluster.delivery.context import DeliveryContext
+from ottla.cluster.delivery.description import describe_partitions
+from ottla.cluster.delivery.group import DeliveryGroup
+from ottla.cluster.delivery.partition import SharePartition
+from ottla.cluster.delivery.session import BrokerShareSession
+from ottla.cluster.services.produce import check_partitions
+from ottla.model.errors import (
+    BrokerNotAvailableError,
+    InvalidGroupIdError,
+    InvalidRequestError,
+    OttlaError,
+    Result,
+    ShareSessionLimitReachedError,
+    UnknownTopicIdError,
+    UnsupportedVersionError,
+)
+from ottla.model.ids import TopicPartition
+from ottla.model.image import ClusterImage
+from ottla.model.limits import GROUP_STRING_BYTES_MAX
+from ottla.model.metadata_levels import SHARE_GROUPS, VERSIONS
+from ottla.runtime.tasks import TaskSupervisor
+
+SHARE_PARTITIONS_MAX: Final = 20_000
+"""Pairs of share group and partition whose state one broker keeps; each takes a few kilobytes."""
+
+SWEEP_INTERVAL_MS: Final = 5_000
+"""How often idle state is dropped, and the state of queues is loaded."""
+
+IDLE_STATE_MS: Final = 60_000
+"""State without sessions is dropped after this time. That of a queue is verified instead, because
+its offsets may have been reset.
+"""
+
+
+class BrokerDeliveryService:
+    """See :class:`ottla.cluster.api.share.DeliveryService`."""
+
+    def __init__(self, context: DeliveryContext, gate: Gate) -> None:
+        self.context: Final = context
+        self._gate = gate
+        self._groups: dict[str, DeliveryGroup] = {}
+        self._session_count = 0
+        self._tasks = TaskSupervisor(self._fail)
+        self._failure: BaseException | None = None
+        self._sweep_now = asyncio.Event()
+        context.metadata.subscribe(self._metadata_changed)
+
+    @property
+    def session_count(self) -> int:
+        """The open sessions of both protocols."""
+        return self._session_count
+
+    def partitions(self) -> list[SharePartition]:
+        """Return the state that is loaded."""
+        return [each for group in self._groups.values() for each in group.partitions.values()]
+
+    def open_session(
+        self, group_id: str, member_id: str, *, defaults: Mapping[str, str] | None = None
+    ) -> BrokerShareSession:
+        self.check_group(group_id)
+        if not 0 < len(member_id.encode(errors="replace")) <= GROUP_STRING_BYTES_MAX:
+            raise InvalidRequestError(
+                f"the member id has {len(member_id)} characters; use the id from the heartbeats"
+            )
+        sessions_max = self.context.settings.sessions_max
+        if self._session_count >= sessions_max:
+            raise ShareSessionLimitReachedError(
+                f"the broker has reached its limit of {sessions_max} share sessions; retry, or "
+                "raise group.share.max.share.sessions"
+            )
+        group = self._group(group_id)
+        if defaults:
+            group.defaults = defaults
+            group.refresh_settings()
+            for partition in list(group.partitions.values()):
+                partition.metadata_changed()
+        group.session_count += 1
+        self._session_count += 1
+        return BrokerShareSession(
+            group, self._gate, load=partial(self._load, group), closed=partial(self._closed, group)
+        )
+
+    def _closed(self, group: DeliveryGroup) -> None:
+        group.session_count -= 1
+        self._session_count -= 1
+        self._forget_if_unused(group)
+
+    async def describe(
+        self, group_id: str, partitions: Sequence[TopicPartition]
+    ) -> list[Result[DeliveryDescription]]:
+        self.check_group(group_id)
+        check_partitions(partitions)
+        group = self._group(group_id)
+        loaded: list[Result[SharePartition]] = []
+        for topic_partition in partitions:
+            try:
+                loaded.append(self._load(group, PartitionToShare(topic_partition)))
+            except OttlaError as error:
+                loaded.append(error)
+        self._forget_if_unused(group)
+        return await describe_partitions(loaded, self.context)
+
+    def check_group(self, group_id: str) -> None:
+        if self.context.metadata.image.metadata_level < SHARE_GROUPS:
+            raise UnsupportedVersionError(
+                f"share groups need Ottla {VERSIONS[SHARE_GROUPS]} on all brokers; finish the "
+                "upgrade with 'ottla cluster finish-upgrade'"
+            )
+        if not 0 < len(group_id.encode(errors="replace")) <= GROUP_STRING_BYTES_MAX:
+            raise InvalidGroupIdError(
+                f"the group id has {len(group_id)} characters; use 1 to {GROUP_STRING_BYTES_MAX} "
+                "bytes"
+            )
+
+    # --- Loading and dropping ---
+
+    def _group(self, group_id: str) -> DeliveryGroup:
+        group = self._groups.get(group_id)
+        if group is None:
+            group = self._groups[group_id] = DeliveryGroup(group_id, self.context, self._tasks)
+        return group
+
+    def _forget_if_unused(self, group: DeliveryGroup) -> None:
+        if group.is_unused:
+            self._groups.pop(group.group_id, None)
+
+    def _load(self, group: DeliveryGroup, requested: PartitionToShare) -> SharePartition:
+        topic_partition = requested.topic_partition
+        partition = group.partitions.get(topic_partition)
+        if partition is not None and not partition.check_leadership():
+            partition = None
+        hosted = self.context.partitions.led(topic_partition)
+        if requested.topic_id is not None and requested.topic_id != hosted.topic_id:
+            raise UnknownTopicIdError(
+                f"no topic has the id {requested.topic_id}; refresh the metadata"
+            )
+        if partition is None:
+            if sum(len(each.partitions) for each in self._groups.values()) >= SHARE_PARTITIONS_MAX:
+                raise ShareSessionLimitReachedError(
+                    f"the broker delivers {SHARE_PARTITIONS_MAX} partitions to share groups, which "
+                    "is its limit; stop unused groups, or add brokers"
+                )
+            partition = group.partitions[topic_partition] = SharePartition(group, hosted)
+        return partition
+
+    def _metadata_changed(self, _image: ClusterImage) -> None:
+        for group in self._groups.values():
+            group.refresh_settings()
+        for partition in self.partitions():
+            partition.metadata_changed()
+
+    async def run(self) -> None:
+        """Load and drop state until cancelled; raises if a background task has failed."""
+        try:
+            while self._failure is None:
+                if not self._gate.is_closing:
+                    self._sweep()
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(SWEEP_INTERVAL_MS / 1000):
+                        await self._sweep_now.wait()
+            raise self._failure
+        finally:
+            for partition in self.partitions():
+                partition.end(BrokerNotAvailableError("the broker is stopping; retry on another"))
+            self._tasks.cancel_all()
+
+    def _fail(self, _task: str, error: BaseException) -> None:
+        self._failure = error
+        self._sweep_now.set()
+
+    def _sweep(self) -> None:
+        now_ms = self.context.clock.now_ms()
+        queues = dict.fromkeys(self._queue_partitions())
+        for partition in self.partitions():
+            partition.changed()
+            machine = partition.state.machine
+            if (
+                partition.members
+                or now_ms - partition.used_at_ms < IDLE_STATE_MS
+                or not partition.state.is_settled
+            ):
+                continue
+            partition.drop_windows()
+            is_queue = (partition.group.group_id, partition.topic_partition) in queues
+            if is_queue or (machine is not None and machine.archiving_records):
+                partition.used_at_ms = now_ms
+                partition.state.request(lambda _error: None)  # A caller forces the call.
+            else:
+                partition.end(BrokerNotAvailableError("the idle state was dropped; retry"))
+        for group_id, topic_partition in queues:
+            group = self._group(group_id)
+            if topic_partition not in group.partitions:
+                with suppress(OttlaError):  # Too many are loaded.
+                    self._load(group, PartitionToShare(topic_partition)).state.request()
+        for group in list(self._groups.values()):
+            self._forget_if_unused(group)
+
+    def _queue_partitions(self) -> Iterator[tuple[str, TopicPartition]]:
+        """Yield the partitions of queues that this broker leads."""
+        image, hosted = self.context.metadata.image, self.context.partitions.partitions
+        for group_id, configs in image.group_configs.items():
+            topic = image.topics.get(group_id)
+            if topic is None or not any(key.startswith(("share.", "errors.")) for key in configs):
+                continue
+            for number in range(len(topic.partitions)):
+                partition = hosted.get(TopicPartition(group_id, number))
+                if partition is not None and partition.is_leader:
+                    yield group_id, partition.topic_partition

@@ -1,0 +1,1 @@
+"""The state machine that delivers one partition's records to a share group."""

@@ -1,0 +1,429 @@
+"""Decides which records of one partition a share group's members get, and tracks the outcomes.
+
+::
+
+    never delivered ──► locked ──accept, gap──────────────────────────► finished
+                        ▲ │ │ └──reject, last attempt──► archiving ───────▲
+                        │ │ └──release──► retrying                dead letter written
+                        │ ▼ return, lock expired, session ended    │
+                        ready ◄────────────────────────────────────┘ back-off ended
+
+Every change takes effect at once. :meth:`DeliveryMachine.take_changes` returns what must be stored,
+and the shell confirms an acknowledgement only after that. Locks are not stored.
+
+Locked records, records that wait for another attempt, and unwritten dead letters have separate
+bounds. None depends on the distance from the oldest unfinished record.
+
+A record that crashes its worker fails the records that were delivered with it. So from half the
+limit of attempts on, a span is delivered in halves, and a last attempt alone, as in Kafka. A stream
+holds many deliveries at once, which would defeat that. Therefore such a span is a *suspect* if its
+last delivery ended without an acknowledgement, and a holder gets one suspect at a time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+from msgspec import Struct
+
+from ottla.config.share_settings import RETRY_BACKOFF_MAX_MS, ShareSettings
+from ottla.delivery.spans import ARCHIVING, LOCKED, READY, RETRYING, Holder, Span, Spans
+from ottla.model.ids import Offset
+from ottla.model.share_delivery import (
+    CAUSE_CHARACTERS_MAX,
+    Acknowledgement,
+    AcknowledgeType,
+    AcquiredRange,
+)
+from ottla.model.share_state import RecordState, ShareState, StoredRange
+
+RETRYING_RECORDS_MAX: Final = 20_000
+"""Records of a group in one partition that wait for another attempt. Beyond that, no new records
+are delivered. Each may need a span in memory, and a range in the stored state.
+"""
+
+ARCHIVING_RECORDS_MAX: Final = 2_000
+"""Unwritten dead letters of a group in one partition, beyond which delivery pauses. Their causes
+are part of the stored state.
+"""
+
+LOCK_CHECK_INTERVAL_MIN_MS: Final = 20
+"""A check looks at all locks of the partition, so a lock may expire this much too late."""
+
+_HALVING_LIMIT_MIN: Final = 3
+"""With a lower limit of attempts, Kafka does not halve."""
+
+_GAP, _ACCEPT, _RELEASE, _REJECT, _RENEW, _RETURN = AcknowledgeType
+
+
+class Offer(NamedTuple):
+    """The next records that a holder may acquire."""
+
+    first_offset: int
+    end_offset: int
+    is_isolated: bool = False
+    """Whether they must be delivered without any other records."""
+
+
+class DeadRange(Struct, frozen=True, gc=False):
+    """Records whose dead letters are not yet written."""
+
+    first_offset: int
+    end_offset: int
+    delivery_count: int
+    cause: str
+
+
+class DeliveryMachine:
+    """See the module. Times are monotonic, except in stored ranges."""
+
+    def __init__(
+        self, state: ShareState, settings: ShareSettings, *, now_ms: int, wall_ms: int
+    ) -> None:
+        """Continue from a stored state that has a start offset."""
+        assert state.start_offset >= 0, state
+        self.settings = settings
+        """The shell replaces them when the group's settings change."""
+        self.fresh_offset: int = state.start_offset
+        """No record from this offset on was ever delivered."""
+        self.dead_records = state.dead_records
+        self.acknowledged: Final = [0] * len(AcknowledgeType)
+        """Records by the type of their acknowledgement, since this machine was created."""
+        self.expired_records = 0
+        self.deleted_records = 0
+        self._spans: Final = Spans()
+        self._changed: list[tuple[int, int]] = []
+        self._lock_check_ms: int | None = None
+        for stored in state.ranges:
+            if stored.end_offset > self.fresh_offset:
+                self._load(stored, now_ms, wall_ms)
+
+    def _load(self, stored: StoredRange, now_ms: int, wall_ms: int) -> None:
+        spans, first = self._spans, max(stored.first_offset, self.fresh_offset)
+        if first > self.fresh_offset:
+            spans.place(spans.append(self.fresh_offset, first, 0), READY)
+        self.fresh_offset = stored.end_offset
+        if stored.state in {RecordState.ACKNOWLEDGED, RecordState.ARCHIVED}:
+            return
+        span = spans.append(first, stored.end_offset, stored.delivery_count)
+        if stored.state is RecordState.ARCHIVING:
+            span.cause = stored.cause
+            spans.place(span, ARCHIVING)
+        elif stored.not_before_ms > wall_ms:
+            span.deadline_ms = now_ms + min(stored.not_before_ms - wall_ms, RETRY_BACKOFF_MAX_MS)
+            spans.place(span, RETRYING)
+        else:
+            span.is_suspect = not stored.not_before_ms and self._halvings(span) > 0
+            spans.place(span, READY)
+
+    def truncate(self, log_end_offset: int) -> None:
+        """Forget loaded state beyond the end of the log, so that new records there are delivered.
+
+        An unclean election can leave such state, and so can a reset to too high an offset.
+        """
+        if log_end_offset >= self.fresh_offset:
+            return
+        for span in self._spans.overlapping(log_end_offset, self.fresh_offset):
+            self._spans.remove(self._spans.detach(span, log_end_offset, span.end))
+        self._changed.append((log_end_offset, self.fresh_offset))
+        self.fresh_offset = log_end_offset
+
+    # --- Counts ---
+
+    @property
+    def start_offset(self) -> int:
+        """All records before it are finished."""
+        spans = self._spans.all
+        return spans[0].first if spans else self.fresh_offset
+
+    @property
+    def ready_records(self) -> int:
+        """Records below :attr:`fresh_offset` that can be acquired."""
+        return self._spans.records[READY]
+
+    @property
+    def locked_records(self) -> int:
+        """Records that members hold."""
+        return self._spans.records[LOCKED]
+
+    @property
+    def retrying_records(self) -> int:
+        """Records in their back-off."""
+        return self._spans.records[RETRYING]
+
+    @property
+    def archiving_records(self) -> int:
+        """Records whose dead letters are not yet written."""
+        return self._spans.records[ARCHIVING]
+
+    @property
+    def holders(self) -> list[Holder]:
+        """Those that hold records of this partition."""
+        return list(self._spans.locked)
+
+    def is_held_by(self, holder: Holder) -> bool:
+        """Return whether ``holder`` has records of this partition."""
+        return holder in self._spans.locked
+
+    # --- Acquiring ---
+
+    def offer(self, end_offset: int, *, with_suspects: bool) -> Offer | None:
+        """Return the first records below ``end_offset`` that can be acquired."""
+        spans = self._spans
+        records = spans.records
+        free_locks = self.settings.record_locks_max - records[LOCKED]
+        if free_locks <= 0 or records[ARCHIVING] >= ARCHIVING_RECORDS_MAX:
+            return None
+        span = self._first_ready(with_suspects=with_suspects)
+        if span is not None and span.first < end_offset:
+            size = span.end - span.first
+            limit = self.settings.delivery_count_limit
+            halvings = self._halvings(span) if span.is_suspect or limit >= _HALVING_LIMIT_MIN else 0
+            if halvings:
+                size = 1 if span.delivery_count >= limit - 1 else max(1, size >> halvings)
+            end = min(span.first + min(size, free_locks), end_offset)
+            return Offer(span.first, end, halvings > 0)
+        first = self.fresh_offset
+        if first >= end_offset or records[READY] + records[RETRYING] >= RETRYING_RECORDS_MAX:
+            return None
+        return Offer(first, min(first + free_locks, end_offset))
+
+    def acquire(self, holder: Holder, first: int, end: int, now_ms: int) -> AcquiredRange:
+        """Lock the beginning of the latest :meth:`offer`, or all of it."""
+        spans = self._spans
+        if first == self.fresh_offset:
+            span = spans.append(first, end, 0)
+            self.fresh_offset = end
+        else:
+            (ready,) = spans.overlapping(first, end)
+            assert ready.phase is READY and end <= ready.end, (ready, end)  # noqa: PT018
+            span = spans.detach(ready, first, end)
+        span.delivery_count += 1
+        self._lock(span, holder, now_ms)
+        return AcquiredRange(first, end, span.delivery_count)
+
+    def skip(self, first: int, end: int) -> int:
+        """Finish offsets without records to deliver, from an offer on; return how many there were.
+
+        Locked and archiving records are not affected.
+        """
+        assert first <= self.fresh_offset, (first, self.fresh_offset)
+        spans, skipped = self._spans, 0
+        for span in spans.overlapping(first, end):
+            if span.phase is READY or span.phase is RETRYING:
+                part = spans.detach(span, first, end)
+                skipped += part.end - part.first
+                self._finish(part)
+        if end > self.fresh_offset:
+            skipped += end - self.fresh_offset
+            self._changed.append((self.fresh_offset, end))
+            self.fresh_offset = end
+        return skipped
+
+    def delete_before(self, log_start_offset: int) -> None:
+        """Finish the records that were deleted from the log before anyone acquired them."""
+        if log_start_offset > self.start_offset:
+            self.deleted_records += self.skip(self.start_offset, log_start_offset)
+
+    def _first_ready(self, *, with_suspects: bool) -> Span | None:
+        ready, suspects = self._spans.ready, self._spans.ready_suspects
+        if with_suspects and suspects and (not ready or suspects[0].first < ready[0].first):
+            return suspects[0]
+        return ready[0] if ready else None
+
+    def _halvings(self, span: Span) -> int:
+        """Return how often the span is halved for its next delivery."""
+        limit = self.settings.delivery_count_limit
+        threshold = max(1, min((limit + 1) // 2, limit - 1))
+        return max(0, span.delivery_count - threshold + 1)
+
+    def _lock(self, span: Span, holder: Holder, now_ms: int) -> None:
+        span.deadline_ms = now_ms + self.settings.lock_duration_ms
+        self._spans.place(span, LOCKED, holder)
+        if self._lock_check_ms is None or span.deadline_ms < self._lock_check_ms:
+            self._lock_check_ms = span.deadline_ms
+
+    # --- Outcomes ---
+
+    def acknowledge(
+        self, holder: Holder, ranges: Sequence[Acknowledgement], now_ms: int
+    ) -> list[AcquiredRange]:
+        """Apply validated acknowledgements; return the records that ``holder`` does not hold."""
+        spans = self._spans
+        rejected: list[AcquiredRange] = []
+        for each in ranges:
+            offset, end = each.first_offset, each.end_offset
+            for span in spans.overlapping(offset, end):
+                if span.holder is not holder:
+                    continue
+                part = spans.detach(span, offset, end)
+                if part.first > offset and each.type != _GAP:
+                    rejected.append(AcquiredRange(offset, part.first, 0))
+                offset = part.end
+                self.acknowledged[each.type] += part.end - part.first
+                self._apply(part, holder, each, now_ms)
+            # A client may also report the gaps between its records, which were never acquired.
+            if offset < end and each.type != _GAP:
+                rejected.append(AcquiredRange(offset, end, 0))
+        return rejected
+
+    def _apply(self, span: Span, holder: Holder, outcome: Acknowledgement, now_ms: int) -> None:
+        kind = outcome.type
+        if kind <= _ACCEPT:
+            self._finish(span)
+        elif kind == _RENEW:
+            self._lock(span, holder, now_ms)
+        elif kind == _RETURN:
+            self._give_back(span)
+        elif kind == _REJECT:
+            self._archive(span, outcome.reason or "rejected by the consumer")
+        elif span.delivery_count >= self.settings.delivery_count_limit:
+            self._archive(span, outcome.reason or "released at the limit of delivery attempts")
+        else:
+            wait_ms = outcome.retry_after_ms
+            if wait_ms is None:
+                doubled_ms = self.settings.retry_backoff_ms << (span.delivery_count - 1)
+                wait_ms = min(doubled_ms, self.settings.retry_backoff_max_ms)
+            span.is_suspect, span.deadline_ms = False, now_ms + wait_ms
+            self._spans.place(span, RETRYING if wait_ms else READY)
+            self._changed.append((span.first, span.end))
+
+    def release_all(self, holder: Holder, *, counts_as_attempt: bool) -> None:
+        """End the locks of a holder whose session has ended."""
+        spans = self._spans
+        for span in list(spans.locked.get(holder, ())):
+            spans.detach(span, span.first, span.end)
+            if counts_as_attempt:
+                self._abandon(span, "the consumer's session ended")
+            else:
+                self._give_back(span)
+
+    @property
+    def next_deadline_ms(self) -> int | None:
+        """When :meth:`tick` is due."""
+        retry_ms, check_ms = self._spans.next_retry_ms, self._lock_check_ms
+        if retry_ms is None or check_ms is None:
+            return check_ms if retry_ms is None else retry_ms
+        return min(retry_ms, check_ms)
+
+    def tick(self, now_ms: int) -> list[Holder]:
+        """End the back-offs and locks that are due; return the holders that lost records."""
+        spans = self._spans
+        spans.end_backoffs(now_ms)
+        if self._lock_check_ms is None or now_ms < self._lock_check_ms:
+            return []
+        losers: dict[Holder, None] = {}
+        for holder, held in list(spans.locked.items()):
+            for span in [span for span in held if span.deadline_ms <= now_ms]:
+                losers[holder] = None
+                self.expired_records += span.end - span.first
+                self._abandon(spans.detach(span, span.first, span.end), "lock expired")
+        first_ms = min(
+            (span.deadline_ms for held in spans.locked.values() for span in held), default=None
+        )
+        self._lock_check_ms = (
+            None if first_ms is None else max(first_ms, now_ms + LOCK_CHECK_INTERVAL_MIN_MS)
+        )
+        return list(losers)
+
+    def _give_back(self, span: Span) -> None:
+        span.delivery_count -= 1
+        self._spans.place(span, READY)
+
+    def _abandon(self, span: Span, cause: str) -> None:
+        """End a delivery that was never acknowledged. Its records need no back-off."""
+        if span.delivery_count >= self.settings.delivery_count_limit:
+            self._archive(span, cause)
+            return
+        span.is_suspect = self._halvings(span) > 0
+        self._spans.place(span, READY)
+        self._changed.append((span.first, span.end))
+
+    def _archive(self, span: Span, cause: str) -> None:
+        self.dead_records += span.end - span.first
+        if not self.settings.dead_letter_topic:
+            self._finish(span)
+            return
+        span.cause = cause[:CAUSE_CHARACTERS_MAX]
+        self._spans.place(span, ARCHIVING)
+        self._changed.append((span.first, span.end))
+
+    def _finish(self, span: Span) -> None:
+        self._spans.remove(span)
+        self._changed.append((span.first, span.end))
+
+    # --- Dead letters ---
+
+    def dead_ranges(self) -> list[DeadRange]:
+        """Return the records whose dead letters are not yet written, in ascending order."""
+        return [
+            DeadRange(span.first, span.end, span.delivery_count, span.cause)
+            for span in sorted(self._spans.archiving, key=lambda span: span.first)
+        ]
+
+    def archived(self, first: int, end: int) -> None:
+        """Finish the archiving records in a range: their dead letters are committed."""
+        for span in self._spans.overlapping(first, end):
+            if span.phase is ARCHIVING:
+                self._finish(self._spans.detach(span, first, end))
+
+    # --- Storing ---
+
+    @property
+    def has_changes(self) -> bool:
+        """Whether :meth:`take_changes` has something to store."""
+        return bool(self._changed)
+
+    def take_changes(self, *, now_ms: int, wall_ms: int) -> list[StoredRange]:
+        """Return the state of the offsets from :attr:`start_offset` on that have changed.
+
+        Accepted and dead records are both stored as acknowledged, so that their ranges merge.
+        """
+        changed, self._changed = self._changed, []
+        ranges: list[StoredRange] = []
+        for first, end in _merged(changed, self.start_offset):
+            offset = first
+            for span in self._spans.overlapping(first, end):
+                if span.first > offset:
+                    ranges.append(_finished(offset, span.first))
+                stored = _stored(span, max(span.first, offset), end, wall_ms - now_ms)
+                ranges.append(stored)
+                offset = stored.end_offset
+            finished_end = max(offset, min(end, self.fresh_offset))
+            if offset < finished_end:
+                ranges.append(_finished(offset, finished_end))
+            if finished_end < end:  # after a truncation
+                ranges.append(StoredRange(Offset(finished_end), Offset(end), RecordState.AVAILABLE))
+        return ranges
+
+    def not_stored(self, ranges: Sequence[StoredRange]) -> None:
+        """Include the offsets of a failed write in the next one."""
+        self._changed += [(each.first_offset, each.end_offset) for each in ranges]
+
+
+def _merged(intervals: list[tuple[int, int]], lowest: int) -> Iterator[tuple[int, int]]:
+    first = end = lowest
+    for next_first, next_end in sorted(intervals):
+        if next_first > end:
+            if first < end:
+                yield first, end
+            first = next_first
+        end = max(end, next_end)
+    if first < end:
+        yield first, end
+
+
+def _finished(first: int, end: int) -> StoredRange:
+    return StoredRange(Offset(first), Offset(end), RecordState.ACKNOWLEDGED)
+
+
+def _stored(span: Span, first: int, end: int, wall_ahead_ms: int) -> StoredRange:
+    return StoredRange(
+        Offset(first),
+        Offset(min(span.end, end)),
+        RecordState.ARCHIVING if span.phase is ARCHIVING else RecordState.AVAILABLE,
+        span.delivery_count - (span.phase is LOCKED),
+        span.deadline_ms + wall_ahead_ms if span.phase is RETRYING else 0,
+        span.cause,
+    )
