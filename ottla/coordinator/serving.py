@@ -67,7 +67,9 @@ from ottla.coordinator.requests import (
 )
 from ottla.coordinator.share.group import ShareGroup
 from ottla.coordinator.share.requests import SHARE_PROTOCOL_TYPE
+from ottla.coordinator.subscription_members import CLASSIC_PROTOCOLS
 from ottla.model.errors import (
+    CoordinatorLoadInProgressError,
     GroupIdNotFoundError,
     GroupSubscribedToTopicError,
     IllegalGenerationError,
@@ -148,6 +150,12 @@ class GroupServing:
             raise InconsistentGroupProtocolError(share_group_conflict(request.group_id))
         self._groups.check_room(request.group_id, _bytes_more(request, present))
         if isinstance(present, ConsumerGroup) and not present.is_empty:
+            is_shared = any(one.name in CLASSIC_PROTOCOLS for one in request.protocols)
+            is_consumer = request.protocol_type == CONSUMER_PROTOCOL_TYPE
+            if is_shared and is_consumer and present.request_classic():
+                raise CoordinatorLoadInProgressError(
+                    f"Group {request.group_id!r} is switching to the classic protocol; retry."
+                )
             raise InconsistentGroupProtocolError(
                 f"Group {request.group_id!r} has members that use the new consumer protocol "
                 "(group.protocol=consumer). Use the same protocol, or stop them first."

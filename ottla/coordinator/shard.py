@@ -138,7 +138,11 @@ class GroupShard:
             self._new_partitions.image_changed(before, image, now_ms, effects)
         new = self._growth.between(before, image) if self._loading is None else {}
         self._shares.image_changed(image, new, now_ms, effects)
-        if before.topics is not image.topics or before.group_configs is not image.group_configs:
+        if (
+            before.topics is not image.topics
+            or before.group_configs is not image.group_configs
+            or before.brokers is not image.brokers
+        ):
             for group in self._groups.consumers():
                 group.image_changed(image, now_ms)
                 self._groups.check_timeouts(group.group_id, now_ms)

@@ -8,6 +8,7 @@ from ottla.cluster.api.publish import PublishService
 from ottla.cluster.api.services import Services
 from ottla.grpc_api.calls import Calls
 from ottla.grpc_api.publish import PublishCall, publish
+from ottla.grpc_api.subscribe import serve_subscribe
 from ottla.v1 import pubsub_pb2, pubsub_pb2_grpc
 
 if TYPE_CHECKING:
@@ -33,6 +34,16 @@ class PubSubServicer(pubsub_pb2_grpc.PubSubServicer):
         del request_iterator  # The context reads, so that reading can pause.
         async with self._calls.stream("PublishStream", context) as call:
             await PublishCall(self._publish.open_stream(), context, call).run()
+
+    async def Subscribe(  # type: ignore[override]
+        self, request_iterator: object, context: Context
+    ) -> None:
+        del request_iterator
+        service = self._services.subscribe
+        assert service is not None, "a broker's services include it"
+        async with self._calls.stream("Subscribe", context) as call:
+            reservation = self._calls.memory.responses.reservation(copies=2)
+            await serve_subscribe(service, context, call.end, reservation)
 
     @property
     def _publish(self) -> PublishService:

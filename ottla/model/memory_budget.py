@@ -68,6 +68,11 @@ class MemoryBudget(Struct, frozen=True):
         return self.forwarding_bytes
 
     @property
+    def subscription_bytes(self) -> int:
+        """For the decoded records that subscriptions share."""
+        return self.forwarding_bytes // 4
+
+    @property
     def grpc_message_bytes(self) -> int:
         """The largest gRPC request. It is in memory up to four times; 512 MiB admit any batch."""
         return min(REQUEST_BYTES_MAX, self.limit_bytes // 5)

@@ -22,7 +22,7 @@ from typing import Final, NamedTuple
 from ottla.model.errors import InvalidRecordError, InvalidRequestError
 from ottla.model.ids import BrokerId, TopicId
 from ottla.model.limits import PARTITIONS_PER_TOPIC_MAX
-from ottla.record.varint import VARLONG_BYTES_MAX, encode, read_varlong
+from ottla.record.varint import VARLONG_BYTES_MAX, read_varlong
 
 EARLIEST_OFFSET: Final = -1
 """Stands for the log start offset, wherever that is when the partition is read."""
@@ -86,13 +86,8 @@ def topic_tag_of(topic_id: TopicId) -> bytes:
     return topic_id.bytes[-_TAG_BYTES:]
 
 
-def encode_offsets(topic_tag: bytes, offsets: Sequence[int]) -> str:
-    """Return the position with the next offset of each partition."""
-    return join_offsets(topic_tag, list(map(encode, offsets)))
-
-
 def join_offsets(topic_tag: bytes, varints: Sequence[bytes]) -> str:
-    """Return the position with offsets that are encoded already."""
+    """Return the position with the next offset of each partition, each as a varint."""
     body = topic_tag + b"".join(varints)
     return base64.urlsafe_b64encode(body + _checksum(body)).rstrip(b"=").decode()
 

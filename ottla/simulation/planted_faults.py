@@ -48,6 +48,7 @@ from ottla.simulation.planted_in_schedules import cancel_replacements, forget_ca
 from ottla.simulation.publishers import PublishWorkload
 from ottla.simulation.scenario import Profile
 from ottla.simulation.schedules import ScheduleWorkload
+from ottla.simulation.subscribers import SubscribeWorkload, commit_what_is_delivered
 from ottla.simulation.watched import WatchedPartition
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log_config import INT64_MAX
@@ -258,6 +259,15 @@ _RESTORED: Final = {
 _LATE_METADATA: Final = {"kill": 3, "lost answers": 4, "slow disk": 3}
 
 PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
+    "committed-before-acknowledged": PlantedFault(
+        what="a subscription commits the records that it has delivered",
+        profile=replace(
+            _SMALL,
+            services=((1.0, SubscribeWorkload),),
+            machinery=Machinery(plant=commit_what_is_delivered),
+        ),
+        found_by=frozenset({"SubscribedInOrder"}),
+    ),
     "committed-isr": PlantedFault(
         what="the high watermark waits for the committed in-sync set only",
         profile=replace(

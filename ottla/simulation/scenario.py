@@ -59,6 +59,7 @@ from ottla.simulation.recovery import (
 )
 from ottla.simulation.schedules import ScheduleWorkload
 from ottla.simulation.service_workload import Plan, ServiceWorkload, partitions_of
+from ottla.simulation.subscribers import SubscribeWorkload
 from ottla.simulation.values import Updates
 from ottla.simulation.workload import (
     ACCOUNTS,
@@ -554,7 +555,7 @@ QUEUES: Final = replace(
     pause_max_ms=(100, 500),
     poll_max_ms=(500, 1_000),
     duration_ms=(4_000, 8_000),
-    services=((1 / 2, ScheduleWorkload), (1 / 2, PublishWorkload)),
+    services=((1 / 2, ScheduleWorkload), (1 / 2, PublishWorkload), (1 / 2, SubscribeWorkload)),
 )
 """Share groups and the other services that brokers run on behalf of clients."""
 

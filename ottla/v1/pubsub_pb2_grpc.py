@@ -27,6 +27,11 @@ class PubSubStub:
                 request_serializer=ottla_dot_v1_dot_pubsub__pb2.PublishRequest.SerializeToString,
                 response_deserializer=ottla_dot_v1_dot_pubsub__pb2.PublishResponse.FromString,
                 _registered_method=True)
+        self.Subscribe = channel.stream_stream(
+                '/ottla.v1.PubSub/Subscribe',
+                request_serializer=ottla_dot_v1_dot_pubsub__pb2.SubscribeRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_pubsub__pb2.SubscribeResponse.FromString,
+                _registered_method=True)
 
 
 class PubSubServicer:
@@ -54,6 +59,15 @@ class PubSubServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def Subscribe(self, request_iterator, context):
+        """Receive a topic's records, and acknowledge them on the same stream. After a broken stream,
+        subscribe again, at any broker. With a group, closing the client's side stores its
+        acknowledgements, leaves the group, and ends the call with OK.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_PubSubServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -66,6 +80,11 @@ def add_PubSubServicer_to_server(servicer, server):
                     servicer.PublishStream,
                     request_deserializer=ottla_dot_v1_dot_pubsub__pb2.PublishRequest.FromString,
                     response_serializer=ottla_dot_v1_dot_pubsub__pb2.PublishResponse.SerializeToString,
+            ),
+            'Subscribe': grpc.stream_stream_rpc_method_handler(
+                    servicer.Subscribe,
+                    request_deserializer=ottla_dot_v1_dot_pubsub__pb2.SubscribeRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_pubsub__pb2.SubscribeResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -124,6 +143,33 @@ class PubSub:
             '/ottla.v1.PubSub/PublishStream',
             ottla_dot_v1_dot_pubsub__pb2.PublishRequest.SerializeToString,
             ottla_dot_v1_dot_pubsub__pb2.PublishResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Subscribe(request_iterator,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.stream_stream(
+            request_iterator,
+            target,
+            '/ottla.v1.PubSub/Subscribe',
+            ottla_dot_v1_dot_pubsub__pb2.SubscribeRequest.SerializeToString,
+            ottla_dot_v1_dot_pubsub__pb2.SubscribeResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -47,6 +47,11 @@ class PubSubStub:
     request that fails ends the stream with its status, and no later record overtakes one of its
     records in a partition. The broker stops reading while too much is unacknowledged.
     """
+    Subscribe: _grpc.StreamStreamMultiCallable[_pubsub_pb2.SubscribeRequest, _pubsub_pb2.SubscribeResponse]
+    """Receive a topic's records, and acknowledge them on the same stream. After a broken stream,
+    subscribe again, at any broker. With a group, closing the client's side stores its
+    acknowledgements, leaves the group, and ends the call with OK.
+    """
 
 @_typing.type_check_only
 class PubSubAsyncStub(PubSubStub):
@@ -66,6 +71,11 @@ class PubSubAsyncStub(PubSubStub):
     """Like Publish, but pipelines many requests. Each gets one response, in the order sent. The first
     request that fails ends the stream with its status, and no later record overtakes one of its
     records in a partition. The broker stops reading while too much is unacknowledged.
+    """
+    Subscribe: _aio.StreamStreamMultiCallable[_pubsub_pb2.SubscribeRequest, _pubsub_pb2.SubscribeResponse]  # type: ignore[assignment]
+    """Receive a topic's records, and acknowledge them on the same stream. After a broken stream,
+    subscribe again, at any broker. With a group, closing the client's side stores its
+    acknowledgements, leaves the group, and ends the call with OK.
     """
 
 class PubSubServicer(metaclass=_abc_1.ABCMeta):
@@ -95,6 +105,17 @@ class PubSubServicer(metaclass=_abc_1.ABCMeta):
         """Like Publish, but pipelines many requests. Each gets one response, in the order sent. The first
         request that fails ends the stream with its status, and no later record overtakes one of its
         records in a partition. The broker stops reading while too much is unacknowledged.
+        """
+
+    @_abc_1.abstractmethod
+    def Subscribe(
+        self,
+        request_iterator: _MaybeAsyncIterator[_pubsub_pb2.SubscribeRequest],
+        context: _ServicerContext,
+    ) -> _typing.Union[_abc.Iterator[_pubsub_pb2.SubscribeResponse], _abc.AsyncIterator[_pubsub_pb2.SubscribeResponse]]:
+        """Receive a topic's records, and acknowledge them on the same stream. After a broken stream,
+        subscribe again, at any broker. With a group, closing the client's side stores its
+        acknowledgements, leaves the group, and ends the call with OK.
         """
 
 def add_PubSubServicer_to_server(servicer: PubSubServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

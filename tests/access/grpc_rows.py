@@ -60,6 +60,7 @@ BETWEEN_BROKERS = {
     "Replication.Follow",
     "ShareStates.ReadShareState",
     "ShareStates.WriteShareState",
+    "SubscriptionRelay.Relay",
     "TransactionMarkers.AddPartitions",
     "TransactionMarkers.WriteMarkers",
 }
@@ -189,6 +190,9 @@ STRANGER = {"group_id": GROUP, "member_id": "stranger", "member_epoch": 1}
 
 GRPC_ROWS = [
     row("PubSub.Publish", "write topic", topic=TOPIC, records=[{"value": b"1"}]),
+    row("PubSub.Subscribe", "read topic", topic=TOPIC),
+    row("PubSub.Subscribe", "read topic and read group", "with a group",
+        topic=TOPIC, group=ACTIVE_GROUP),
     row("PubSub.PublishStream", "write topic", topic=TOPIC, records=[{"value": b"1"}]),
     Row("PubSub.Publish", "write topic and create topic or write topic and create cluster",
         creates_by_publishing, "creates a topic"),

@@ -33,6 +33,7 @@ from ottla.cluster.api.access import AccessService
 from ottla.cluster.api.admin import AdministrationService, ConfigsService
 from ottla.cluster.api.publish import PublishService
 from ottla.cluster.api.share import DeliveryService
+from ottla.cluster.api.subscribe import SubscribeService
 from ottla.cluster.api.transactions import TransactionMarkersService, TransactionsService
 from ottla.controller.requests import CreatedTopic, NewPartitions, NewTopic
 from ottla.coordinator.requests import GroupListing, GroupRequest, ListGroups
@@ -622,6 +623,7 @@ class Services(Struct, frozen=True, kw_only=True):
     markers: TransactionMarkersService
     quotas: QuotasService
     access: AccessService
+    subscribe: SubscribeService | None = None
     publish: PublishService | None = None
     """Built on top of the others, so it is added last."""
     history: History = field(default_factory=History)

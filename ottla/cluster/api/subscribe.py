@@ -22,9 +22,10 @@ from ottla.record.subscription_ids import (
     GroupPosition,
     ack_id_of,
     decode_offsets,
-    encode_offsets,
+    join_offsets,
     parse_group_position,
 )
+from ottla.record.varint import encode
 
 if TYPE_CHECKING:
     from ottla.runtime.response_memory import Reservation
@@ -126,10 +127,11 @@ class Delivery(Struct, frozen=True, kw_only=True):
         topic_tag, offsets = decode_offsets(self.position)
         for part in reversed(self.parts):
             offsets[part.partition] = part.records[0].offset
+        varints = list(map(encode, offsets))
         for part in self.parts:
             for record in part.records:
-                offsets[part.partition] = record.offset + 1
-                yield encode_offsets(topic_tag, offsets)
+                varints[part.partition] = encode(record.offset + 1)
+                yield join_offsets(topic_tag, varints)
 
 
 class Acknowledgements(Struct, frozen=True, kw_only=True):

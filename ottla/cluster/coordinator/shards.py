@@ -130,6 +130,7 @@ class CoordinatorShards(Generic[Shard]):
             seen is None
             or image.topics is not seen.topics
             or image.group_configs is not seen.group_configs
+            or image.brokers is not seen.brokers
             or image.metadata_level != seen.metadata_level
         )
 

@@ -51,8 +51,10 @@ from ottla.coordinator.requests import (
     LeavingMember,
     OffsetToCommit,
 )
+from ottla.coordinator.subscription_members import is_subscriber
 from ottla.model.errors import (
     GroupMaxSizeReachedError,
+    InconsistentGroupProtocolError,
     InvalidRequestError,
     OttlaError,
     StaleMemberEpochError,
@@ -83,6 +85,7 @@ class ConsumerGroup:
         self._new_member_id = new_member_id
         self._state = ConsumerGroupState(group_id, settings, image)
         self._members = self._state.members
+        self._awaits_classic = False
         self._replayed: ReplayedGroup | None = None
         """``None`` unless the log is being read."""
 
@@ -147,6 +150,11 @@ class ConsumerGroup:
             InvalidRegularExpressionError: what it subscribes by is none.
             InvalidRequestError: the group has too many different expressions.
         """
+        self._awaits_classic = self._awaits_classic and self._has_only_subscribers()
+        if self._awaits_classic and is_subscriber(request.member_id):
+            raise InconsistentGroupProtocolError(
+                f"a classic consumer waits for group {self.group_id!r}; rejoin with that protocol"
+            )
         member = self._members.get(request.member_id)
         if member is not None and self._is_quiet(member) and member.changes_nothing(request):
             self._state.begin_session(member.member_id, now_ms)
@@ -156,6 +164,14 @@ class ConsumerGroup:
         if request.member_epoch < ConsumerJoin.JOIN:
             return self._leave(request, now_ms, effects)
         return self._talk(request, now_ms, effects)
+
+    def request_classic(self) -> bool:
+        """Have the members switch to the classic protocol; return whether all of them can."""
+        self._awaits_classic = self._has_only_subscribers()
+        return self._awaits_classic
+
+    def _has_only_subscribers(self) -> bool:
+        return bool(self._members) and all(is_subscriber(one.member_id) for one in self._members)
 
     def leave(
         self, members: Sequence[LeavingMember], now_ms: int, effects: Effects
@@ -181,6 +197,8 @@ class ConsumerGroup:
         """
         member = self._members.get(member_id)
         if member is None or member.current.member_epoch <= ConsumerJoin.JOIN:
+            return True
+        if self._awaits_classic and is_subscriber(member_id):
             return True
         following = self._state.next_assignment(member, owned=None)
         return following.member_epoch != member.current.member_epoch or _are_others(

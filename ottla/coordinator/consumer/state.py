@@ -24,6 +24,7 @@ from ottla.coordinator.consumer.subscriptions import Subscriptions, TopicExpress
 from ottla.coordinator.consumer.target_assignment import divide
 from ottla.coordinator.effects import Effects, GroupRecord
 from ottla.coordinator.requests import ConsumerJoin, TopicAccess
+from ottla.coordinator.subscription_members import is_orphaned
 from ottla.coordinator.timers import Timers
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
@@ -250,9 +251,16 @@ class ConsumerGroupState:
         if image.group_configs is not self._image.group_configs:
             own = image.group_configs.get(self.group_id, {})
             self.settings = self._of_all_groups.of_group(own)
-        self._image = image
+        before, self._image = self._image, image
+        if image.brokers is not before.brokers:
+            self._expire_orphans(now_ms)
         if changed and self.members and self.topics_due_ms is None:
             self.topics_due_ms = now_ms + CONSUMER_TOPIC_CHANGES_DELAY_MS
+
+    def _expire_orphans(self, now_ms: int) -> None:
+        for member in self.members:
+            if is_orphaned(member.member_id, self._image):
+                self.sessions.set(member.member_id, now_ms)
 
     def look_at_topics(self, now_ms: int, effects: Effects) -> None:
         """Begin a new epoch if the topics that the group subscribes to are not as they were."""
@@ -294,6 +302,7 @@ class ConsumerGroupState:
             self.subscriptions.add(profile)
             self.begin_session(member_id, now_ms)
             self._follow_revocation(member, now_ms)
+        self._expire_orphans(now_ms)
         if self.members:
             # Topics may have changed before the last coordinator had looked at them.
             self.topics_due_ms = now_ms

@@ -1,0 +1,93 @@
+"""The consumer protocol inside a classic group, for a subscription beside Kafka's consumers.
+
+The leader of a classic group assigns for all members, so a subscription must be able to. It always
+assigns ranges, whichever protocol name the group has chosen: members cannot tell, and ranges keep
+topics co-partitioned. A partition that a cooperative member still owns is withheld from its next
+owner; that member revokes it and rejoins, and the next generation assigns it (KIP-429).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final, NamedTuple, TypeVar
+
+from ottla.coordinator.consumer.assignors.assignor import MemberToAssign
+from ottla.coordinator.consumer.assignors.range import assign_ranges
+from ottla.coordinator.requests import JoinedMember
+from ottla.model.ids import TopicId
+from ottla.model.image import TopicImage
+from ottla.wire.codec import read_message, write_message
+from ottla.wire.malformed import MalformedError
+from ottla.wire.messages.consumer_protocol_assignment import (
+    ConsumerProtocolAssignment,
+    TopicPartition,
+)
+from ottla.wire.messages.consumer_protocol_subscription import ConsumerProtocolSubscription
+
+M = TypeVar("M", ConsumerProtocolAssignment, ConsumerProtocolSubscription)
+
+_VERSION_BYTES: Final = 2
+_OWNED_SINCE_VERSION: Final = 1
+
+
+class Assignments(NamedTuple):
+    """What a leader has decided, and for which topics."""
+
+    by_member: dict[str, bytes]
+    topics: tuple[str, ...]
+
+
+def subscription_to(topic: str) -> bytes:
+    """Return a member's metadata."""
+    return _written(ConsumerProtocolSubscription(topics=[topic]))
+
+
+def partitions_in(assignment: bytes, topic: str) -> tuple[int, ...]:
+    """Return the partitions of a topic in a member's assignment; none if it is malformed."""
+    assigned = _read(ConsumerProtocolAssignment, assignment).assigned_partitions
+    return tuple(number for each in assigned if each.topic == topic for number in each.partitions)
+
+
+def partition_count(names: Sequence[str], topics: Mapping[str, TopicImage]) -> int:
+    """Return how many partitions some topics have; a leader reassigns when that changes."""
+    return sum(len(topics[name].partitions) for name in names if name in topics)
+
+
+def assign(members: Sequence[JoinedMember], topics: Mapping[str, TopicImage]) -> Assignments:
+    """Divide the partitions of the topics that the members subscribe to."""
+    names: dict[str, None] = {}
+    owners: dict[tuple[str, int], str] = {}
+    to_assign: dict[str, MemberToAssign] = {}
+    for member in members:
+        subscription = _read(ConsumerProtocolSubscription, member.metadata)
+        names |= dict.fromkeys(subscription.topics)
+        for owned in subscription.owned_partitions:
+            owners |= {(owned.topic, number): member.member_id for number in owned.partitions}
+        to_assign[member.member_id] = MemberToAssign(
+            group_instance_id=member.group_instance_id,
+            topics=frozenset(topics[one].topic_id for one in subscription.topics if one in topics),
+            target={},
+        )
+    known: dict[TopicId, TopicImage] = {topics[n].topic_id: topics[n] for n in names if n in topics}
+    counts = {topic_id: len(topic.partitions) for topic_id, topic in known.items()}
+    by_member = {}
+    for member_id, target in assign_ranges(to_assign, counts).items():
+        assigned = []
+        for topic_id, numbers in target.items():
+            name = known[topic_id].name
+            free = [n for n in sorted(numbers) if owners.get((name, n), member_id) == member_id]
+            assigned.append(TopicPartition(topic=name, partitions=free))
+        by_member[member_id] = _written(ConsumerProtocolAssignment(assigned_partitions=assigned))
+    return Assignments(by_member, tuple(names))
+
+
+def _written(message: ConsumerProtocolAssignment | ConsumerProtocolSubscription) -> bytes:
+    return bytes(_VERSION_BYTES) + write_message(message, 0)
+
+
+def _read(kind: type[M], content: bytes) -> M:
+    version = min(int.from_bytes(content[:_VERSION_BYTES]), _OWNED_SINCE_VERSION)
+    try:
+        return read_message(kind, version, content[_VERSION_BYTES:])
+    except MalformedError:
+        return kind()

@@ -1,0 +1,129 @@
+"""The records that a subscription has delivered, and that are not acknowledged yet.
+
+Deliveries are numbered consecutively. The ledger keeps them as *runs* of consecutive numbers and
+offsets, so a response costs one entry, not one per record. Each run has a *lane*: its partition,
+or whatever else the subscription needs to pass an acknowledgement on.
+
+A delivery *expires* when the subscription loses the record, for example with its partition. An
+acknowledgement of it is then harmless, but the client is told that it did not count.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right, insort
+from collections.abc import Callable, Hashable, Sequence
+from operator import attrgetter, itemgetter
+from typing import Final, Generic, NamedTuple, TypeVar
+
+from ottla.record.records import Record
+
+Lane = TypeVar("Lane", bound=Hashable)
+
+EXPIRED_RANGES_MAX: Final = 1_000
+"""Ranges of expired numbers that are kept apart. All numbers before them count as expired."""
+
+_END_NUMBER: Final = attrgetter("end_number")
+
+
+class Run(NamedTuple, Generic[Lane]):
+    """Records with consecutive numbers and consecutive offsets."""
+
+    first_number: int
+    end_number: int
+    lane: Lane
+    first_offset: int
+
+    @property
+    def end_offset(self) -> int:
+        """Exclusive."""
+        return self.first_offset + self.end_number - self.first_number
+
+    def part(self, first_number: int, end_number: int) -> Run[Lane]:
+        """Return some of the records."""
+        first_offset = self.first_offset + first_number - self.first_number
+        return Run(first_number, end_number, self.lane, first_offset)
+
+
+class Ledger(Generic[Lane]):
+    """One subscription's unacknowledged records, at most ``window`` of them."""
+
+    def __init__(self, *, window: int, ack_timeout_ms: int) -> None:
+        self.runs: list[Run[Lane]] = []
+        """In the order of delivery. Only this class changes it."""
+        self.next_number = 0
+        self.room = window
+        """How many more records may be delivered now."""
+        self._ack_timeout_ms = ack_timeout_ms
+        self._oldest_since_ms = 0
+        self._expired: list[tuple[int, int]] = []
+        self._expired_before = 0
+
+    @property
+    def deadline_ms(self) -> int | None:
+        """When the oldest record must be acknowledged. Its time starts when it is the oldest."""
+        return self._oldest_since_ms + self._ack_timeout_ms if self.runs else None
+
+    def deliver(self, lane: Lane, records: Sequence[Record], now_ms: int) -> None:
+        """Number records of one lane, whose offsets ascend."""
+        count = len(records)
+        assert 0 < count <= self.room, (count, self.room)
+        if not self.runs:
+            self._oldest_since_ms = now_ms
+        starts = [0]
+        if records[-1].offset - records[0].offset >= count:
+            starts += (i for i in range(1, count) if records[i].offset != records[i - 1].offset + 1)
+        number = self.next_number
+        for start, end in zip(starts, [*starts[1:], count], strict=True):
+            self.runs.append(Run(number + start, number + end, lane, records[start].offset))
+        self.next_number += count
+        self.room -= count
+
+    def settle(self, first_number: int, end_number: int, now_ms: int) -> list[Run[Lane]]:
+        """Remove and return those of these numbers that are unacknowledged."""
+        runs = self.runs
+        begin = end = bisect_right(runs, first_number, key=_END_NUMBER)
+        settled: list[Run[Lane]] = []
+        kept: list[Run[Lane]] = []
+        while end < len(runs) and (run := runs[end]).first_number < end_number:
+            first, last = max(first_number, run.first_number), min(end_number, run.end_number)
+            settled.append(run.part(first, last))
+            self.room += last - first
+            if run.first_number < first:
+                kept.append(run.part(run.first_number, first))
+            if last < run.end_number:
+                kept.append(run.part(last, run.end_number))
+            end += 1
+        if settled and settled[0].first_number == runs[0].first_number:
+            self._oldest_since_ms = now_ms
+        runs[begin:end] = kept
+        return settled
+
+    def expire_lanes(self, is_lost: Callable[[Lane], bool], now_ms: int) -> None:
+        """Expire the unacknowledged records of some lanes."""
+        for run in [run for run in self.runs if is_lost(run.lane)]:
+            self.expire(run.first_number, run.end_number, now_ms)
+
+    def expire(self, first_number: int, end_number: int, now_ms: int) -> list[Run[Lane]]:
+        """Expire numbers, acknowledged or not; return those that were unacknowledged."""
+        expired = self._expired
+        if first_number < end_number:
+            for other in [
+                one for one in expired if one[0] <= end_number and first_number <= one[1]
+            ]:
+                expired.remove(other)
+                first_number, end_number = min(first_number, other[0]), max(end_number, other[1])
+            insort(expired, (first_number, end_number))
+        if len(expired) > EXPIRED_RANGES_MAX:
+            self._expired_before = max(self._expired_before, expired.pop(0)[1])
+        return self.settle(first_number, end_number, now_ms)
+
+    def has_expired(self, first_number: int, end_number: int) -> bool:
+        """Return whether any of these numbers may have expired."""
+        index = bisect_right(self._expired, first_number, key=itemgetter(1))
+        return first_number < self._expired_before or (
+            index < len(self._expired) and self._expired[index][0] < end_number
+        )
+
+    def first_offsets(self) -> dict[Lane, int]:
+        """Return the first unacknowledged offset of each lane that has one."""
+        return {run.lane: run.first_offset for run in reversed(self.runs)}

@@ -1,0 +1,114 @@
+"""A subscription without a group. Its position is its whole state, so any broker can resume it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ottla.cluster.api.subscribe import (
+    Acknowledgements,
+    DeliveredRecords,
+    Delivery,
+    FromOffsets,
+    Start,
+    SubscribeRequest,
+)
+from ottla.cluster.subscribe.reader import TopicReader
+from ottla.cluster.subscribe.subscription import BaseSubscription, Shared
+from ottla.model.errors import (
+    InvalidRequestError,
+    OffsetOutOfRangeError,
+    OttlaError,
+    UnknownTopicOrPartitionError,
+)
+from ottla.model.image import TopicImage
+from ottla.record.subscription_ids import (
+    EARLIEST_OFFSET,
+    decode_offsets,
+    join_offsets,
+    topic_tag_of,
+)
+from ottla.record.varint import encode
+
+
+class PlainSubscription(BaseSubscription):
+    """Reads all partitions."""
+
+    def __init__(self, shared: Shared, request: SubscribeRequest, topic: TopicImage) -> None:
+        super().__init__(shared, request, topic)
+        self._reader = TopicReader(
+            shared.feeds, self, topic.name, topic.topic_id, committed=not request.read_uncommitted
+        )
+        self._tag = topic_tag_of(topic.topic_id)
+        self._varints: list[bytes] = []
+        """The next offset of each partition; empty until the start is known."""
+
+    async def open(self) -> None:
+        offsets = await self._first_offsets()
+        self.check()
+        self._add(offsets)
+        self.topic_changed(self.topic)
+
+    async def _first_offsets(self) -> Sequence[int]:
+        start, count = self.request.start, len(self.topic.partitions)
+        if self.request.position:
+            tag, offsets = decode_offsets(self.request.position)
+            if tag != self._tag:
+                raise OffsetOutOfRangeError(
+                    f"the position does not belong to topic {self.topic.name!r}, which may have "
+                    "been recreated; subscribe without a position"
+                )
+            return offsets
+        if isinstance(start, FromOffsets):
+            if unknown := [number for number in start.offsets if not 0 <= number < count]:
+                raise UnknownTopicOrPartitionError(
+                    f"topic {self.topic.name!r} has no partition {unknown[0]}; use 0 to {count - 1}"
+                )
+            return [start.offsets.get(number, EARLIEST_OFFSET) for number in range(count)]
+        if start is Start.EARLIEST:
+            return [EARLIEST_OFFSET] * count
+        return await self._find_starts(range(count))
+
+    def topic_changed(self, topic: TopicImage) -> None:
+        self.topic = topic
+        if self._varints:
+            self._add([EARLIEST_OFFSET] * (len(topic.partitions) - len(self._varints)))
+
+    def _add(self, offsets: Sequence[int]) -> None:
+        for offset in offsets:
+            self._reader.seek(len(self._varints), offset)
+            self._varints.append(encode(offset))
+
+    def moved(self, partition: int, next_offset: int) -> None:
+        """See :class:`~ottla.cluster.subscribe.reader.ReaderOwner`."""
+        self._varints[partition] = encode(next_offset)
+
+    def read_failed(self, partition: int, offset: int, error: OttlaError) -> None:
+        """See :class:`~ottla.cluster.subscribe.reader.ReaderOwner`."""
+        if isinstance(error, OffsetOutOfRangeError):
+            error = OffsetOutOfRangeError(
+                f"offset {offset} is not in {self.topic.name}-{partition} ({error}); subscribe "
+                "from another start"
+            )
+        self.end(error)
+
+    def acknowledge(self, acknowledgements: Acknowledgements) -> None:
+        if acknowledgements.accept or acknowledgements.retry or acknowledgements.reject:
+            raise InvalidRequestError(
+                "a subscription without a group takes no acknowledgements; keep the position of "
+                "the last response instead, or specify a group"
+            )
+
+    def delivery(self, parts: Sequence[DeliveredRecords] = ()) -> Delivery:
+        return Delivery(parts=parts, position=join_offsets(self._tag, self._varints))
+
+    def _next_bytes(self) -> int:
+        return self._reader.next_bytes()
+
+    def _take(self, max_records: int, max_bytes: int) -> tuple[list[DeliveredRecords], int]:
+        return self._reader.take(max_records=max_records, max_bytes=max_bytes)
+
+    def _let_go(self) -> None:
+        self._reader.let_go()
+
+    def _stop(self) -> None:
+        self._reader.clear()

@@ -1,0 +1,265 @@
+"""What all subscriptions have in common: they deliver on demand, in turns, and end with an error.
+
+Nothing is prepared for a client that does not ask, so a slow subscriber delays only itself.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Coroutine, Sequence
+from typing import Final
+
+from msgspec import Struct
+
+from ottla.cluster.api.access import CALLER
+from ottla.cluster.api.services import QuotasService
+from ottla.cluster.api.subscribe import (
+    DELIVERY_BYTES_MAX,
+    DELIVERY_RECORDS_MAX,
+    Acknowledgements,
+    DeliveredRecords,
+    Delivery,
+    FromTime,
+    SubscribeRequest,
+)
+from ottla.cluster.subscribe.calls import FindOffset
+from ottla.cluster.subscribe.decoding import Decoder, size_of
+from ottla.cluster.subscribe.feeds import Feeds
+from ottla.cluster.subscribe.peers import Peers
+from ottla.model.errors import BrokerNotAvailableError, OttlaError
+from ottla.model.ids import TopicPartition
+from ottla.model.image import TopicImage
+from ottla.runtime.clock import Clock
+from ottla.runtime.response_memory import Reservation
+from ottla.runtime.tasks import TaskSupervisor
+from ottla.runtime.turns import Turns
+
+OFFSET_LOOKUPS_AT_ONCE: Final = 50
+"""Partitions whose start one subscription looks up at the same time."""
+
+_RECORD_COST_US: Final = 5
+_RECORD_OVERHEAD_BYTES: Final = size_of((0, 0, None, None, ()))  # type: ignore[arg-type]
+
+
+class Shared(Struct, frozen=True, kw_only=True):
+    """What the subscriptions of one broker have in common."""
+
+    peers: Peers
+    feeds: Feeds
+    decoder: Decoder
+    turns: Turns
+    tasks: TaskSupervisor
+    clock: Clock
+    quotas: QuotasService
+    ended: Callable[[BaseSubscription], None]
+
+
+class Throttle:
+    """The caller's quotas for fetching a topic, and for request time."""
+
+    def __init__(self, quotas: QuotasService, request: SubscribeRequest) -> None:
+        self._quotas = quotas
+        self._names = CALLER.get().principal.removeprefix("User:"), request.client_id
+        self._topic = request.topic
+
+    async def wait(self, max_bytes: int) -> int:
+        """Wait until the client is within its quotas; return how many bytes to deliver then."""
+        if not self._quotas.has_quotas:
+            return max_bytes
+        rate = self._quotas.consumer_rate(*self._names, [self._topic])
+        rates = [each for each in (rate, self._quotas.time_rate(*self._names)) if each is not None]
+        if wait_ms := max((each.wait_ms() for each in rates), default=0):
+            await asyncio.sleep(wait_ms / 1000)
+        return max_bytes if rate is None else min(max_bytes, rate.portion_bytes)
+
+    def spend(self, delivery: Delivery) -> None:
+        """Count a delivery. Decoding is shared, so its time is estimated."""
+        if not (self._quotas.has_quotas and delivery.parts):
+            return
+        count = delivery.record_count
+        if (rate := self._quotas.consumer_rate(*self._names, [self._topic])) is not None:
+            size_bytes = sum(sum(map(size_of, part.records)) for part in delivery.parts)
+            rate.spend([(self._topic, size_bytes - count * (_RECORD_OVERHEAD_BYTES - 10))])
+        if (time_rate := self._quotas.time_rate(*self._names)) is not None:
+            time_rate.spend(count * _RECORD_COST_US)
+
+
+class BaseSubscription(ABC):
+    """See :class:`~ottla.cluster.api.subscribe.Subscription`. Made in its caller's context."""
+
+    def __init__(self, shared: Shared, request: SubscribeRequest, topic: TopicImage) -> None:
+        self.request: Final = request
+        self.caller: Final = CALLER.get()
+        self.topic = topic
+        self.opened_at_ms: Final = shared.clock.now_ms()
+        self.failure: OttlaError | None = None
+        self.is_receiving = False
+        self._shared = shared
+        self._throttle = Throttle(shared.quotas, request)
+        self._woken = asyncio.Event()
+        self._tasks: dict[asyncio.Task[None], None] = {}
+        self._is_confirmed = False
+        self._wanted = 0
+
+    @abstractmethod
+    async def open(self) -> None:
+        """Find the start, or join the group."""
+
+    @abstractmethod
+    def topic_changed(self, topic: TopicImage) -> None:
+        """Follow new partitions and leaders."""
+
+    @abstractmethod
+    def acknowledge(self, acknowledgements: Acknowledgements) -> None:
+        """See :class:`~ottla.cluster.api.subscribe.Subscription`."""
+
+    @abstractmethod
+    def delivery(self, parts: Sequence[DeliveredRecords] = ()) -> Delivery:
+        """Return the response for the records that were just taken."""
+
+    @abstractmethod
+    def _next_bytes(self) -> int:
+        """Ask for records as needed; return the size of the next one, or 0 if none is ready."""
+
+    @abstractmethod
+    def _take(self, max_records: int, max_bytes: int) -> tuple[list[DeliveredRecords], int]:
+        """Return records that are ready, and their size."""
+
+    @abstractmethod
+    def _stop(self) -> None:
+        """Stop reading, and begin to leave the group."""
+
+    @abstractmethod
+    def _let_go(self) -> None:
+        """Keep no records that others could use."""
+
+    def _has_news(self) -> bool:
+        return False
+
+    def wake(self) -> None:
+        """Have a waiting :meth:`receive` look again."""
+        self._woken.set()
+
+    async def receive(
+        self, *, max_bytes: int = DELIVERY_BYTES_MAX, reservation: Reservation | None = None
+    ) -> Delivery:
+        """See :class:`~ottla.cluster.api.subscribe.Subscription`."""
+        if not self._is_confirmed:
+            self._is_confirmed = True
+            return self.delivery()
+        max_bytes = await self._throttle.wait(max_bytes)
+        delivery = await self.deliver(DELIVERY_RECORDS_MAX, max_bytes, reservation)
+        self._throttle.spend(delivery)
+        return delivery
+
+    async def deliver(
+        self, max_records: int, max_bytes: int, reservation: Reservation | None
+    ) -> Delivery:
+        """Wait for records or other news, without quotas."""
+        assert not self.is_receiving, "one call at a time"
+        self.is_receiving, self._wanted = True, max_records
+        try:
+            while True:
+                self._woken.clear()
+                self.check()
+                if self._next_bytes():
+                    max_bytes = min(max_bytes, DELIVERY_BYTES_MAX)
+                    if parts := await self._take_in_turn(max_bytes, reservation):
+                        return self.delivery(parts)
+                elif self._has_news():
+                    return self.delivery()
+                else:
+                    await self._woken.wait()
+        finally:
+            self.is_receiving, self._wanted = False, 0
+            self._let_go()
+
+    async def _take_in_turn(
+        self, max_bytes: int, reservation: Reservation | None
+    ) -> list[DeliveredRecords]:
+        await self._shared.turns.take()
+        self.check()
+        first_bytes = self._next_bytes()
+        max_bytes = max(max_bytes, first_bytes)
+        if reservation is None:
+            return self._take(self._wanted, max_bytes)[0]
+        size_bytes = 0
+        try:
+            if reservation.available(first_bytes) < first_bytes:
+                await reservation.wait(first_bytes)
+                await self._shared.turns.take()
+                self.check()
+            held_bytes = reservation.held_bytes
+            granted_bytes = held_bytes + reservation.take(max_bytes - held_bytes)
+            parts, size_bytes = self._take(self._wanted, granted_bytes)
+        finally:
+            reservation.keep(size_bytes)
+        return parts
+
+    def check(self) -> None:
+        """Raise what has ended the subscription."""
+        if self.failure is not None:
+            raise self.failure.with_traceback(None)
+
+    async def finish(self) -> None:
+        """See :class:`~ottla.cluster.api.subscribe.Subscription`."""
+        self.close()
+
+    def close(self) -> None:
+        """See :class:`~ottla.cluster.api.subscribe.Subscription`."""
+        self.end(
+            SubscriptionClosedError("the subscription was closed or replaced; subscribe again")
+        )
+
+    def end(self, error: OttlaError) -> None:
+        """End with an error, unless it has ended already."""
+        if self.failure is None:
+            self.failure = error
+            for task in self._tasks:
+                task.cancel()
+            self._stop()
+            self._shared.ended(self)
+            self.wake()
+
+    def _spawn(self, work: Coroutine[object, object, None]) -> asyncio.Task[None]:
+        """Run until the subscription ends. An error of the work ends the subscription."""
+
+        async def guarded() -> None:
+            try:
+                await work
+            except OttlaError as error:
+                self.end(error)
+
+        task = self._shared.tasks.run("subscription", guarded())
+        self._tasks[task] = None
+        task.add_done_callback(self._tasks.pop)
+        task.add_done_callback(lambda _: work.close())  # if it was cancelled before its start
+        if self.failure is not None:
+            task.cancel()
+        return task
+
+    async def _find_starts(self, partitions: Sequence[int]) -> list[int]:
+        """Return the offsets of the request's time, or of the end."""
+        start, offsets = self.request.start, list[int]()
+        timestamp_ms = start.timestamp_ms if isinstance(start, FromTime) else None
+
+        async def find(number: int) -> int | OttlaError:
+            partition = TopicPartition(self.topic.name, number)
+            call = FindOffset(partition, timestamp_ms, not self.request.read_uncommitted)
+            try:
+                return (await self._shared.peers.at_leader(partition, call)).offsets[0]
+            except OttlaError as error:
+                return error
+
+        for first in range(0, len(partitions), OFFSET_LOOKUPS_AT_ONCE):
+            some = partitions[first : first + OFFSET_LOOKUPS_AT_ONCE]
+            for found in await asyncio.gather(*map(find, some)):
+                if isinstance(found, OttlaError):
+                    raise self.failure or found
+                offsets.append(found)
+        return offsets
+
+
+class SubscriptionClosedError(BrokerNotAvailableError):
+    """The client itself has ended the subscription."""

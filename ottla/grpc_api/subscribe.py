@@ -1,0 +1,136 @@
+"""One ``Subscribe`` call: the reader passes on acknowledgements, and the writer sends deliveries.
+
+The writer asks for a delivery only when gRPC has taken the previous one, so flow control reaches
+the leaders. With a group, closing the client's side ends the call once all outcomes are stored.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING
+
+from ottla.cluster.api.access import CLIENT_ID
+from ottla.cluster.api.gate import StreamEnd
+from ottla.cluster.api.subscribe import (
+    Acknowledgements,
+    Delivery,
+    FromOffsets,
+    FromTime,
+    Start,
+    SubscribeRequest,
+    SubscribeService,
+    Subscription,
+)
+from ottla.grpc_api.slow_readers import start_sending
+from ottla.grpc_common.streams import next_request, send_whole
+from ottla.model.errors import InvalidRequestError
+from ottla.runtime.response_memory import Reservation
+from ottla.v1 import pubsub_pb2 as pb
+
+if TYPE_CHECKING:
+    from ottla.grpc_common.errors import Context
+
+
+async def serve_subscribe(
+    service: SubscribeService, context: Context, end: StreamEnd, reservation: Reservation
+) -> None:
+    """Serve one call until the client ends it; raises what the service raises."""
+    first: pb.SubscribeRequest | None = await next_request(context)
+    if first is None:
+        raise InvalidRequestError("the stream ended without a request; send the topic first")
+    subscription = await service.subscribe(_request(first))
+    tasks = [
+        asyncio.create_task(_read(subscription, context, first)),
+        asyncio.create_task(_write(subscription, context, reservation)),
+        asyncio.create_task(_refuse_when_closing(end)),
+    ]
+    try:
+        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        for task in tasks:
+            task.cancel()
+        next(task for task in tasks if task in done).result()
+        await subscription.finish()
+    finally:
+        subscription.close()
+        for task in tasks:
+            task.cancel()
+        try:
+            await asyncio.gather(*tasks, return_exceptions=True)
+        finally:
+            reservation.release()
+
+
+def _request(message: pb.SubscribeRequest) -> SubscribeRequest:
+    start: Start | FromTime | FromOffsets = Start.LATEST if message.latest else Start.EARLIEST
+    if message.HasField("timestamp_ms"):
+        start = FromTime(message.timestamp_ms)
+    elif message.HasField("offsets"):
+        start = FromOffsets(dict(message.offsets.by_partition))
+    return SubscribeRequest(
+        topic=message.topic,
+        group=message.group,
+        queue=message.queue,
+        start=start,
+        position=message.position,
+        read_uncommitted=message.read_uncommitted,
+        max_unacknowledged=message.max_unacknowledged,
+        ack_timeout_ms=message.ack_timeout_ms,
+        client_id=CLIENT_ID.get(),
+    )
+
+
+async def _read(subscription: Subscription, context: Context, first: pb.SubscribeRequest) -> None:
+    message: pb.SubscribeRequest | None = first
+    while message is not None:
+        if message.topic not in {"", first.topic} or message.group not in {"", first.group}:
+            raise InvalidRequestError("a stream cannot change its topic or group; open another one")
+        after_ms = message.retry_after_ms if message.HasField("retry_after_ms") else None
+        subscription.acknowledge(
+            Acknowledgements(
+                accept=message.ack,
+                retry=message.retry,
+                reject=message.reject,
+                retry_after_ms=after_ms,
+                reason=message.reason,
+            )
+        )
+        message = await next_request(context)
+    if not (first.group or first.queue):
+        await asyncio.Event().wait()  # There is nothing to acknowledge, so reading goes on.
+
+
+async def _write(subscription: Subscription, context: Context, reservation: Reservation) -> None:
+    while True:
+        response = _response(await subscription.receive(reservation=reservation))
+        start_sending(reservation, context)
+        await send_whole(context.write(response))
+        del response  # An idle stream must not hold it.
+        reservation.release()
+
+
+def _response(delivery: Delivery) -> bytes:
+    response = pb.SubscribeResponse(
+        position=delivery.position, ack_id=delivery.ack_id, expired_ack_ids=delivery.expired_ack_ids
+    )
+    add, ack_ids = response.records.add, iter(delivery.ack_ids())
+    for part in delivery.parts:
+        partition, delivery_count = part.partition, part.delivery_count
+        for offset, timestamp_ms, key, value, headers in part.records:
+            record = add(
+                key=key,
+                value=value,
+                timestamp_ms=timestamp_ms,
+                offset=offset,
+                partition=partition,
+                ack_id=next(ack_ids),
+            )
+            if delivery_count:
+                record.delivery_count = delivery_count
+            for name, header_value in headers:
+                record.headers.add(key=name, value=header_value)
+    return response.SerializeToString()
+
+
+async def _refuse_when_closing(end: StreamEnd) -> None:
+    await end.wait_closing()
+    raise end.refusal()

@@ -1,0 +1,134 @@
+"""``Subscribe`` at a whole broker: its three modes, flow control, and the statuses that end it."""
+
+import asyncio
+
+import grpc
+import pytest
+
+from ottla.v1 import pubsub_pb2 as pb
+from ottla.v1 import pubsub_pb2_grpc, topics_pb2
+from tests.grpc_api.running_broker import RunningBroker
+
+SETTINGS = {
+    "offsets.topic.num.partitions": "1",
+    "group.consumer.assignment.interval.ms": "0",
+    "group.initial.rebalance.delay.ms": "0",
+}
+
+
+@pytest.fixture
+async def broker():
+    running = await RunningBroker(**SETTINGS).start()
+    await running.create_topic()
+    yield running
+    await running.end()
+
+
+async def publish(broker, *values, partition=0):
+    records = [{"value": value} for value in values]
+    request = pb.PublishRequest(topic="web", records=records, partition=partition)
+    await pubsub_pb2_grpc.PubSubStub(broker.channel).Publish(request)
+
+
+async def subscribe(broker, topic="web", **fields):
+    stream = pubsub_pb2_grpc.PubSubStub(broker.channel).Subscribe(timeout=10)
+    await stream.write(pb.SubscribeRequest(topic=topic, **fields))
+    stream.position = (await stream.read()).position
+    return stream
+
+
+async def receive(stream, count):
+    records = []
+    while len(records) < count:
+        records += (await stream.read()).records
+    return records
+
+
+async def values(stream, count):
+    return [record.value for record in await receive(stream, count)]
+
+
+async def status_of(work):
+    with pytest.raises(grpc.aio.AioRpcError) as raised:
+        await work
+    return raised.value.code().name
+
+
+async def test_the_first_position_of_latest_resumes_without_loss(broker):
+    await publish(broker, b"old")
+    first = await subscribe(broker, latest=True)
+    first.cancel()
+    await publish(broker, b"new")
+    assert await values(await subscribe(broker, position=first.position), 1) == [b"new"]
+
+
+async def test_a_successor_gets_exactly_the_unacknowledged_records(broker):
+    await publish(broker, b"a", b"b", b"c")
+    first = await subscribe(broker, group="g", max_unacknowledged=2)
+    done, _ = await receive(first, 2)
+    await first.write(pb.SubscribeRequest(ack=[done.ack_id]))
+    assert await values(first, 1) == [b"c"]
+    second = await subscribe(broker, group="g", position=first.position)
+    assert await values(second, 2) == [b"b", b"c"]
+    await second.write(pb.SubscribeRequest(ack=[done.ack_id]))
+    assert (await second.read()).expired_ack_ids == [done.ack_id]
+    await second.done_writing()
+    assert await second.code() is grpc.StatusCode.OK
+
+
+async def test_a_queue_starts_at_the_earliest_record_and_repeats_only_retries(broker):
+    await publish(broker, b"done", b"again", b"bad")
+    stream = await subscribe(broker, queue=True)
+    done, again, bad = (record.ack_id for record in await receive(stream, 3))
+    await stream.write(pb.SubscribeRequest(ack=[done], retry=[again], reject=[bad]))
+    assert [(r.value, r.delivery_count) for r in await receive(stream, 1)] == [(b"again", 2)]
+
+
+async def test_each_failure_has_its_status(broker):
+    await publish(broker, b"a")
+    beyond = await subscribe(broker, offsets={"by_partition": {0: 5}})
+    late = await subscribe(broker, group="late", ack_timeout_ms=1)
+    bad = await subscribe(broker, group="bad")
+    await bad.write(pb.SubscribeRequest(ack=["nonsense"]))
+    assert await status_of(receive(beyond, 9)) == "OUT_OF_RANGE"
+    assert await status_of(receive(late, 9)) == "DEADLINE_EXCEEDED"
+    assert await status_of(receive(bad, 9)) == "INVALID_ARGUMENT"
+    deleted = await subscribe(broker)
+    await broker.topics.DeleteTopics(topics_pb2.DeleteTopicsRequest(names=["web"]))
+    assert await status_of(receive(deleted, 9)) == "NOT_FOUND"
+
+
+@pytest.mark.slow
+async def test_large_records_come_in_responses_that_fit_a_default_channel(broker):
+    for _ in range(6):
+        await publish(broker, bytes(900_000))
+    stream = await subscribe(broker)
+    assert [len((await stream.read()).records) for _ in range(6)] == [1] * 6
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+async def test_a_subscriber_shares_its_group_with_a_kafka_consumer(broker, protocol):
+    confluent_kafka = pytest.importorskip("confluent_kafka")
+    stream = await subscribe(broker, group="g")
+    listener = broker.broker.addresses.kafka["PLAINTEXT"]
+    consumer = confluent_kafka.Consumer(
+        {
+            "bootstrap.servers": f"{listener.host}:{listener.port}",
+            "group.id": "g",
+            "group.protocol": protocol,
+            "auto.offset.reset": "earliest",
+        }
+    )
+    consumer.subscribe(["web"])
+    try:
+        async with asyncio.timeout(9):
+            while len(consumer.assignment()) != 1:
+                await asyncio.to_thread(consumer.poll, 0.05)
+        theirs = consumer.assignment()[0].partition
+        await publish(broker, b"theirs", partition=theirs)
+        await publish(broker, b"ours", partition=1 - theirs)
+        assert await values(stream, 1) == [b"ours"]
+        assert (await asyncio.to_thread(consumer.poll, 5)).value() == b"theirs"
+    finally:
+        await asyncio.to_thread(consumer.close)
