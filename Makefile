@@ -4,6 +4,7 @@ READY := .venv/.ready
 STREAMS := .venv-streams/.ready
 WAREHOUSE := .venv-warehouse/.ready
 BENCH := .venv/.bench
+FRAMEWORKS := .venv/.frameworks
 MUTANTS := .venv/.mutants
 
 # A skipped test is reported as "not run", with exit status 77.
@@ -15,7 +16,7 @@ IN_TESTS := $(APART:%=--ignore=tests/%) tests
 # Tests start hundreds of processes. Where images set this, each would compile the package anew.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help setup demo demo-cdc demo-logs demo-orders demo-activity demo-warehouse test check fmt lint types layers proto \
+.PHONY: help setup demo demo-cdc demo-logs demo-orders demo-jobs demo-activity demo-warehouse test check fmt lint types layers proto \
 	proto-check integration faults simulate chaos containers package bench bench-peers compat streams upgrade browser monitoring clean \
 	smoke slow fuzz workflows tidy
 
@@ -34,6 +35,9 @@ $(WAREHOUSE): $(READY) scripts/setup-warehouse examples/warehouse/requirements.t
 $(BENCH): $(READY)
 	@$(PY) -P compat/verdict.py $(PY) -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[bench]' && touch $@
 
+$(FRAMEWORKS): $(READY)
+	@$(PY) -P compat/verdict.py $(PY) -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[frameworks]' && touch $@
+
 $(MUTANTS): $(READY)
 	@$(PY) -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[mutants]' && touch $@
 
@@ -51,6 +55,9 @@ demo-logs: $(STREAMS) ## a web server's log in a search engine, alerts; a broker
 demo-orders: $(READY) ## an event-sourced shop; a broker and a read model are killed
 	@$(PY) examples/orders/demo.py
 
+demo-jobs: $(READY)  ## 10,000 jobs that fail, wait or kill their worker; workers and a broker are killed
+	@$(PY) examples/jobs/demo.py
+
 demo-activity: $(STREAMS) ## page views counted by two instances, one is killed; draws a picture; QUICK=1
 	@.venv-streams/bin/python examples/activity/demo.py $(if $(QUICK),--quick)
 
@@ -65,7 +72,7 @@ test: $(READY)       ## the test suite, real processes included; about four minu
 smoke: $(READY)      ## one test with real processes and faults per guarantee
 	@$(PYTEST) -n 2 --dist loadscope -m smoke tests/integration tests/testing tests/upgrade
 
-slow: $(READY)       ## tests that take long, or need more than Python packages
+slow: $(FRAMEWORKS)  ## tests that take long, or need more than Python packages
 	@scripts/setup-compat kcat || [ $$? = 77 ]
 	@$(PYTEST) -n 3 --dist loadscope --hypothesis-profile thorough $(IN_TESTS) \
 	  -m "(slow or hypothesis) and not (faults or upgrade)"
@@ -145,7 +152,7 @@ mutants: $(MUTANTS)  ## do the tests notice small mistakes? SEED=1 COUNT=100 PAC
 bench: $(READY)      ## append, fetch and end-to-end figures, with the machine's limits beside them
 	@$(PY) -m benchmarks.run
 
-bench-peers: $(BENCH) ## beside Apache Kafka and NATS JetStream; ONLY=ordinary,curve,wide,bulk ROUNDS=3 SYSTEMS=ottla,kafka QUICK=1 DOCS=1
+bench-peers: $(BENCH) ## beside Apache Kafka and NATS JetStream; ONLY=ordinary,curve,wide,queues,bulk ROUNDS=3 SYSTEMS=ottla,kafka QUICK=1 DOCS=1
 	@$(PY) -m benchmarks.peers $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
 	  $(if $(SYSTEMS),--systems $(SYSTEMS)) $(if $(WARM),--warm $(WARM)) $(if $(SCALE),--scale $(SCALE)) \
 	  $(if $(QUICK),--quick) $(if $(DOCS),--docs)

@@ -7,6 +7,7 @@ Worker("emails", send_email, slots=8).run()
 
 from __future__ import annotations
 
+import asyncio
 import atexit
 from collections.abc import Iterable
 from contextlib import nullcontext
@@ -16,8 +17,9 @@ from ottla.client.blocking.client import BlockingClient
 from ottla.client.loop_thread import LoopThread
 from ottla.client.settings import BOOTSTRAP_DEFAULT, WorkerOptions
 from ottla.client.worker.handler import JobFunction
-from ottla.client.worker.signals import stop_on_signals
+from ottla.client.worker.signals import WAKE_INTERVAL_S, stop_on_signals
 from ottla.client.worker.worker import Worker as AsyncioWorker
+from ottla.runtime.futures import may_go_unretrieved
 
 
 class Worker(BlockingClient):
@@ -53,7 +55,9 @@ class Worker(BlockingClient):
         with stop_on_signals(self.request_stop) if handle_signals else nullcontext():
             thread = LoopThread.acquire()
             try:
-                thread.call(self._worker.run(handle_signals=False))
+                running = thread.call(self._run_in_background())
+                while not running.done():
+                    thread.call(asyncio.wait((running,), timeout=WAKE_INTERVAL_S))
             finally:
                 try:
                     thread.call(self._worker.stop())
@@ -73,6 +77,10 @@ class Worker(BlockingClient):
         if not self._worker.is_calling:
             atexit.unregister(self.stop)
             super().stop()
+
+    async def _run_in_background(self) -> asyncio.Task[None]:
+        """Its error is raised by the asyncio worker's ``stop``."""
+        return may_go_unretrieved(asyncio.create_task(self._worker.run(handle_signals=False)))
 
     async def _open(self) -> None:
         await self._worker.start()

@@ -125,7 +125,7 @@ class ShareConsumer:
             self._linger = self._loop.call_later(LINGER_MS / 1000, self._send)
 
     async def stop(self) -> None:
-        """Send the last acknowledgements, leave, and disconnect. Unsettled records are released."""
+        """Send the last acknowledgements, leave, and disconnect. Unsettled records are returned."""
         self._is_stopping = True
         for timer in (self._retry, self._linger, self._head_start):
             if timer is not None:

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import logging
-from dataclasses import fields
-from typing import Any
 
 from ottla.client.admin.admin import Admin
-from ottla.client.settings import ConnectionSettings
+from ottla.client.settings import ConnectionSettings, connection_options
 from ottla.model.errors import (
     ClusterAuthorizationError,
     GroupAuthorizationError,
@@ -18,14 +16,9 @@ from ottla.model.errors import (
 _log = logging.getLogger(__name__)
 
 
-def connection_options(settings: ConnectionSettings) -> dict[str, Any]:
-    """Return the keyword arguments for another client with the same connection settings."""
-    return {field.name: getattr(settings, field.name) for field in fields(ConnectionSettings)}
-
-
 async def ensure_queue(name: str, settings: ConnectionSettings) -> None:
     """Create the missing parts of a queue. Without permission, an existing topic is enough."""
-    async with Admin(**connection_options(settings)) as admin:
+    async with Admin(settings.bootstrap_servers, **connection_options(settings)) as admin:
         try:
             await admin.create_queue(name)
         except (

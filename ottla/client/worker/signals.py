@@ -14,6 +14,9 @@ from contextlib import contextmanager
 from types import FrameType
 from typing import Any, Final
 
+WAKE_INTERVAL_S: Final = 0.25
+"""The kernel may give a signal to any thread, but its handler runs only when the main one wakes."""
+
 _SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
 _KILLED_BY_SIGNAL: Final = 128
 """Shells add the signal's number to this exit status."""

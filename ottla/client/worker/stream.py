@@ -91,7 +91,10 @@ class ShareStream:
             self._wake.set()
 
     def finish(self) -> None:
-        """Send the last acknowledgements. The broker ends the stream once they are replicated."""
+        """Send the last acknowledgements. The broker ends the stream once they are replicated.
+
+        With a limit of 0, the broker returns the records in flight without counting an attempt.
+        """
         self._is_finishing = True
         self._held_max = 0
         self._wake.set()

@@ -23,7 +23,7 @@ from ottla.client.settings import BOOTSTRAP_DEFAULT, WorkerOptions, WorkerSettin
 from ottla.client.worker.creation import ensure_queue
 from ottla.client.worker.dispatcher import Dispatcher
 from ottla.client.worker.handler import Handler, JobFunction
-from ottla.client.worker.signals import stop_on_signals
+from ottla.client.worker.signals import WAKE_INTERVAL_S, stop_on_signals
 from ottla.client.worker.slots import current_slots
 from ottla.model.errors import OttlaError
 from ottla.model.topic_names import check_topic_name
@@ -89,7 +89,9 @@ class Worker:
         """
         with stop_on_signals(self.request_stop) if handle_signals else nullcontext():
             try:
-                await asyncio.wait((self._serve_once(),))
+                serving = self._serve_once()
+                while not serving.done():
+                    await asyncio.wait((serving,), timeout=WAKE_INTERVAL_S)
             finally:
                 await self.stop()
 

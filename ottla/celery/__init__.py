@@ -1,0 +1,18 @@
+"""Celery on Ottla's queues. Importing this package registers the URL scheme ``ottla://``.
+
+    import ottla.celery
+
+    app = Celery("shop", broker="ottla://127.0.0.1:7092")
+
+``transport`` is the kombu transport. It publishes with ``publisher``, and consumes through a child
+process: ``relay`` is that program, ``relay_process`` starts it, and ``frames`` is their protocol.
+"""
+
+try:
+    from kombu.transport import TRANSPORT_ALIASES
+except ModuleNotFoundError as error:
+    raise ModuleNotFoundError(
+        "ottla.celery needs Celery; install ottla with the extra 'celery'", name=error.name
+    ) from error
+
+TRANSPORT_ALIASES["ottla"] = "ottla.celery.transport:Transport"

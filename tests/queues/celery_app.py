@@ -1,0 +1,47 @@
+"""A Celery application whose tasks print what happens to them."""
+
+import os
+import signal
+import time
+from pathlib import Path
+
+from celery import Celery
+
+import ottla.celery  # noqa: F401
+
+app = Celery("celery_app", broker=os.environ.get("BROKER"))
+app.conf.update(
+    task_acks_late=True,
+    task_reject_on_worker_lost=True,
+    task_default_queue=os.environ.get("QUEUE", "celery"),
+    worker_redirect_stdouts=False,
+)
+
+
+def say(text):
+    os.write(1, f"{text}\n".encode())
+
+
+@app.task(name="echo")
+def echo(text):
+    say(f"echo {text}")
+
+
+@app.task(name="flaky", bind=True)
+def flaky(self):
+    if self.request.retries < 2:
+        raise self.retry(countdown=0.1)
+    echo.delay("after two retries")
+
+
+@app.task(name="hold", bind=True)
+def hold(self):
+    say(f"holding, redelivered={self.request.delivery_info['redelivered']}")
+    while not Path("finish").exists():
+        time.sleep(0.01)
+    say("held")
+
+
+@app.task(name="poison")
+def poison():
+    os.kill(os.getpid(), signal.SIGKILL)

@@ -1,0 +1,61 @@
+"""Runs worker programs as processes, and waits for what they write to a file."""
+
+import os
+import signal
+import subprocess
+import sys
+import time
+from contextlib import contextmanager, suppress
+
+from ottla.client.blocking import Consumer
+
+PATIENCE_S = 30
+
+
+def wait_until(condition, output=None):
+    deadline_s = time.monotonic() + PATIENCE_S
+    while not (result := condition()):
+        assert time.monotonic() < deadline_s, output.read_text() if output else "timed out"
+        time.sleep(0.02)
+    return result
+
+
+class Program:
+    def __init__(self, process, output):
+        self.process, self.output = process, output
+
+    def wait_for(self, text, count=1):
+        wait_until(lambda: self.output.read_text().count(text) >= count, self.output)
+
+    def end(self, number=signal.SIGTERM):
+        self.process.send_signal(number)
+        return self.process.wait(PATIENCE_S)
+
+
+@contextmanager
+def running(directory, *arguments, **environment):
+    """Run Python in a directory. All programs of one directory append to the same output."""
+    output = directory / "output"
+    with (
+        output.open("ab") as file,
+        subprocess.Popen(
+            [sys.executable, "-u", *arguments],
+            cwd=directory,
+            env={**os.environ, "C_FORCE_ROOT": "1", **environment},
+            stdout=file,
+            stderr=file,
+            process_group=0,
+        ) as process,
+    ):
+        try:
+            yield Program(process, output)
+        finally:
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+
+
+def dead_letters(address, queue, count):
+    """Return the value and the cause of the first dead letters."""
+    with Consumer(f"dlq.{queue}", bootstrap_servers=address, auto_offset_reset="earliest") as dead:
+        records = [dead.getone() for _ in range(count)]
+    return [(each.value, dict(each.headers)["__dlq.errors.message"].decode()) for each in records]

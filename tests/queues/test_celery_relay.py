@@ -1,0 +1,58 @@
+"""The relay's protocol survives any split of its bytes, and kombu's settings reach the client."""
+
+import pytest
+from kombu import Connection
+
+from ottla.celery import frames, relay
+from ottla.celery.publisher import Publisher, close_publishers
+from ottla.celery.relay_process import PROGRAM
+from ottla.model.errors import InvalidConfigError
+
+
+@pytest.fixture(autouse=True)
+def _no_publisher_is_left():
+    yield
+    close_publishers()
+
+
+def test_worker_starts_the_relay():
+    assert relay.__name__ == PROGRAM
+
+
+def test_frames_arrive_whole_byte_by_byte():
+    sent = [frames.Task(1, "celery", b"{}", 2), frames.Settle(1, "accept"), frames.Close()]
+    reader, received = frames.FrameReader(), []
+    for byte in b"".join(map(frames.encode, sent)):
+        reader.feed(bytes([byte]))
+        received += reader.frames()
+
+    assert received == sent
+
+
+def test_url_tls_and_transport_options_reach_the_relay(tmp_path):
+    connection = Connection(
+        "ottla://ann:p%40ss@a;ottla://[::1]:7093",
+        ssl={"ca_certs": tmp_path / "ca.pem"},
+        transport_options={"client_id": "shop", "max_retries": 3},
+    )
+    options = Publisher.of(connection.clone()).relay_options()
+
+    assert options["bootstrap_servers"] == "a:7092,[::1]:7093"
+    assert (options["username"], options["password"]) == ("ann", "p@ss")
+    assert options["security_protocol"] == "SSL"
+    assert (options["ssl_ca_location"], options["client_id"]) == (str(tmp_path / "ca.pem"), "shop")
+    assert frames.encode(frames.Consume("celery", options, creates_queue=True))
+
+
+def test_url_without_a_host_uses_the_default_broker():
+    options = Publisher.of(Connection("ottla://")).relay_options()
+
+    assert options["bootstrap_servers"] == "127.0.0.1:7092"
+    assert frames.encode(frames.Consume("celery", options, creates_queue=True))
+
+
+def test_token_function_is_rejected_for_consuming():
+    connection = Connection("ottla://a", transport_options={"token": lambda: "t"})
+
+    with pytest.raises(InvalidConfigError, match="token_location"):
+        Publisher.of(connection).relay_options()
