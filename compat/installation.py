@@ -443,6 +443,14 @@ COMPONENTS: Final = {
             on_request=True,
         ),
         Component(name="nats", version=NATS_VERSION, recipe=_install_nats, on_request=True),
+        Component(
+            name="redis",
+            version="1",
+            recipe=unpacked_debian(
+                "redis-server", "redis-tools", "libatomic1", "libjemalloc2", "liblzf1"
+            ),
+            on_request=True,
+        ),
         Component(name="librdkafka-header", version="1", recipe=unpacked_debian("librdkafka-dev")),
         Component(name="novel", version=NOVEL_VERSION, recipe=_install_novel),
         Component(

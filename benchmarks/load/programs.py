@@ -73,6 +73,13 @@ def run_windowed(command: Sequence[str], brokers_s: Clock) -> Figures:
     return {"records/s": count / seconds, **figures, **costs}
 
 
+def run_rounds(command: Sequence[str]) -> list[Figures]:
+    """Run a load that prints one line of JSON per round. Raises :exc:`BenchmarkError`."""
+    with _output_of(command) as lines:
+        printed = list(lines)
+    return [json.loads(line) for line in printed]
+
+
 def run_producer_performance(command: Sequence[str], records: int, brokers_s: Clock) -> Figures:
     """Run Java's load tool. It has no window, so the CPU times include its start."""
     before_s, client_before_s = brokers_s(), _children_s()

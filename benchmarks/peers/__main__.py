@@ -2,6 +2,7 @@
 
 make bench-peers                        # everything
 make bench-peers ONLY=ordinary          # many clients with default settings; also curve, wide, bulk
+make bench-peers ONLY=queues            # workers, scheduled records, Celery beside Redis
 make bench-peers ONLY=lone,commit       # single works of it
 make bench-peers ONLY=secure ROUNDS=5   # some scenarios again; the results of the others stay
 make bench-peers SYSTEMS=ottla,kafka    # some of ottla, kafka, nats, limit
@@ -11,8 +12,8 @@ make bench-peers QUICK=1                # whether it works, with Ottla; the figu
 
 The status is 1 if a measurement or an installation failed, whatever the figures are. Otherwise it
 is 77 if a system or a load is not available here; the rest is measured. DOCS=1 writes the parts
-(ordinary, curve, wide, bulk) that ONLY touches, each only if all its rounds were measured at one
-commit, in an unmodified checkout.
+(ordinary, curve, wide, queues, bulk) that ONLY touches, each only if all its rounds were measured
+at one commit, in an unmodified checkout.
 """
 
 from __future__ import annotations
@@ -35,6 +36,7 @@ from benchmarks.peers import (
     ordinary,
     page,
     plots,
+    queues,
     start,
     throughput,
 )
@@ -53,6 +55,7 @@ SCENARIOS: Final = {
     **ordinary.WORKS,
     "curve": curve.measure,
     "wide": ordinary.wide,
+    "queues": queues.measure,
     "secure": throughput.secured,
     "authorization": authorization.measure,
     "one": throughput.one_broker,
@@ -72,8 +75,10 @@ _PART_OF: Final = {
     **dict.fromkeys(ordinary.WORKS, page.ORDINARY),
     "curve": page.CURVE,
     "wide": page.WIDE,
+    "queues": page.QUEUES,
 }
-"""The scenarios that need Kafka's protocol; the others are in the part with the bulk figures."""
+"""Other scenarios are in the part with the bulk figures."""
+_NEED_KAFKA_PROTOCOL: Final = _PART_OF.keys() - {"queues"}
 _BUILD: Final = ROOT / "build"
 _FULL: Final = {"rounds": 3, "scale": 1.0, "warm": 40.0, "systems": list(KINDS)}
 _QUICK: Final = {"rounds": 1, "scale": 0.08, "warm": 0.0, "systems": ["ottla", "limit"]}
@@ -130,7 +135,7 @@ def _measure(options: argparse.Namespace, results: Results) -> tuple[list[str], 
     """Return the failures, and the reason for each system that was not run."""
     with tempfile.TemporaryDirectory(dir=options.data) as directory:
         wanted = [KINDS[name] for name in options.systems]
-        if set(options.only) <= _PART_OF.keys():
+        if set(options.only) <= _NEED_KAFKA_PROTOCOL:
             wanted = [kind for kind in wanted if issubclass(kind, KafkaProtocolSystem)]
             if not wanted:
                 raise BenchmarkError("these scenarios need ottla or kafka among the systems")

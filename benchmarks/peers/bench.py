@@ -98,7 +98,9 @@ class Bench:
     _running_as: object = None
     _undo: ExitStack = field(default_factory=ExitStack)
 
-    def systems(self, size: int, *, of: type[System] = System, **options: str) -> Sequence[System]:
+    def systems(
+        self, size: int, *, of: type[System] | tuple[type[System], ...] = System, **options: str
+    ) -> Sequence[System]:
         """Return running systems; those of the last scenario, which are warm, if they fit."""
         if self._running_as != (size, of, options):
             self.stop()

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from benchmarks.load.tool import BenchmarkError
-from benchmarks.peers import ordinary_rows
+from benchmarks.peers import ordinary_rows, queues
 from benchmarks.peers.bench import DISTURBED_SHARE
 from benchmarks.peers.curve import BUFFERED_RECORDS
 from benchmarks.peers.results import Round
@@ -79,6 +79,21 @@ One broker. One franz-go producer with a linger of 5 ms sends 500-byte records w
 one consumer reads all partitions. Latency counts from when a record was due.
 """,
 )
+QUEUES: Final = Part(
+    heading="Queues",
+    command="make bench-peers ONLY=queues",
+    sections=queues.SECTIONS,
+    method="""\
+Three brokers and three replicas. Ottla syncs jobs and acknowledgements; Apache Kafka and NATS, by
+default, do not. A queue is a topic with one partition, or one stream with a pull consumer. Workers
+do nothing, are separate Python clients in at most two processes, and share the cores with the
+brokers. Jobs have 100 bytes. The rate is that of draining a backlog, written in batches of up to
+100. Latency is measured at 500 jobs/s, from when a job was due to be sent; scheduled records are
+sent one second ahead. Celery has `acks_late` and the prefork pool. Redis is one server without
+replicas, with `appendfsync always`. A figure is the median of its rounds, with the lowest and the
+highest.
+""",
+)
 BULK: Final = Part(
     heading="Beside Apache Kafka and NATS JetStream",
     command="make bench-peers",
@@ -93,7 +108,7 @@ The machine's limit is a program that takes turns with them and does only what n
 out: it receives a batch, passes it on by plain TCP, writes and syncs it, and reads with `sendfile`.
 """,
 )
-PARTS: Final = (ORDINARY, CURVE, WIDE, BULK)
+PARTS: Final = (ORDINARY, CURVE, WIDE, QUEUES, BULK)
 """In the order of the page."""
 
 _MARKS: Final = f"""\

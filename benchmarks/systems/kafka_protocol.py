@@ -58,6 +58,15 @@ class KafkaProtocolSystem(System):
     def leader(self, topic: str) -> int:
         return self._partitions(topic)[0].leader
 
+    def configure_group(self, group: str, configs: Mapping[str, str]) -> None:
+        """Set settings of one group."""
+        changes = [
+            admin.ConfigEntry(key, value, incremental_operation=admin.AlterConfigOpType.SET)
+            for key, value in configs.items()
+        ]
+        resource = admin.ConfigResource("group", group, incremental_configs=changes)
+        _wait(self._admin.incremental_alter_configs([resource]))
+
     def _prepare(self) -> None:
         authority = Authority.create("benchmark", days=400)
         (self.home / "ca.pem").write_bytes(authority.credential.certificate)

@@ -126,7 +126,7 @@ def test_new_figures_of_one_part_leave_the_other_parts():
 def test_every_ordinary_work_is_in_the_ordinary_part_alone():
     rounds = [produced(1, work=work) for work in WORKS]
 
-    assert [part.select(rounds) for part in PARTS] == [rounds, [], [], []]
+    assert [part.select(rounds) for part in PARTS] == [rounds, [], [], [], []]
 
 
 def test_summary_of_the_curve_shows_a_collapse_under_overload():

@@ -1,0 +1,122 @@
+"""Queues: jobs per second and the time from send to start, delayed records, and Celery.
+
+Joining a share group takes Apache Kafka seconds, so one start of the workers serves all rounds, and
+systems take turns for each number of workers. A queue has one partition, as NATS has one stream.
+With several leaders, librdkafka waits at each in turn, and that would be all that latency shows.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Mapping
+from functools import partial
+from typing import Final
+
+from benchmarks.load import programs
+from benchmarks.peers.bench import Bench, say
+from benchmarks.peers.table import Row, Sections
+from benchmarks.systems.apache_kafka import ApacheKafka
+from benchmarks.systems.jetstream import JetStream
+from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
+from benchmarks.systems.ottla_brokers import Ottla
+from benchmarks.systems.redis_server import Redis
+from benchmarks.systems.system import System, addresses_of
+
+WORKERS: Final = (1, 16, 64)
+
+_SECONDS: Final = 1.5
+_KAFKA_JOINS_S: Final = 6
+"""Its members get their assignments with their second heartbeat."""
+_WARM_UP_S: Final = 10
+_WARM_UP_PART: Final = 0.5
+
+
+def _rows(title: str, work: str, **goal: float) -> dict[str, list[Row]]:
+    names = {count: f"{count} worker{'s' * (count > 1)}" for count in WORKERS}
+    return {
+        f"{title}, jobs/s": [
+            Row(name, f"{work} {count}", "records/s", **goal) for count, name in names.items()
+        ],
+        f"{title}, ms from send to start": [
+            row
+            for count, name in names.items()
+            for row in (
+                Row(f"{name}, median", f"{work} {count}", "p50"),
+                Row("... p99", f"{work} {count}", "p99"),
+            )
+        ],
+    }
+
+
+SECTIONS: Final[Sections] = {
+    **_rows("confluent-kafka or nats-py", "jobs", ratio=1),
+    **_rows("`ottla.client.Worker`", "worker", goal=5_000),
+    "Scheduled records, ms from due to start": (
+        Row("earliest", "scheduled", "min"),
+        Row("median", "scheduled", "p50"),
+        Row("p99", "scheduled", "p99", goal=100),
+    ),
+    "Celery": (
+        Row("tasks/s published by 8 threads", "celery", "published/s"),
+        Row("tasks/s run by 4 processes", "celery", "records/s"),
+        Row("ms from send to start at 50 tasks/s, median", "celery", "p50"),
+        Row("... p99", "celery", "p99"),
+    ),
+}
+
+
+def measure(bench: Bench) -> None:
+    """Run all of it. Redis takes part if any other peer does."""
+    systems = bench.systems(3, of=(KafkaProtocolSystem, JetStream))
+    for system in systems:
+        if isinstance(system, ApacheKafka) and bench.warm_up_max_s:
+            with bench.attempt(system.name):
+                flags = {"workers": 4, "rounds": 0, "warm": _WARM_UP_S}
+                bench.warm_up(system, partial(_jobs, bench, system, "", flags), _WARM_UP_PART)
+    for count in WORKERS:
+        for system in systems:
+            with bench.attempt(system.name):
+                _jobs(bench, system, f"jobs {count}", {"workers": count})
+            if isinstance(system, Ottla):
+                with bench.attempt(system.name):
+                    _jobs(bench, system, f"worker {count}", {"workers": count, "client": "ottla"})
+    for system in systems:
+        if isinstance(system, Ottla):
+            with bench.attempt(system.name):
+                _jobs(bench, system, "scheduled", {"client": "ottla", "delayed": 1})
+            with bench.attempt(system.name):
+                url = f"ottla://{addresses_of(system.peer_ports[:1])}"
+                _run(bench, system, "celery", "celery_tasks", {"broker": url})
+    if any(not isinstance(system, Ottla) for system in systems):
+        with bench.attempt(Redis.name), Redis(bench.directory, 1) as redis:
+            url = f"redis://{addresses_of(redis.ports)}"
+            _run(bench, redis, "celery", "celery_tasks", {"broker": url})
+
+
+def _jobs(bench: Bench, system: System, work: str, flags: Mapping[str, object]) -> None:
+    is_nats = isinstance(system, JetStream)
+    with system.topic() as load:
+        given = {
+            "client": "nats" if is_nats else "librdkafka",
+            "brokers": load.addresses,
+            "topic": load.topic,
+            "warm": _KAFKA_JOINS_S if isinstance(system, ApacheKafka) else 2 * bench.scale,
+            **flags,
+        }
+        if given["client"] == "ottla":
+            given["brokers"] = addresses_of(system.peer_ports)
+        if isinstance(system, KafkaProtocolSystem):
+            system.configure_group(load.topic, {"share.auto.offset.reset": "earliest"})
+        _run(bench, system, work, "jobs", given)
+
+
+def _run(bench: Bench, system: System, work: str, load: str, flags: Mapping[str, object]) -> None:
+    given = {"rounds": bench.rounds, "seconds": _SECONDS * bench.scale, **flags}
+    meter = bench.quiet_meter(system)
+    rounds = programs.run_rounds(
+        [sys.executable, "-m", f"benchmarks.load.{load}", *programs.flags(given)]
+    )
+    doubts = meter.doubts()
+    say(f"  {work or 'warm-up'}, {system.name}: took {meter.seconds():.0f} s")
+    for figures in rounds:
+        bench.record(work, system, figures, doubts)
