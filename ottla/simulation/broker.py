@@ -103,6 +103,7 @@ class SimulatedBroker(Broker):
             engine=self._engine,
             partition=watched(machine),
             due_reports=machine.machinery.due_reports,
+            delivery=machine.machinery.delivery,
             groups=machine.machinery.groups,
             transactions=machine.machinery.transactions,
         )

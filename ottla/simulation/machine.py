@@ -18,6 +18,7 @@ from ottla.controller.raft.messages import Message
 from ottla.controller.raft.settings import RaftSettings
 from ottla.coordinator.shard import GroupShard
 from ottla.coordinator.transactions.shard import TransactionShard
+from ottla.delivery.machine import DeliveryMachine
 from ottla.model.ids import BrokerId, TopicPartition
 from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.replication.follower import PartitionFollower
@@ -63,6 +64,7 @@ class Machinery:
     disk: type[SimulatedDisk] = SimulatedDisk
     groups: type[GroupShard] = GroupShard
     transactions: type[TransactionShard] = TransactionShard
+    delivery: type[DeliveryMachine] = DeliveryMachine
     disk_watch: type[DiskWatch] = DiskWatch
     plant: Callable[[BrokerParts], None] | None = None
     """Changes a broker when it is wired, for parts that are not chosen by their type."""

@@ -44,8 +44,15 @@ from ottla.simulation.planted_in_coordinators import (
 )
 from ottla.simulation.planted_in_journal import release_without_syncs, truncate_without_checkpoint
 from ottla.simulation.planted_in_publishing import AppendsOlderRepeats
+from ottla.simulation.planted_in_queues import (
+    DropsDeadLetters,
+    EndsLocksEarly,
+    StartsAfterLockedRecords,
+    StoresOnlyTheStart,
+)
 from ottla.simulation.planted_in_schedules import cancel_replacements, forget_cancellations
 from ottla.simulation.publishers import PublishWorkload
+from ottla.simulation.queue_workload import QueueWorkload
 from ottla.simulation.scenario import Profile
 from ottla.simulation.schedules import ScheduleWorkload
 from ottla.simulation.subscribers import SubscribeWorkload, commit_what_is_delivered
@@ -245,6 +252,14 @@ _ABSENCES: Final = replace(
     _COMPACTION, machinery=Machinery(partition=RemovesByTheClock), weights={"long absence": 1}
 )
 _MEMBERS: Final = replace(_SMALL, members=1.0)
+_QUEUES: Final = replace(
+    _SMALL,
+    services=((1.0, QueueWorkload),),
+    weights={"kill": 1},
+    interval_ms=(500, 1_000),
+    pause_max_ms=(40, 100),
+    duration_ms=(5_000, 5_000),
+)
 _SCHEDULES: Final = replace(_SMALL, services=((1.0, ScheduleWorkload),), pause_max_ms=(500, 900))
 _COORDINATORS_DIE: Final = {"kill": 4, "slow disk": 3, "partition": 2}
 _ELECTIONS: Final = {"contested election": 1}
@@ -543,6 +558,28 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         ),
         found_by=frozenset({"DurableSurvives", "LogMatching"}),
         seeds_max=40,
+    ),
+    "finished-returns": PlantedFault(
+        what="a leader does not store the records that were finished above an unfinished one",
+        profile=replace(_QUEUES, machinery=Machinery(delivery=StoresOnlyTheStart)),
+        found_by=frozenset({"FinishedStaysFinished", "DeadLettersAreDue"}),
+    ),
+    "skipped-job": PlantedFault(
+        what="a new leader skips the records that were locked",
+        profile=replace(_QUEUES, machinery=Machinery(delivery=StartsAfterLockedRecords)),
+        found_by=frozenset({"Recovers"}),
+        seeds_max=20,
+    ),
+    "held-twice": PlantedFault(
+        what="a record is delivered again while its lock lasts",
+        profile=replace(_QUEUES, machinery=Machinery(delivery=EndsLocksEarly)),
+        found_by=frozenset({"HeldOnce"}),
+    ),
+    "dropped-dead-letter": PlantedFault(
+        what="a new leader does not write the dead letters that were due",
+        profile=replace(_QUEUES, machinery=Machinery(delivery=DropsDeadLetters)),
+        found_by=frozenset({"Recovers"}),
+        seeds_max=60,
     ),
     "lost-replacement": PlantedFault(
         what="the tombstone of a delivered record cancels the record that has replaced it",

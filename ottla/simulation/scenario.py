@@ -49,6 +49,7 @@ from ottla.simulation.network import Network
 from ottla.simulation.node import BrokerMachine
 from ottla.simulation.people import Operator
 from ottla.simulation.publishers import PublishWorkload
+from ottla.simulation.queue_workload import QueueWorkload
 from ottla.simulation.recovery import (
     Reader,
     check_everything,
@@ -555,7 +556,12 @@ QUEUES: Final = replace(
     pause_max_ms=(100, 500),
     poll_max_ms=(500, 1_000),
     duration_ms=(4_000, 8_000),
-    services=((1 / 2, ScheduleWorkload), (1 / 2, PublishWorkload), (1 / 2, SubscribeWorkload)),
+    services=(
+        (1.0, QueueWorkload),
+        (1 / 2, ScheduleWorkload),
+        (1 / 4, PublishWorkload),
+        (1 / 4, SubscribeWorkload),
+    ),
 )
 """Share groups and the other services that brokers run on behalf of clients."""
 

@@ -8,7 +8,14 @@ import sys
 
 import pytest
 
-from ottla.simulation.scenario import COMPACTION, TRANSACTIONS, WRONG_FILES, Profile, run_seed
+from ottla.simulation.scenario import (
+    COMPACTION,
+    QUEUES,
+    TRANSACTIONS,
+    WRONG_FILES,
+    Profile,
+    run_seed,
+)
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
@@ -48,6 +55,13 @@ def test_no_promise_is_broken_by_wrong_files(seed: int) -> None:
     outcome = run_seed(seed, WRONG_FILES)
 
     assert outcome.violation is None, f"seed {seed}: {outcome.violation}"
+
+
+def test_no_promise_of_share_groups_is_broken():
+    outcomes = [run_seed(seed, QUEUES) for seed in range(1, 4)]
+
+    assert [outcome.violation for outcome in outcomes] == [None] * 3
+    assert all(outcome.counts["dead letters"] for outcome in outcomes)
 
 
 def test_idle_followers_stay_in_sync_however_their_clocks_run() -> None:

@@ -1,0 +1,178 @@
+"""Records what the workers of a share group received and acknowledged, and checks it.
+
+Events are noted on the broker, so their order is exact and no response is lost.
+
+=========================  =====================================================================
+``FinishedStaysFinished``  a record whose acceptance or rejection was confirmed is not delivered
+                           again, except by a deposed leader
+``HeldOnce``               a leader never delivers a record that another session holds
+``AttemptsAreLimited``     no delivery count exceeds the group's limit
+``RetryIsNotEarly``        a leader keeps to the wait that a worker requested
+``JobsAreCommitted``       workers get committed records only, and exactly those that they acquired
+``DeadLettersAreDue``      a dead letter is a copy of a record that was rejected or used up its
+                           attempts, and was never confirmed as accepted
+=========================  =====================================================================
+
+A record that ends neither accepted nor as a dead letter violates ``Recovers``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+from ottla.model.ids import Offset, TopicPartition
+from ottla.model.share_delivery import AcknowledgeType
+from ottla.simulation.world import Violation, World
+
+CLOCK_RATE_MAX: Final = 1.12
+"""The fastest clock of a simulated broker, with a margin for rounding."""
+
+
+class JobId(NamedTuple):
+    """A record of a partition."""
+
+    partition: TopicPartition
+    offset: Offset
+
+    def __str__(self) -> str:
+        return f"{self.partition}@{self.offset}"
+
+
+class Moment(NamedTuple):
+    """When a request began, and the leader epoch in which it was served."""
+
+    at_ms: int
+    leader_epoch: int
+
+
+@dataclass(slots=True)
+class Job:
+    """The history of one record."""
+
+    value: bytes | None = None
+    """``None``: only a gap was delivered at its offset."""
+    holder: object = None
+    held: Moment = Moment(0, -1)  # noqa: RUF009 -- immutable
+    """Since when :attr:`holder` has the lock, at the earliest."""
+    retry: Moment = Moment(0, -1)  # noqa: RUF009
+    """The end of its requested wait, at the earliest."""
+    accepts: int = 0
+    """Acceptances that the broker did not reject; each may have taken effect."""
+    may_be_dead: bool = False
+    finished: Moment | None = None
+    outcome: AcknowledgeType | None = None
+    """The confirmed acknowledgement that finished it."""
+
+
+class Jobs:
+    """The records of one share group."""
+
+    def __init__(self, world: World, *, lock_ms: int, attempts_max: int) -> None:
+        self._world = world
+        self._lock_ms = lock_ms
+        self._attempts_max = attempts_max
+        self._jobs: dict[JobId, Job] = {}
+
+    def delivered(
+        self, job_id: JobId, value: bytes | None, *, to: object, attempt: int, asked: Moment
+    ) -> None:
+        """Note that the session ``to`` has acquired a record."""
+        job, now_ms = self._jobs.setdefault(job_id, Job()), self._world.now_ms
+        self._world.counts["deliveries"] += 1
+        finished = job.finished
+        if (
+            finished
+            and finished.at_ms < asked.at_ms
+            and finished.leader_epoch <= asked.leader_epoch
+        ):
+            what = f"{job_id} was confirmed at {finished}, and is delivered again for {asked}"
+            raise Violation("FinishedStaysFinished", what)
+        if (
+            job.holder is not None
+            and job.held.leader_epoch == asked.leader_epoch >= 0
+            and now_ms < job.held.at_ms + self._lock_ms / CLOCK_RATE_MAX
+        ):
+            raise Violation("HeldOnce", f"{job_id} goes to {to}; {job.holder} has it: {job.held}")
+        if not 1 <= attempt <= self._attempts_max:
+            raise Violation("AttemptsAreLimited", f"{job_id} is delivered as attempt {attempt}")
+        if (
+            job.retry.leader_epoch == asked.leader_epoch >= 0
+            and now_ms < job.retry.at_ms
+            and not self._world.counts["clock jumps"]
+        ):
+            raise Violation("RetryIsNotEarly", f"{job_id} was to wait until {job.retry}")
+        if value is not None and job.value not in {None, value}:
+            raise Violation("JobsAreCommitted", f"{job_id} is {job.value!r} and {value!r}")
+        job.value = value or job.value
+        job.may_be_dead |= attempt == self._attempts_max
+        if asked.leader_epoch >= job.held.leader_epoch:
+            job.holder, job.held = to, asked
+
+    def acknowledging(self, job_id: JobId, kind: AcknowledgeType, *, by: object) -> None:
+        """Note that a session sends an acknowledgement, whose result may never come."""
+        job = self._jobs[job_id]
+        job.accepts += kind is AcknowledgeType.ACCEPT
+        job.may_be_dead |= kind is AcknowledgeType.REJECT
+        if job.holder is by and kind is not AcknowledgeType.RENEW:
+            job.holder = None
+
+    def rejected(self, job_id: JobId, kind: AcknowledgeType) -> None:
+        """Note that the broker rejected an acknowledgement, because the lock was lost."""
+        self._jobs[job_id].accepts -= kind is AcknowledgeType.ACCEPT
+
+    def confirmed(
+        self, job_id: JobId, kind: AcknowledgeType, *, asked: Moment, retry_after_ms: int | None
+    ) -> None:
+        """Note that the broker confirmed an acknowledgement."""
+        job = self._jobs[job_id]
+        self._world.counts["confirmed acknowledgements"] += 1
+        if kind is AcknowledgeType.RENEW and job.held.leader_epoch == asked.leader_epoch:
+            job.held = max(job.held, asked)
+        elif retry_after_ms is not None:
+            job.retry = Moment(asked.at_ms + int(retry_after_ms / CLOCK_RATE_MAX), asked[1])
+        elif kind in {AcknowledgeType.ACCEPT, AcknowledgeType.REJECT}:
+            if job.finished is not None:
+                what = f"{job_id} is confirmed for {asked}, and was already at {job.finished}"
+                raise Violation("FinishedStaysFinished", what)
+            job.finished, job.outcome = Moment(self._world.now_ms, asked.leader_epoch), kind
+
+    def released(self, session: object) -> None:
+        """Note that a session has ended."""
+        for job in self._jobs.values():
+            if job.holder is session:
+                job.holder = None
+
+    def unfinished(self, records: Collection[JobId], dead: Collection[JobId]) -> Iterator[JobId]:
+        """Yield the ``records`` that were not accepted and have no dead letter."""
+        # A back-off that was stored by a broker whose clock was ahead ends after the simulation.
+        may_wait = bool(self._world.counts["clock jumps"])
+        for job_id in records:
+            job = self._jobs.get(job_id)
+            if job is not None and job.outcome is AcknowledgeType.REJECT:
+                is_done = job_id in dead
+            else:
+                is_done = job_id in dead or (job is not None and (job.accepts > 0 or may_wait))
+            if not is_done:
+                yield job_id
+
+    def check(
+        self,
+        values: Mapping[TopicPartition, Mapping[Offset, bytes]],
+        starts: Mapping[TopicPartition, Offset],
+        dead: Mapping[JobId, bytes | None],
+    ) -> None:
+        """Compare deliveries and dead letters with the committed values from ``starts`` on."""
+        for job_id, job in self._jobs.items():
+            value = values[job_id.partition].get(job_id.offset)
+            if job_id.offset >= starts[job_id.partition] and job.value not in {None, value}:
+                what = f"{job_id} was delivered as {job.value!r}, and the log has {value!r}"
+                raise Violation("JobsAreCommitted", what)
+        for job_id, copy in dead.items():
+            job = self._jobs.get(job_id, Job())
+            if not job.may_be_dead or job.outcome is AcknowledgeType.ACCEPT:
+                raise Violation("DeadLettersAreDue", f"{job_id} has a dead letter: {job}")
+            if copy is not None and job.value not in {None, copy}:
+                raise Violation("DeadLettersAreDue", f"the dead letter of {job_id} has {copy!r}")
+            self._world.counts["dead letters"] += 1

@@ -1,0 +1,49 @@
+"""Planted bugs in the delivery of share groups; see :mod:`ottla.simulation.planted_faults`."""
+
+from __future__ import annotations
+
+from ottla.delivery.machine import DeliveryMachine
+from ottla.delivery.spans import Holder, Span
+from ottla.model.ids import Offset
+from ottla.model.share_state import RecordState, StoredRange
+
+
+class StoresOnlyTheStart(DeliveryMachine):
+    """Does not store the records that were finished above an unfinished one."""
+
+    def _finish(self, span: Span) -> None:
+        self._spans.remove(span)
+        self._changed.append((0, 0))
+
+
+class StartsAfterLockedRecords(DeliveryMachine):
+    """Stores locked records as finished, so the next leader skips them."""
+
+    def take_changes(self, *, now_ms: int, wall_ms: int) -> list[StoredRange]:
+        locked = [span for held in self._spans.locked.values() for span in held]
+        self._changed += [(span.first, span.end) for span in locked]
+        return [
+            StoredRange(Offset(each.first_offset), each.end_offset, RecordState.ACKNOWLEDGED)
+            if any(span.first == each.first_offset for span in locked)
+            else each
+            for each in super().take_changes(now_ms=now_ms, wall_ms=wall_ms)
+        ]
+
+
+class EndsLocksEarly(DeliveryMachine):
+    """Lets a lock expire after a third of its duration."""
+
+    def _lock(self, span: Span, holder: Holder, now_ms: int) -> None:
+        super()._lock(span, holder, now_ms - self.settings.lock_duration_ms * 2 // 3)
+
+
+class DropsDeadLetters(DeliveryMachine):
+    """Stores a record as finished before its dead letter is written."""
+
+    def take_changes(self, *, now_ms: int, wall_ms: int) -> list[StoredRange]:
+        return [
+            StoredRange(each.first_offset, each.end_offset, RecordState.ACKNOWLEDGED)
+            if each.state is RecordState.ARCHIVING
+            else each
+            for each in super().take_changes(now_ms=now_ms, wall_ms=wall_ms)
+        ]
