@@ -90,7 +90,7 @@ class Dispatcher:
         self._take_finished()
         prefetch = self._prefetch.jobs
         self._consumer.set_capacity(0 if self._is_stopping else self._settings.slots + prefetch)
-        self._consumer.send(may_linger=len(self.slots.waiting) > prefetch // 2)
+        self._consumer.send(may_linger=bool(self.slots.waiting))
         if self._is_stopping and not self._unsettled:
             self._idle.set()
 

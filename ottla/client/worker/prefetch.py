@@ -26,8 +26,8 @@ JOBS_MAX: Final = 500
 BYTES_MAX: Final = 32 * MIB
 """Of waiting values, as for a consumer's ``prefetch_bytes``."""
 
-_WEIGHT: Final = 0.1
-"""Of the newest job in the moving averages."""
+_AVERAGED_JOBS: Final = 200
+"""So that one pause of the process does not make short jobs look long."""
 
 
 class Prefetch:
@@ -48,8 +48,8 @@ class Prefetch:
 
     def finished(self, duration_ms: float, size_bytes: int) -> None:
         """Count a job that has run."""
-        weight = _WEIGHT if self._finished else 1
         self._finished += 1
+        weight = 1 / min(self._finished, _AVERAGED_JOBS)
         self._duration_ms += weight * (duration_ms - self._duration_ms)
         self._size_bytes += weight * (size_bytes - self._size_bytes)
 

@@ -108,7 +108,8 @@ class ShareStream:
 
         try:
             error = await self._tasks.run(call, self._receive, (write_requests,))
-            if self._results_due or self.locks.has_unsent:
+            # After the last message, only records that arrived too late are left.
+            if self._results_due or (self.locks.has_unsent and not self._is_finishing):
                 self._unconfirmed(error)
             return error
         finally:
