@@ -74,6 +74,7 @@ smoke: $(READY)      ## one test with real processes and faults per guarantee
 
 slow: $(FRAMEWORKS)  ## tests that take long, or need more than Python packages
 	@scripts/setup-compat kcat || [ $$? = 77 ]
+	@scripts/setup-schemathesis || [ $$? = 77 ]
 	@$(PYTEST) -n 3 --dist loadscope --hypothesis-profile thorough $(IN_TESTS) \
 	  -m "(slow or hypothesis) and not (faults or upgrade)"
 

@@ -20,6 +20,7 @@ x-settings: &settings
   OTTLA_GRPC_LISTEN: CONTAINERS://0.0.0.0:7092,HOST://0.0.0.0:17092
   OTTLA_LISTENERS: HOST://0.0.0.0:9092,CONTAINERS://0.0.0.0:19092
   OTTLA_LISTENER_SECURITY_PROTOCOL_MAP: HOST:AUTO,CONTAINERS:AUTO
+  OTTLA_HTTP_API_ENABLE: "true"  # curl localhost:8092/v1/..., see docs/http-api.md
 
 services:
   broker-0:

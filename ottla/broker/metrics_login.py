@@ -41,13 +41,13 @@ class MetricsLogin:
         """Raise :exc:`OttlaError` unless the client is a user who may describe the cluster."""
         if self._callers is None:
             raise BrokerNotAvailableError("the broker is starting, and cannot check logins yet")
-        identified = await self._callers.caller_of(cast("Context", _AsCall(client, authorization)))
+        identified = await self._callers.caller_of(cast("Context", AsCall(client, authorization)))
         if self._authorizer is not None:
             CALLER.set(identified.caller)
             self._authorizer.check(Operation.DESCRIBE, CLUSTER)
 
 
-class _AsCall(Struct, frozen=True):
+class AsCall(Struct, frozen=True):
     """An HTTP request as a gRPC call, which carries the same credentials in the same form."""
 
     client: Client

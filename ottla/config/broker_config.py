@@ -21,6 +21,7 @@ from ottla.config.access_settings import AccessConfig, access_config
 from ottla.config.addresses import Address, parse_address, parse_voters
 from ottla.config.group_settings import GroupsConfig, group_contradictions, groups_config
 from ottla.config.grpc_listeners import Problem, grpc_contradictions, grpc_listeners
+from ottla.config.http_api_settings import HttpApiConfig, http_api_config
 from ottla.config.inter_broker_settings import (
     SECRET,
     SECRET_LOCATION,
@@ -179,6 +180,7 @@ class BrokerConfig(Struct, frozen=True, kw_only=True):
     quorum: QuorumConfig
     replication: ReplicationConfig
     listeners: ListenerConfig
+    http_api: HttpApiConfig
     connections: ConnectionLimits
     quotas: QuotaConfig
     tls: TlsConfig
@@ -375,6 +377,7 @@ def _assemble(reader: _Reader, default_log_dir: Path) -> BrokerConfig:
             console_cluster_name=reader.text("http.console.cluster.name"),
             connect_worker=reader.text("http.console.connect.worker"),
         ),
+        http_api=http_api_config(reader.text, http),
         connections=ConnectionLimits(
             idle_max_ms=reader.limit("connections.max.idle.ms"),
             connections_max=reader.number("max.connections"),

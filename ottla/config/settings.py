@@ -26,6 +26,7 @@ from ottla.config.access_settings import ACCESS_ROWS
 from ottla.config.broker_setting import BrokerSetting, Section, canonical_text
 from ottla.config.compaction_settings import COMPACTION_ROWS
 from ottla.config.group_settings import GROUP_ROWS
+from ottla.config.http_api_settings import HTTP_API_ROWS
 from ottla.config.inert_settings import INERT_ROWS, RENAMED
 from ottla.config.inter_broker_settings import INTER_BROKER_ROWS
 from ottla.config.schedule_settings import SCHEDULE_ROWS
@@ -192,17 +193,17 @@ _OWN_ROWS: Final = (
         section=Section.LISTENERS,
         kind=HostPort(),
         default="127.0.0.1:8092",
-        documentation="Listening address of the [console](console.md), `/metrics`, `/healthz` and "
-        "`/readyz`. It serves plaintext and, if the broker has a certificate, also TLS. Port 0 "
-        "picks a free port.",
+        documentation="Listening address of the [HTTP API](http-api.md), the "
+        "[console](console.md), `/metrics`, `/healthz` and `/readyz`. It serves plaintext and, if "
+        "the broker has a certificate, also TLS. Port 0 picks a free port.",
     ),
     BrokerSetting(
         key="http.tls.required",
         section=Section.LISTENERS,
         kind=Flag(),
         default="false",
-        documentation="Whether the console and `/metrics` are served over TLS only. `/healthz` and "
-        "`/readyz` are always served in plaintext, too.",
+        documentation="Whether the HTTP API, the console and `/metrics` are served over TLS only. "
+        "`/healthz` and `/readyz` are always served in plaintext, too.",
     ),
     BrokerSetting(
         key="http.console.enable",
@@ -250,7 +251,8 @@ _OWN_ROWS: Final = (
         default=str(INT32_MAX),
         documentation="Maximum number of Kafka connections to this broker; further ones are closed "
         "at once. Always capped at half of the process's open file limit, because logs need files, "
-        "too. In a TOML file that also has `max.connections.per.ip`, put this key in quotes.",
+        "too. It also limits concurrent requests to the HTTP API. In a TOML file that also has "
+        "`max.connections.per.ip`, put this key in quotes.",
     ),
     BrokerSetting(
         key="max.connections.per.ip",
@@ -266,7 +268,7 @@ _OWN_ROWS: Final = (
         default="104857600",
         documentation="Maximum size of a Kafka request; the connection of a larger one is closed. "
         "Only produce requests may be this large: others are limited to 1 MiB, or 8 MiB if they "
-        "carry a group's assignment.",
+        "carry a group's assignment. It also limits the body of a request to the HTTP API.",
     ),
     BrokerSetting(
         key="queued.max.request.bytes",
@@ -512,6 +514,7 @@ SETTINGS: Final[Mapping[str, BrokerSetting]] = {
     row.key: row
     for row in (
         *_OWN_ROWS,
+        *HTTP_API_ROWS,
         *COMPACTION_ROWS,
         *GROUP_ROWS,
         *SHARE_ROWS,

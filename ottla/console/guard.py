@@ -12,8 +12,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping
-from ipaddress import ip_address
 from typing import Final, NamedTuple
+
+from ottla.http.cross_site import is_known, name_of
 
 SAFE_METHODS: Final = frozenset({"GET", "HEAD"})
 FORM_TYPE: Final = "application/x-www-form-urlencoded"
@@ -50,11 +51,11 @@ def why_refused(
     ``headers`` has lower-case names; ``names`` are all that the console may be opened by, and
     ``proxies`` the configured ones among them.
     """
-    names = {*names, *map(_name_of, proxies)}
+    names = {*names, *map(name_of, proxies)}
     host = headers.get("host", "")
-    if not _is_here(_name_of(host), names):
+    if not is_known(name_of(host), names):
         return (
-            f"This console does not know the name {_name_of(host)!r}. Open it by the broker's "
+            f"This console does not know the name {name_of(host)!r}. Open it by the broker's "
             "address, or add the name to http.console.hosts."
         )
     if method in SAFE_METHODS:
@@ -82,20 +83,4 @@ def _is_own(
     # No page can set either header: the first is the browser's, the second needs our consent.
     forwarded = headers.get("x-forwarded-host", "").partition(",")[0].strip()
     is_confirmed = headers.get("sec-fetch-site") == "same-origin" or origin == forwarded
-    return is_confirmed and _is_here(_name_of(origin), names)
-
-
-def _name_of(host: str) -> str:
-    if host.startswith("["):
-        return host[1:].partition("]")[0].lower()
-    return host.rpartition(":")[0].lower() if ":" in host else host.lower()
-
-
-def _is_here(name: str, names: Collection[str]) -> bool:
-    if name in names or name == "localhost" or name.endswith(".localhost"):
-        return True
-    try:
-        ip_address(name)
-    except ValueError:
-        return False
-    return True
+    return is_confirmed and is_known(name_of(origin), names)

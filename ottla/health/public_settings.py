@@ -24,6 +24,7 @@ _HARMLESS: Final = frozenset(
         "grpc.inter.broker.listener",
         "grpc.listen",
         "grpc.security.protocol.map",
+        "http.api.enable",
         "http.listen",
         "listen.host",
         "listener.security.protocol.map",

@@ -1,4 +1,4 @@
-"""Every request, gRPC method and console route is served only with the rights that it requires.
+"""Every request, gRPC method and HTTP route is served only with the rights that it requires.
 
 Each is tried with no right, with each single right, with every right on other names, and with
 every right except a required one. If it requires several, it is also tried with all of them, and
@@ -13,13 +13,14 @@ import pytest
 
 from tests.access.console_rows import CONSOLE_ROWS
 from tests.access.grpc_rows import BETWEEN_BROKERS, GRPC_ROWS, METHODS
+from tests.access.http_rows import HTTP_ROWS, served_routes
 from tests.access.kafka_rows import BEFORE_LOGIN, KAFKA_ROWS, served_versions
 from tests.console.browser import routes_of
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 ROWS = defaultdict(dict)
-for _row in (*KAFKA_ROWS, *GRPC_ROWS, *CONSOLE_ROWS):
+for _row in (*KAFKA_ROWS, *GRPC_ROWS, *CONSOLE_ROWS, *HTTP_ROWS):
     for _held in _row.holdings():
         assert ROWS[_held].setdefault(_row.name, _row) is _row, f"two rows are named {_row.name}"
 
@@ -36,6 +37,10 @@ async def test_every_grpc_method_has_a_row():
 
 async def test_every_console_route_has_a_row(broker):
     assert {row.request for row in CONSOLE_ROWS} == routes_of(broker.console)
+
+
+async def test_every_route_of_the_http_api_has_a_row(broker):
+    assert {row.request for row in HTTP_ROWS} == await served_routes(broker)
 
 
 def case(held):

@@ -293,7 +293,8 @@ def test_summary_has_a_line_for_each_broker(cluster: Cluster) -> None:
         assert f"http://{broker.http}" in line
         assert line.endswith(f"data  {broker.log_dir}")
     assert lines[6] == f"Open  http://{plan.brokers[0].http}  (console)"
-    assert f"ottla topic create web --bootstrap {plan.bootstrap}" in lines[7]
+    assert lines[7] == f"POST  http://{plan.brokers[0].http}/v1/topics/web/records  (HTTP API)"
+    assert f"ottla topic create web --bootstrap {plan.bootstrap}" in lines[8]
 
 
 def test_restricted_brokers_get_one_secret_and_require_it(cluster: Cluster) -> None:

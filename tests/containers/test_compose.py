@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -33,6 +34,14 @@ def test_command_in_a_container_of_a_broker_reaches_every_leader(plain: Compose)
     plain("exec", "-T", "broker-0", "ottla", "produce", "web", stdin="a\nb\nc\n" * 10)
 
     assert "\t30\t" in plain("exec", "-T", "broker-1", "ottla", "topic", "list")
+
+
+def test_curl_writes_a_record_from_the_machine(plain: Compose) -> None:
+    command = ["curl", "-d", '{"id": 1}', "-H", "content-type: application/json"]
+
+    printed = subprocess.check_output([*command, "localhost:8092/v1/topics/curl/records"])
+
+    assert b'"offset":0' in printed
 
 
 def test_second_up_leaves_everything_as_it_is(plain: Compose) -> None:

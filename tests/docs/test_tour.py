@@ -28,6 +28,8 @@ EXPECTED = {
     "ottla topic create web --partitions 6": r"created topic web with 6 partitions",
     r"printf 'hello\n' | ottla produce web": r"acknowledged: 1 record",
     "ottla consume web --from-beginning --max 1": r"hello",
+    """curl -d '{"id": 1}' -H 'content-type: application/json' """
+    "localhost:8092/v1/topics/web/records": r'"offset":[01]',
     "ottla topic create ports --partitions 6 --config retention.ms=604800000": r"created topic",
     "ottla produce ports < /etc/services": r"acknowledged: \d+ records",
     "ottla consume ports --from-beginning --max 5 --format '%p %o %v'": r"\A(\d \d+ .*\n){5}\Z",
@@ -47,7 +49,7 @@ EXPECTED = {
 }
 """What each command prints, in the order of the tour."""
 
-README_COMMANDS = 4
+README_COMMANDS = 5
 """``make test`` types these; ``make slow`` types the whole tour."""
 
 INSTALL = ("python3 -m venv ~/ottla-env && . ~/ottla-env/bin/activate", "pip install .")

@@ -64,12 +64,13 @@ def _console_of(config: BrokerConfig, broker: Broker) -> Application:
     )
 
 
-def console_line(config: BrokerConfig, listen: Address) -> str:
-    """Return the line of the start-up summary with the console's address; empty if disabled."""
-    if not config.listeners.console_enabled:
-        return ""
+def http_lines(config: BrokerConfig, listen: Address) -> str:
+    """Return the start-up summary's lines with the URLs of the console and the API, if enabled."""
     address = Address("127.0.0.1", listen.port) if listen.is_wildcard else listen
-    return f"Open  {config.listeners.http_scheme}://{address}  (console)\n"
+    url = f"{config.listeners.http_scheme}://{address}"
+    console = f"Open  {url}  (console)\n" if config.listeners.console_enabled else ""
+    api = f"POST  {url}/v1/topics/web/records  (HTTP API)\n" if config.http_api.is_enabled else ""
+    return console + api
 
 
 def _tls_options(config: BrokerConfig) -> ConnectionOptions:

@@ -21,7 +21,7 @@ from ottla.cli.main import run as run_command
 from ottla.cli.output import print_json, say
 from ottla.cli.server.broker_count import BROKERS_DEFAULT, brokers_for, usable_cores
 from ottla.cli.server.child_output import ChildOutput
-from ottla.cli.server.console import console_line
+from ottla.cli.server.console import http_lines
 from ottla.cli.server.forked_child import ForkedChild, fork
 from ottla.cli.server.lean_imports import lean_imports
 from ottla.cli.server.local_cluster_plan import ClusterPlan, PlannedBroker
@@ -197,7 +197,7 @@ def summary(
     options = options_to_reach(reached, plan.common.tls, profile)
     return (
         f"Ottla {__version__}: {len(plan.brokers)} brokers {state}.\n\n{listing}\n\n"
-        f"{console_line(plan.common, plan.brokers[0].http)}"
+        f"{http_lines(plan.common, plan.brokers[0].http)}"
         f"Try   ottla topic create web{options}\n"
         f"{_unused_cores(plan, cores)}"
         "Stop  Ctrl-C"

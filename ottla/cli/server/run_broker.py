@@ -25,7 +25,7 @@ from ottla.broker.lifecycle import Broker, BrokerAddresses
 from ottla.cli.connection import options_to_reach
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, say
-from ottla.cli.server.console import console_line, console_of
+from ottla.cli.server.console import console_of, http_lines
 from ottla.cli.server.ports import Endpoint, check_port
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig, TlsConfig
@@ -265,7 +265,7 @@ class _Serving:
             f"{self._kafka(addresses)}"
             f"  HTTP  {scheme}://{http}  (/metrics, /healthz, /readyz)\n"
             f"  data  {directory}{kept}\n\n"
-            f"{console_line(self._config, http)}"
+            f"{http_lines(self._config, http)}"
             f"Try   ottla topic create web{to_reach}\n"
             "Stop  Ctrl-C",
             flush=True,

@@ -1,0 +1,114 @@
+"""Wires the APIs of a broker's HTTP port. Each is imported at its first request.
+
+All share one cross-site guard and one login. Another API needs its routes, and a prefix here.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Callable, Mapping, Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING, Final, TypeVar
+
+from ottla.broker.http_login import HttpLogin
+from ottla.cluster.api.services import Services
+from ottla.cluster.metadata_cache import MetadataCache
+from ottla.config.broker_config import BrokerConfig
+from ottla.grpc_api.calls import Calls
+from ottla.http.asgi import Application
+from ottla.http.cross_site import CrossSiteGuard
+from ottla.metrics.instruments import Instruments
+from ottla.model.limits import GRPC_CALLS_MAX, KIB
+from ottla.runtime.posix import open_files_limit
+
+if TYPE_CHECKING:
+    from ottla.http.api import Api, Route
+    from ottla.security.tokens import TokenVerifier
+
+T = TypeVar("T")
+
+DESCRIPTORS_FOR_HTTP_SHARE: Final = 8
+"""API requests get at most 1/N of the process's file descriptors."""
+
+MEMORY_PER_HTTP_REQUEST_BYTES: Final = 256 * KIB
+"""One concurrent API request is allowed per this much of the memory limit. An idle one needs a
+tenth of it.
+"""
+
+
+class HttpApis:
+    """The port listens before the services exist; until then, the closed gate rejects requests."""
+
+    def __init__(self, config: BrokerConfig, calls: Calls, instruments: Instruments) -> None:
+        self._config = config
+        self._calls = calls
+        self._instruments = instruments
+        self._opened: tuple[Services, MetadataCache, TokenVerifier | None] | None = None
+
+    @property
+    def requests_max(self) -> int:
+        """How many requests all APIs may serve at a time."""
+        return min(
+            GRPC_CALLS_MAX // 2,
+            self._config.connections.connections_max,
+            open_files_limit() // DESCRIPTORS_FOR_HTTP_SHARE,
+            self._calls.memory.budget.limit_bytes // MEMORY_PER_HTTP_REQUEST_BYTES,
+        )
+
+    @property
+    def by_prefix(self) -> Mapping[bytes, Callable[[], Application]]:
+        """What creates the application for each path prefix."""
+        return {b"/v1/": self.pubsub}
+
+    def open(self, served: Services, metadata: MetadataCache, tokens: TokenVerifier | None) -> None:
+        """Provide the services and the users; call it before the gate opens."""
+        self._opened = served, metadata, tokens
+
+    def pubsub(self) -> Api:
+        """Create the API that writes and reads records."""
+        from ottla.http_api.publishing import Publishing  # noqa: PLC0415
+        from ottla.http_api.routes import routes_of  # noqa: PLC0415
+        from ottla.http_api.subscribing import Subscribing  # noqa: PLC0415
+
+        memory, limits = self._calls.memory, self._config.connections
+        publishing = Publishing(
+            lambda: _wired(self._served()[0].publish),
+            body_bytes_max=min(limits.request_bytes_max, memory.budget.grpc_message_bytes),
+        )
+        subscribing = Subscribing(
+            lambda: _wired(self._served()[0].subscribe), guard=self._guard, memory=memory.responses
+        )
+        return self._api(routes_of(publishing, subscribing))
+
+    def _api(self, routes: Sequence[Route]) -> Api:
+        from ottla.http.api import Api  # noqa: PLC0415
+
+        return Api(routes, guard=self._guard, login=self._login, memory=self._calls.memory.requests)
+
+    def _served(self) -> tuple[Services, MetadataCache, TokenVerifier | None]:
+        assert self._opened is not None, "no request is admitted before the gate opens"
+        return self._opened
+
+    @cached_property
+    def _login(self) -> HttpLogin:
+        return HttpLogin(self._config, self._calls, self._instruments, lambda: self._served()[1:])
+
+    @cached_property
+    def _guard(self) -> CrossSiteGuard:
+        config, listeners = self._config, self._config.listeners
+        addresses = (
+            listeners.http,
+            config.quorum.voters.get(config.node.node_id),
+            *(listener.advertised for listener in listeners.grpc_listeners),
+            *(listener.advertised for listener in listeners.kafka),
+        )
+        hosts = [str(address) for address in addresses if address is not None]
+        return CrossSiteGuard(
+            hosts=[socket.gethostname(), *hosts, *listeners.console_hosts, *config.http_api.hosts],
+            allowed_origins=config.http_api.allowed_origins,
+        )
+
+
+def _wired(service: T | None) -> T:
+    assert service is not None, "a whole broker has every service"
+    return service

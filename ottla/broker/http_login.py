@@ -1,0 +1,151 @@
+"""Admits requests to the APIs of the HTTP port, with the users and limits of the other ports.
+
+This port must never be the weakest way into a cluster, so it requires the most that any listener
+requires:
+
+* a certificate, if gRPC clients need one;
+* a login or a certificate, if any listener asks for one, or if there are ACLs and other machines
+  can reach the port. What ``User:ANONYMOUS`` may do was decided for the other listeners;
+* TLS for passwords and tokens from other machines, unless the broker has no certificate and
+  already takes them in plaintext.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Callable
+from contextlib import ExitStack, asynccontextmanager
+from functools import cached_property
+from typing import TYPE_CHECKING, Final, cast
+
+from ottla.broker.access_parts import callers_of
+from ottla.broker.metrics_login import AsCall
+from ottla.cluster.api.access import CALLER, CLIENT_ID
+from ottla.cluster.api.gate import SessionGate, StreamEnd
+from ottla.cluster.metadata_cache import MetadataCache
+from ottla.config.broker_config import BrokerConfig
+from ottla.config.http_api_settings import ENABLE
+from ottla.grpc_api.callers import Callers, Identified
+from ottla.grpc_api.calls import CANCELLED, Calls
+from ottla.http.client import Client
+from ottla.http.errors import HttpRequestError
+from ottla.metrics.instruments import Instruments
+from ottla.metrics.registry import OK
+from ottla.model.errors import AuthenticationError, AuthenticationUnavailableError, OttlaError
+from ottla.runtime.logging import Event, Severity, emit
+from ottla.security.passwords import logged_reason
+
+if TYPE_CHECKING:
+    from ottla.grpc_common.errors import Context
+    from ottla.security.tokens import TokenVerifier
+
+AUTHENTICATION_FAILED: Final = Event("http.authentication_failed", Severity.WARNING)
+
+
+def requires_user(config: BrokerConfig) -> bool:
+    """Return whether an API rejects clients without credentials."""
+    return (
+        config.access.grpc_requires_user
+        or config.tls.client_certificate_required
+        or any(listener.has_sasl for listener in config.listeners.kafka)
+        or (config.access.is_enforced and not config.listeners.http.is_loopback)
+    )
+
+
+def check_transport(config: BrokerConfig, client: Client, *, has_login: bool) -> None:
+    """Raise :exc:`HttpRequestError` if no login on this connection would be accepted."""
+    tls = config.tls
+    if tls.client_certificate_required and not tls.login_suffices and client.certificate is None:
+        raise HttpRequestError(
+            403,
+            "this broker requires a client certificate (ssl.client.auth); use https with a "
+            "certificate signed by ssl.ca.location",
+        )
+    needs_privacy = config.restricts_clients and (has_login or requires_user(config))
+    if needs_privacy and not client.is_private and not _takes_plaintext_passwords(config):
+        needs = "" if tls.enabled else ", for which the broker needs ssl.certificate.location"
+        raise HttpRequestError(403, f"a login would be sent in plaintext; use https{needs}")
+
+
+def _takes_plaintext_passwords(config: BrokerConfig) -> bool:
+    addresses = [listener.listen for listener in config.listeners.grpc_listeners]
+    if "PLAIN" in config.access.mechanisms:
+        addresses += [listener.listen for listener in config.listeners.kafka if listener.has_sasl]
+    return not config.tls.enabled and not all(address.is_loopback for address in addresses)
+
+
+class HttpLogin:
+    """See :class:`ottla.http.api.Login`. Requests count like gRPC calls, and share their limits."""
+
+    def __init__(
+        self,
+        config: BrokerConfig,
+        calls: Calls,
+        instruments: Instruments,
+        users: Callable[[], tuple[MetadataCache, TokenVerifier | None]],
+    ) -> None:
+        """``users`` is called once, when the gate is open."""
+        self._config = config
+        self._calls = calls
+        self._instruments = instruments
+        self._users = users
+
+    @cached_property
+    def _callers(self) -> Callers:
+        return callers_of(
+            self._config,
+            *self._users(),
+            checks_users=self._config.restricts_clients,
+            requires_user=requires_user(self._config),
+        )
+
+    def check_enabled(self) -> None:
+        if not self._config.http_api.is_enabled:
+            raise HttpRequestError(
+                403, f"the HTTP API is disabled; start the broker with {ENABLE}=true"
+            )
+
+    @asynccontextmanager
+    async def admit(
+        self, name: str, client: Client, *, authorization: str, client_id: str, stays_open: bool
+    ) -> AsyncIterator[StreamEnd]:
+        calls, started_s, outcome = self._calls, time.perf_counter(), OttlaError.name
+        calls.opened()
+        if stays_open:
+            self._instruments.stream_opened(name)
+        try:
+            call = AsCall(client, authorization)
+            caller, ends_s = await self._identify(name, call)
+            CALLER.set(caller)
+            CLIENT_ID.set(client_id)
+            with ExitStack() as counted:
+                if calls.connections is not None:
+                    calls.connections.began(call.peer(), caller)
+                    counted.callback(calls.connections.ended, call.peer(), caller)
+                yield calls.gate if ends_s is None else SessionGate(calls.gate, ends_s)
+            outcome = OK
+        except OttlaError as error:
+            outcome = error.name
+            raise
+        except (asyncio.CancelledError, OSError):
+            outcome = CANCELLED
+            raise
+        finally:
+            calls.closed()
+            if stays_open:
+                self._instruments.stream_closed(name, error=outcome)
+            else:
+                seconds = time.perf_counter() - started_s
+                self._instruments.request_finished(name, seconds=seconds, error=outcome)
+
+    async def _identify(self, name: str, call: AsCall) -> Identified:
+        if (refusal := self._calls.refusal(name)) is not None:
+            raise refusal
+        check_transport(self._config, call.client, has_login=bool(call.authorization))
+        try:
+            return await self._callers.caller_of(cast("Context", call))
+        except (AuthenticationError, AuthenticationUnavailableError) as error:
+            host, reason = call.client.remote[0], logged_reason(error)
+            emit(AUTHENTICATION_FAILED, about=(host, reason), client=host, reason=reason)
+            raise

@@ -1,0 +1,140 @@
+"""The frame of every JSON API on the HTTP port: guards, routes, authentication and errors.
+
+An API is a list of routes. Each request passes the cross-site guard, is matched with a route, and
+is authenticated before its handler runs or its body is read. A handler raises :exc:`OttlaError` for
+any failure, which becomes a JSON response.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import AbstractAsyncContextManager
+from typing import Protocol
+from urllib.parse import unquote_to_bytes
+
+from msgspec import Struct
+
+from ottla.http import events
+from ottla.http.asgi import Message, Receive, Send
+from ottla.http.client import Client
+from ottla.http.cross_site import CLIENT_ID_HEADER, CrossSiteGuard
+from ottla.http.errors import HttpRequestError, body_of, headers_of, is_transient, status_of
+from ottla.http.request import Request
+from ottla.model.errors import OttlaError
+from ottla.runtime.request_memory import RequestMemory
+
+
+class Session(Protocol):
+    """Says when and why a request that stays open has to end."""
+
+    def refusal(self) -> OttlaError:
+        """Return the error for the client, which then repeats its request."""
+
+    async def wait_closing(self) -> None:
+        """Wait until the broker stops, or the client's authentication expires."""
+
+
+class Login(Protocol):
+    """Authenticates requests, with the users and limits of the broker's other ports."""
+
+    def check_enabled(self) -> None:
+        """Raise :exc:`OttlaError` if this broker serves no API."""
+
+    def admit(
+        self, name: str, client: Client, *, authorization: str, client_id: str, stays_open: bool
+    ) -> AbstractAsyncContextManager[Session]:
+        """Run a block as the client's user, and count it in the metrics under ``name``.
+
+        Raises :exc:`OttlaError` if the client is not served.
+        """
+
+
+class Route(Struct, frozen=True):
+    """One operation. Its handler gets the request, the session, and the path's parameters."""
+
+    method: str
+    path: str
+    """As in OpenAPI: ``/v1/topics/{topic}/records``."""
+    name: str
+    handler: Callable[..., Awaitable[None]]
+    stays_open: bool = False
+    """Whether it waits as long as the client asks, so that its duration means nothing."""
+    is_public: bool = False
+    """Whether it needs no authentication; its handler then gets only the request."""
+
+
+class Api:
+    """An ASGI application."""
+
+    def __init__(
+        self, routes: Sequence[Route], *, guard: CrossSiteGuard, login: Login, memory: RequestMemory
+    ) -> None:
+        self.routes = routes
+        self._guard = guard
+        self._login = login
+        self._memory = memory
+        self._paths = [
+            (
+                re.compile(re.sub(r"\\{\w+\\}", "([^/]+)", re.escape(path)).encode()),
+                {route.method: route for route in routes if route.path == path},
+            )
+            for path in dict.fromkeys(route.path for route in routes)
+        ]
+
+    async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
+        request = Request(scope, receive, send, memory=self._memory)
+        request.response_headers = self._guard.response_headers(request.headers)
+        try:
+            await self._serve(request)
+        except OttlaError as error:
+            request.release_body()
+            if not request.has_responded:
+                await _report(request, error)
+        finally:
+            request.release_body()
+
+    async def _serve(self, request: Request) -> None:
+        self._login.check_enabled()
+        self._guard.check(request.headers)
+        routes, parameters = self._match(request.raw_path)
+        methods = [*routes, "OPTIONS"]
+        if request.method == "OPTIONS":
+            await request.respond(204, b"", self._guard.preflight_headers(request.headers, methods))
+            return
+        if (route := routes.get(request.method)) is None:
+            raise HttpRequestError(
+                405,
+                f"method {request.method} is not allowed here; use {' or '.join(routes)}",
+                ("Allow", ", ".join(methods)),
+            )
+        if route.is_public:
+            await route.handler(request)
+            return
+        async with self._login.admit(
+            route.name,
+            request.client,
+            authorization=request.headers.get("authorization", ""),
+            client_id=request.headers.get(CLIENT_ID_HEADER.lower(), ""),
+            stays_open=route.stays_open,
+        ) as session:
+            await route.handler(request, session, *parameters)
+
+    def _match(self, path: bytes) -> tuple[dict[str, Route], list[str]]:
+        for pattern, routes in self._paths:
+            if match := pattern.fullmatch(path):
+                try:
+                    return routes, [unquote_to_bytes(part).decode() for part in match.groups()]
+                except UnicodeDecodeError:
+                    raise HttpRequestError(400, "the path is not valid UTF-8") from None
+        known = ", ".join(dict.fromkeys(route.path for route in self.routes))
+        raise HttpRequestError(404, f"there is no such path; use one of {known}")
+
+
+async def _report(request: Request, error: OttlaError) -> None:
+    if is_transient(error) and "last-event-id" in request.headers:
+        # After any status but 200, an EventSource never reconnects.
+        await request.start_stream(events.HEADERS)
+        await request.write(events.RETRY + events.failure_event(error), is_last=True)
+    else:
+        await request.respond(status_of(error), body_of(error), headers_of(error))

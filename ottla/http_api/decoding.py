@@ -1,0 +1,156 @@
+"""Turns queries and bodies into values; anything invalid raises :exc:`InvalidRequestError`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final, TypeVar
+from urllib.parse import parse_qsl
+
+import msgspec
+from msgspec import UNSET, Raw, Struct
+
+from ottla.cluster.api.publish import PUBLISH_RECORDS_MAX, RecordToPublish
+from ottla.http_api.messages import ITEMS_DECODED, Batch, NewRecord, RecordQuery
+from ottla.model.errors import InvalidRequestError, MessageTooLargeError
+from ottla.model.limits import MIB
+from ottla.record.builder import Headers
+
+T = TypeVar("T", bound=Struct)
+
+QUERY_PARAMETERS_MAX: Final = 256
+"""Nearly all of them may be record headers."""
+
+REPEATED_BYTES_MAX: Final = 4 * MIB
+"""The query's key and headers, times the lines of NDJSON: a small request must stay small."""
+
+_BYTES_PARAMETERS: Final = ("key", "header")
+_ANY_JSON: Final = msgspec.json.Decoder(Raw)
+
+
+def decode_query(query: bytes, kind: type[T]) -> T:
+    """Return the parameters of a query. An unknown or repeated one is a mistake."""
+    fields: dict[str, object] = {}
+    try:
+        pairs = parse_qsl(
+            query.decode("latin-1"),
+            keep_blank_values=True,
+            encoding="latin-1",
+            max_num_fields=QUERY_PARAMETERS_MAX,
+        )
+        for name, value in pairs:
+            if name == "header":
+                fields[name] = [each for key, each in pairs if key == name]
+            elif name in fields:
+                raise InvalidRequestError(f"the query has {name!r} twice; specify it once")
+            else:
+                is_bytes = name in _BYTES_PARAMETERS
+                fields[name] = value if is_bytes else value.encode("latin-1").decode()
+        return msgspec.convert(fields, kind, strict=False)
+    except (msgspec.ValidationError, ValueError) as error:
+        raise InvalidRequestError(
+            f"the query is not valid: {error}; it takes {', '.join(kind.__struct_fields__)}"
+        ) from None
+
+
+def decode_body(body: bytes, kind: type[T]) -> T:
+    """Return the content of a JSON body."""
+    ITEMS_DECODED.set([0])
+    try:
+        return msgspec.json.decode(body, type=kind)
+    except (msgspec.DecodeError, ValueError, RecursionError) as error:
+        raise InvalidRequestError(
+            f"the body is not valid: {error}; see /v1/openapi.json for its format"
+        ) from None
+
+
+def why_not_json(data: bytes) -> str | None:
+    """Return why the bytes are not exactly one JSON value; ``None`` if they are."""
+    try:
+        _ANY_JSON.decode(data)
+        if not data.isascii():
+            data.decode()
+    except (msgspec.DecodeError, ValueError, RecursionError) as error:
+        return str(error)
+    return None
+
+
+def single_record(body: bytes, query: RecordQuery, *, is_json: bool) -> Iterator[RecordToPublish]:
+    """Yield the record whose value is the body."""
+    if is_json and (problem := why_not_json(body)):
+        raise InvalidRequestError(
+            f"the body is not valid JSON: {problem}; correct it, or send it as text/plain or "
+            "application/octet-stream"
+        )
+    key, headers, timestamp_ms = _shared_fields(query)
+    yield RecordToPublish(key, body, headers, timestamp_ms)
+
+
+def line_records(body: bytes, query: RecordQuery) -> Iterator[RecordToPublish]:
+    """Yield a record for each line of NDJSON that is not blank."""
+    key, headers, timestamp_ms = _shared_fields(query)
+    lines = body.split(b"\n", PUBLISH_RECORDS_MAX)
+    if len(lines) > PUBLISH_RECORDS_MAX and lines[-1].strip():
+        raise InvalidRequestError(
+            f"the body has more than {PUBLISH_RECORDS_MAX} lines; send fewer in one request"
+        )
+    shared_bytes = len(key or b"") + sum(
+        len(name) + len(value or b"") + 2 for name, value in headers
+    )
+    if shared_bytes * len(lines) > REPEATED_BYTES_MAX:
+        raise MessageTooLargeError(
+            f"the key and headers have {shared_bytes} bytes, more than {REPEATED_BYTES_MAX} for "
+            f"{len(lines)} lines; send fewer lines in one request"
+        )
+    for number, line in enumerate(lines, 1):
+        if not line.strip():
+            continue
+        if problem := why_not_json(line):
+            raise InvalidRequestError(
+                f"line {number} is not valid JSON: {problem}; send one JSON value per line"
+            )
+        yield RecordToPublish(key, line.removesuffix(b"\r"), headers, timestamp_ms)
+
+
+def batch_records(body: bytes) -> Iterator[RecordToPublish]:
+    """Yield the records of a JSON batch."""
+    for index, record in enumerate(decode_body(body, Batch).records):
+        headers = [
+            (header.name, _one_form(index, "header value", header.value, header.value_base64))
+            for header in record.headers
+        ]
+        key = _one_form(index, "key", record.key, record.key_base64)
+        value = _one_form(
+            index, "value", _json_value(record), record.value_text, record.value_base64
+        )
+        yield RecordToPublish(key, value, headers, record.timestamp_ms)
+
+
+def _json_value(record: NewRecord) -> bytes | None:
+    value = bytes(record.value or b"null")
+    return None if value == b"null" else value
+
+
+def _one_form(index: int, field: str, *forms: str | bytes | None) -> bytes | None:
+    given = [form for form in forms if form is not None]
+    if len(given) > 1:
+        raise InvalidRequestError(
+            f"record {index} has its {field} in {len(given)} forms; specify only one"
+        )
+    if not given:
+        return None
+    return given[0].encode() if isinstance(given[0], str) else given[0]
+
+
+def _shared_fields(query: RecordQuery) -> tuple[bytes | None, Headers, int | None]:
+    headers = []
+    for header in query.header:
+        name, colon, value = header.encode("latin-1").partition(b":")
+        try:
+            headers.append((name.decode(), value if colon else None))
+        except UnicodeDecodeError:
+            raise InvalidRequestError(f"the header name {name!r} is not valid UTF-8") from None
+    return (
+        None if query.key is UNSET else query.key.encode("latin-1"),
+        headers,
+        None if query.timestamp_ms is UNSET else query.timestamp_ms,
+    )

@@ -1,0 +1,106 @@
+"""Writes delivered records as JSON, and as server-sent events, without loss.
+
+A value that is JSON is embedded as it is stored and never parsed into numbers, so large integers
+and repeated names survive. Each record is one line: text is escaped, other bytes are base64, and
+the line breaks of embedded JSON become spaces, with the exact text beside it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+from msgspec import UNSET, Raw, UnsetType
+
+from ottla.cluster.api.subscribe import Delivery
+from ottla.http.events import event
+from ottla.http_api.decoding import why_not_json
+from ottla.http_api.messages import Format, Header, PollResponse, ReceivedRecord
+
+EVENT_ID_CHARACTERS_MAX: Final = 512
+"""A position grows with the partitions of its topic. If it is longer than this, only the last event
+of a delivery has an id, or the ids would cost more than the records.
+"""
+
+_NULL: Final = Raw(b"null")
+_CONTROL_CHARACTER: Final = re.compile(rb"[\x00-\x08\x0b\x0c\x0e-\x1a\x1c-\x1f]")
+"""Marks binary data, which would grow sixfold as text. Log lines may have escape (0x1b)."""
+_LINE_BREAKS_TO_SPACES: Final = bytes.maketrans(b"\r\n", b"  ")
+
+_encode: Final = msgspec.json.Encoder().encode
+
+
+def poll_response(delivery: Delivery, form: Format) -> bytes:
+    """Return the body of the response to a poll."""
+    records = list(_records(delivery, form))
+    return _encode(PollResponse(records, delivery.position, delivery.ack_id or UNSET)) + b"\n"
+
+
+def subscribed_event(delivery: Delivery) -> bytes:
+    """Return the first event of a stream, whose id fixes where the stream starts."""
+    data = _encode({"position": delivery.position})
+    return event(data, name="subscribed", event_id=delivery.position)
+
+
+def record_events(delivery: Delivery, form: Format) -> bytes:
+    """Return an event for each record, whose id is the position after it."""
+    ids = [""] * (delivery.record_count - 1)
+    if len(delivery.position) <= EVENT_ID_CHARACTERS_MAX:
+        ids = list(delivery.positions())[:-1]
+    events = [
+        event(_encode(record), event_id=event_id)
+        for record, event_id in zip(
+            _records(delivery, form), [*ids, delivery.position], strict=False
+        )
+    ]
+    return b"".join(events) or event(None, event_id=delivery.position)
+
+
+def _records(delivery: Delivery, form: Format) -> Iterator[ReceivedRecord]:
+    ack_ids = iter(delivery.ack_ids())
+    for part in delivery.parts:
+        for record in part.records:
+            key, key_base64 = _text_or_bytes(record.key, form)
+            received = ReceivedRecord(
+                partition=part.partition,
+                offset=record.offset,
+                timestamp_ms=record.timestamp_ms,
+                key=key,
+                key_base64=key_base64,
+                headers=[
+                    Header(name, *_text_or_bytes(value, form)) for name, value in record.headers
+                ],
+                ack_id=next(ack_ids) or UNSET,
+                delivery_count=part.delivery_count or UNSET,
+            )
+            _set_value(received, record.value, form)
+            yield received
+
+
+def _set_value(received: ReceivedRecord, value: bytes | None, form: Format) -> None:
+    if value is not None and form == "auto" and why_not_json(value) is None:
+        line = value.translate(_LINE_BREAKS_TO_SPACES).strip()
+        if line != b"null":  # that stands for a null value
+            received.value = Raw(line)
+            if line == value:
+                return
+    text, received.value_base64 = _text_or_bytes(value, form)
+    if text is None:
+        received.value = _NULL
+    else:
+        received.value_text = text
+
+
+def _text_or_bytes(
+    data: bytes | None, form: Format
+) -> tuple[str | UnsetType | None, bytes | UnsetType]:
+    if data is None:
+        return None, UNSET
+    if form == "base64" or _CONTROL_CHARACTER.search(data):
+        return UNSET, data
+    try:
+        return data.decode(), UNSET
+    except UnicodeDecodeError:
+        return UNSET, data

@@ -1,0 +1,215 @@
+"""The queries and bodies of the HTTP API. They validate requests, and define the OpenAPI schemas.
+
+Docstrings and descriptions here are published in that document.
+"""
+
+from __future__ import annotations
+
+from contextvars import ContextVar
+from typing import Annotated, Final, Literal
+
+from msgspec import UNSET, Meta, Raw, Struct, UnsetType
+
+from ottla.cluster.api.publish import PUBLISH_RECORDS_MAX
+from ottla.cluster.api.subscribe import ACK_IDS_MAX, DELIVERY_RECORDS_MAX, POLL_WAIT_MAX_MS
+
+BATCH_ITEMS_MAX: Final = 5 * PUBLISH_RECORDS_MAX
+"""Records and headers in one JSON batch; decoding that many takes about 20 ms."""
+
+ITEMS_DECODED: Final[ContextVar[list[int]]] = ContextVar("items_decoded")
+"""Has one count. msgspec checks a list's length only after it has built all of its items."""
+
+POLL_WAIT_DEFAULT_MS: Final = 20_000
+"""Below the timeouts of common proxies and HTTP clients."""
+
+Int32 = Annotated[int, Meta(ge=0, le=2**31 - 1)]
+Int64 = Annotated[int, Meta(ge=0, le=2**63 - 1)]
+Format = Literal["auto", "text", "base64"]
+AckIds = Annotated[tuple[str, ...], Meta(max_length=ACK_IDS_MAX)]
+
+
+def _described(description: str) -> Meta:
+    return Meta(description=description)
+
+
+class PublishQuery(Struct, kw_only=True, forbid_unknown_fields=True):
+    """Applies to all records of a request."""
+
+    partition: Annotated[Int32 | UnsetType, _described("Overrides the choice by key.")] = UNSET
+    publisher: Annotated[
+        str, _described("A unique name of this client. With `sequence`, a repeat is stored once.")
+    ] = ""
+    sequence: Annotated[
+        Int64, _described("With `publisher`: from 1, and higher for each new request to the topic.")
+    ] = 0
+    partition_count: Annotated[
+        Int32, _described("From the last response, so that a repeat chooses the same partitions.")
+    ] = 0
+    timeout_ms: Annotated[Int32, _described("How long the broker retries; 0 means 30,000.")] = 0
+
+
+class RecordQuery(PublishQuery, kw_only=True, forbid_unknown_fields=True):
+    """``key`` and ``header`` hold bytes, one per character."""
+
+    key: Annotated[str | UnsetType, _described("Any bytes, percent-encoded.")] = UNSET
+    header: Annotated[
+        tuple[str, ...], _described("`name:value`, or `name` for a null value. May be repeated.")
+    ] = ()
+    timestamp_ms: Annotated[Int64 | UnsetType, _described("Default: the broker's time.")] = UNSET
+
+
+class SubscribeQuery(Struct, kw_only=True, forbid_unknown_fields=True):
+    """What to read."""
+
+    group: Annotated[str, _described("Share the partitions with this consumer group.")] = ""
+    queue: Annotated[
+        bool, _described("Share single records. `group` defaults to the topic's name.")
+    ] = False
+    start: Annotated[
+        Literal["earliest", "latest"] | UnsetType, _described("Default: earliest.")
+    ] = UNSET
+    timestamp_ms: Annotated[Int64 | UnsetType, _described("Start at this time.")] = UNSET
+    offsets: Annotated[
+        str,
+        Meta(
+            pattern=r"^([0-9]{1,9}:[0-9]{1,18}(,[0-9]{1,9}:[0-9]{1,18})*)?$",
+            description="Start at these offsets, by partition: `0:15,1:7`.",
+        ),
+    ] = ""
+    position: Annotated[str, _described("Continue after the response that had it.")] = ""
+    format: Annotated[
+        Format, _described("`text`: never embed a value as JSON. `base64`: encode all bytes.")
+    ] = "auto"
+    read_uncommitted: Annotated[
+        bool, _described("Include the records of open and aborted transactions.")
+    ] = False
+    max_unacknowledged: Annotated[
+        Int32, _described("With a group: pause at this many; 0 means 1,000, or 10 for a queue.")
+    ] = 0
+    ack_timeout_ms: Annotated[
+        Int32, _described("With a group: the time to acknowledge a record; 0 means 300,000.")
+    ] = 0
+
+
+class PollQuery(SubscribeQuery, kw_only=True, forbid_unknown_fields=True):
+    """What to read, and how long to wait for it."""
+
+    wait_ms: Annotated[
+        int, Meta(ge=0, le=POLL_WAIT_MAX_MS, description="How long to wait for a record.")
+    ] = POLL_WAIT_DEFAULT_MS
+    max_records: Annotated[
+        int, Meta(ge=1, le=DELIVERY_RECORDS_MAX, description="The most records in the response.")
+    ] = DELIVERY_RECORDS_MAX
+    idle_timeout_ms: Annotated[
+        Int32, _described("With a group: leave it after this time without a request; 0: 30,000.")
+    ] = 0
+
+
+class _Counted(Struct, forbid_unknown_fields=True, gc=False):
+    def __post_init__(self) -> None:
+        count = ITEMS_DECODED.get()
+        count[0] += 1
+        if count[0] > BATCH_ITEMS_MAX:
+            raise ValueError(f"more than {BATCH_ITEMS_MAX} records and headers")
+
+
+class NewHeader(_Counted):
+    """A header. It has at most one form of the value; none means null."""
+
+    name: str
+    value: str | None = None
+    value_base64: bytes | None = None
+
+
+class NewRecord(_Counted):
+    """A record. It has at most one form of the key and of the value; none means null."""
+
+    key: str | None = None
+    key_base64: bytes | None = None
+    value: Annotated[Raw, _described("Any JSON, stored as written. null is a null value.")] = UNSET  # type: ignore[assignment]
+    value_text: str | None = None
+    value_base64: bytes | None = None
+    headers: tuple[NewHeader, ...] = ()
+    timestamp_ms: Int64 | None = None
+
+
+class Batch(Struct, forbid_unknown_fields=True):
+    """Records to append, in order."""
+
+    records: Annotated[list[NewRecord], Meta(min_length=1, max_length=PUBLISH_RECORDS_MAX)]
+
+
+class PublishedRecord(Struct, gc=False):
+    """Where a record is committed."""
+
+    partition: int
+    offset: int
+
+
+class PublishResponse(Struct):
+    """One entry for each record of the request, in the same order."""
+
+    records: list[PublishedRecord]
+    partition_count: int
+
+
+class Header(Struct, gc=False):
+    """A header, with one form of its value."""
+
+    name: str
+    value: str | UnsetType | None = UNSET
+    value_base64: bytes | UnsetType = UNSET
+
+
+class ReceivedRecord(Struct, kw_only=True, gc=False):
+    """A record. `value_text` or `value_base64` has the exact value, unless `value` has it."""
+
+    partition: int
+    offset: int
+    timestamp_ms: int
+    key: str | UnsetType | None = UNSET
+    key_base64: bytes | UnsetType = UNSET
+    value: Annotated[Raw, _described("The value if it is JSON; null for a null value.")] = UNSET  # type: ignore[assignment]
+    value_text: str | UnsetType = UNSET
+    value_base64: bytes | UnsetType = UNSET
+    headers: list[Header]
+    ack_id: Annotated[str | UnsetType, _described("With a group.")] = UNSET
+    delivery_count: Annotated[int | UnsetType, _described("In a queue: 1 at first.")] = UNSET
+
+
+class PollResponse(Struct):
+    """Has no records if none arrived in time."""
+
+    records: list[ReceivedRecord]
+    position: Annotated[str, _described("Pass it to the next poll, at any broker.")]
+    ack_id: Annotated[str | UnsetType, _described("Acknowledges all of `records`.")] = UNSET
+
+
+class AcknowledgeRequest(Struct, forbid_unknown_fields=True):
+    """Acknowledgement ids by outcome. Only a queue can retry and reject."""
+
+    ack: AckIds = ()
+    retry: AckIds = ()
+    reject: AckIds = ()
+    retry_after_ms: Annotated[Int64 | None, _described("Replaces the group's back-off.")] = None
+    reason: Annotated[str, _described("The cause that a dead letter states.")] = ""
+
+
+class AcknowledgeResponse(Struct):
+    """The acknowledgements are stored, except those that came too late."""
+
+    expired_ack_ids: list[str]
+
+
+class Error(Struct):
+    """A failure. `code` is the name of Kafka's error."""
+
+    code: str
+    message: str
+    retriable: bool
+
+
+class ErrorResponse(Struct):
+    """The body of every response with a status of 400 or above."""
+
+    error: Error

@@ -1,0 +1,172 @@
+"""Builds the OpenAPI document from the routes and from the types that validate their requests."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+import msgspec
+from msgspec import Struct
+
+from ottla import __version__
+from ottla.http.api import Route
+from ottla.http.cross_site import CLIENT_ID_HEADER
+from ottla.http.errors import JSON
+from ottla.http.events import EVENT_STREAM
+from ottla.http_api import messages
+from ottla.http_api.publishing import NDJSON
+
+Json = dict[str, Any]
+
+_TEXT: Final = {"type": "string"}
+_REFERENCE: Final = "#/components/schemas/{name}"
+_BODIES: Final = (
+    messages.Batch,
+    messages.PublishResponse,
+    messages.PollResponse,
+    messages.AcknowledgeRequest,
+    messages.AcknowledgeResponse,
+    messages.ErrorResponse,
+)
+_ERRORS: Final = {
+    "400": "The request is not valid.",
+    "401": "The credentials are missing or wrong.",
+    "403": "The user, origin, host name or connection is not allowed, or the API is disabled.",
+    "404": "The topic or partition does not exist.",
+    "408": "The body arrived too slowly.",
+    "409": "The request conflicts with an earlier one, or with the group.",
+    "413": "The body or a record is too large.",
+    "415": "The content type or encoding is not accepted.",
+    "416": "The offset is not in the partition, for example after retention removed it.",
+    "429": "A limit is reached. Retry after `Retry-After` seconds.",
+    "503": "The broker or the partition is unavailable. Retry, also at another broker.",
+    "504": "The request timed out. Its records may still be committed.",
+}
+_EVENTS: Final = (
+    "First an event `subscribed`. Then each unnamed event is a `ReceivedRecord`, and its id is the "
+    "position after it. An event `failure` with an `ErrorResponse` ends the stream."
+)
+
+
+class _Operation(Struct, frozen=True, kw_only=True):
+    summary: str
+    query: type[Struct] | None = None
+    headers: Sequence[Json] = ()
+    body: Mapping[str, Json] | None = None
+    """The schema of each content type."""
+    response: Mapping[str, Json] | None = None
+
+
+def _json(kind: type[Struct]) -> dict[str, Json]:
+    return {JSON: {"$ref": _REFERENCE.format(name=kind.__name__)}}
+
+
+def _header(name: str, description: str) -> Json:
+    return {"name": name, "in": "header", "description": description, "schema": _TEXT}
+
+
+_CLIENT_ID: Final = _header(
+    CLIENT_ID_HEADER,
+    "The client id for quotas. Programs other than browsers must send it to read with a group.",
+)
+_OPERATIONS: Final = {
+    "http.Publish": _Operation(
+        summary="Append the body as one record, or each line of NDJSON as one",
+        query=messages.RecordQuery,
+        headers=[_CLIENT_ID],
+        body={
+            JSON: {},
+            NDJSON: _TEXT,
+            "text/plain": _TEXT,
+            "application/octet-stream": {**_TEXT, "format": "binary"},
+        },
+        response=_json(messages.PublishResponse),
+    ),
+    "http.PublishBatch": _Operation(
+        summary="Append records that each have their own key and headers",
+        query=messages.PublishQuery,
+        headers=[_CLIENT_ID],
+        body=_json(messages.Batch),
+        response=_json(messages.PublishResponse),
+    ),
+    "http.Poll": _Operation(
+        summary="Read the next records, waiting for them if necessary",
+        query=messages.PollQuery,
+        headers=[_CLIENT_ID],
+        response=_json(messages.PollResponse),
+    ),
+    "http.Subscribe": _Operation(
+        summary="Read records as server-sent events",
+        query=messages.SubscribeQuery,
+        headers=[_CLIENT_ID, _header("Last-Event-ID", "Replaces `position`.")],
+        response={EVENT_STREAM: {**_TEXT, "description": _EVENTS}},
+    ),
+    "http.Acknowledge": _Operation(
+        summary="Acknowledge records that were read with a group",
+        body=_json(messages.AcknowledgeRequest),
+        response=_json(messages.AcknowledgeResponse),
+    ),
+    "http.Unsubscribe": _Operation(summary="Leave a group, given any position of the subscription"),
+}
+
+
+def document(routes: Sequence[Route]) -> bytes:
+    """Return the document that describes these routes."""
+    paths: dict[str, Json] = {}
+    for route in routes:
+        paths.setdefault(route.path, {})[route.method.lower()] = _describe(route)
+    error = _content(_json(messages.ErrorResponse))
+    described = {
+        "openapi": "3.1.0",
+        "info": {"title": "Ottla HTTP API", "version": __version__},
+        "paths": paths,
+        "security": [{}, {"password": []}, {"token": []}, {"certificate": []}],
+        "components": {
+            "schemas": msgspec.json.schema_components(_BODIES, ref_template=_REFERENCE)[1],
+            "responses": {
+                status: {"description": text, "content": error} for status, text in _ERRORS.items()
+            },
+            "securitySchemes": {
+                "password": {"type": "http", "scheme": "basic"},
+                "token": {"type": "http", "scheme": "bearer"},
+                "certificate": {"type": "mutualTLS"},
+            },
+        },
+    }
+    return msgspec.json.format(msgspec.json.encode(described)) + b"\n"
+
+
+def _describe(route: Route) -> Json:
+    operation = _OPERATIONS[route.name]
+    in_path = [
+        {"name": part[1:-1], "in": "path", "required": True, "schema": {**_TEXT, "minLength": 1}}
+        for part in route.path.split("/")
+        if part.startswith("{")
+    ]
+    success: Json = {"204": {"description": "Done."}}
+    if operation.response is not None:
+        success = {"200": {"description": "Done.", "content": _content(operation.response)}}
+    described = {
+        "operationId": route.name.removeprefix("http."),
+        "summary": operation.summary,
+        "parameters": [*in_path, *_in_query(operation.query), *operation.headers],
+        "responses": success
+        | {status: {"$ref": f"#/components/responses/{status}"} for status in _ERRORS},
+    }
+    if operation.body is not None:
+        described["requestBody"] = {"required": True, "content": _content(operation.body)}
+    return described
+
+
+def _in_query(kind: type[Struct] | None) -> list[Json]:
+    if kind is None:
+        return []
+    properties = msgspec.json.schema(kind)["$defs"][kind.__name__]["properties"]
+    return [
+        {"name": name, "in": "query", "description": schema.pop("description"), "schema": schema}
+        for name, schema in properties.items()
+    ]
+
+
+def _content(schemas: Mapping[str, Json]) -> Json:
+    return {kind: {"schema": schema} for kind, schema in schemas.items()}

@@ -1,0 +1,32 @@
+"""The routes of the HTTP API. A route's name is its ``method`` label in the request metrics."""
+
+from __future__ import annotations
+
+from functools import cache
+
+from ottla.http.api import Route
+from ottla.http.request import Request
+from ottla.http_api.openapi import document
+from ottla.http_api.publishing import Publishing
+from ottla.http_api.subscribing import Subscribing
+
+
+def routes_of(publishing: Publishing, subscribing: Subscribing) -> list[Route]:
+    """Return all routes, the last of which describes the others."""
+    topic = "/v1/topics/{topic}"
+    routes = [
+        Route("POST", f"{topic}/records", "http.Publish", publishing.publish),
+        Route("POST", f"{topic}/batch", "http.PublishBatch", publishing.publish_batch),
+        Route("GET", f"{topic}/records", "http.Poll", subscribing.poll, stays_open=True),
+        Route("GET", f"{topic}/events", "http.Subscribe", subscribing.stream, stays_open=True),
+        Route("POST", "/v1/acknowledgements", "http.Acknowledge", subscribing.acknowledge),
+        Route(
+            "DELETE", "/v1/subscriptions/{position}", "http.Unsubscribe", subscribing.unsubscribe
+        ),
+    ]
+    openapi = cache(lambda: document(routes))
+
+    async def describe(request: Request) -> None:
+        await request.respond(200, openapi())
+
+    return [*routes, Route("GET", "/v1/openapi.json", "http.OpenApi", describe, is_public=True)]

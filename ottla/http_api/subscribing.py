@@ -1,0 +1,209 @@
+"""Reads records by long poll or as server-sent events, and acknowledges them.
+
+A request that waits ends as soon as its client disconnects, its login expires or the broker stops.
+A stream takes the next delivery only when the client has read the last, and each delivery counts
+towards the broker's memory for responses until then.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from contextlib import closing
+from typing import Final
+
+import msgspec
+from msgspec import UNSET
+
+from ottla.cluster.api.access import CLIENT_ID
+from ottla.cluster.api.subscribe import (
+    Acknowledgements,
+    FromOffsets,
+    FromTime,
+    Start,
+    SubscribeRequest,
+    SubscribeService,
+    Subscription,
+)
+from ottla.http import events
+from ottla.http.api import Session
+from ottla.http.cross_site import CrossSiteGuard
+from ottla.http.request import SMALL_BODY_BYTES, Request
+from ottla.http_api.decoding import decode_body, decode_query
+from ottla.http_api.encoding import poll_response, record_events, subscribed_event
+from ottla.http_api.messages import (
+    AcknowledgeRequest,
+    AcknowledgeResponse,
+    Format,
+    PollQuery,
+    SubscribeQuery,
+)
+from ottla.model.errors import InvalidRequestError, OttlaError
+from ottla.model.limits import KIB
+from ottla.runtime.futures import may_go_unretrieved
+from ottla.runtime.response_memory import Reservation, ResponseMemory
+
+KEEP_ALIVE_S: Final = 15.0
+"""An idle stream gets a comment this often. That keeps proxies from closing it, and reveals a
+client that has vanished.
+"""
+
+ACKNOWLEDGEMENT_BYTES_MAX: Final = 768 * KIB
+"""Enough for ``ACK_IDS_MAX`` ids."""
+
+_RESPONSE_COPIES: Final = 3
+"""Records are held as JSON, which is often twice their size, and once as decoded."""
+
+
+class Subscribing:
+    """The routes that read."""
+
+    def __init__(
+        self,
+        service: Callable[[], SubscribeService],
+        *,
+        guard: CrossSiteGuard,
+        memory: ResponseMemory,
+        keep_alive_s: float = KEEP_ALIVE_S,
+    ) -> None:
+        """``service`` is called only for requests that have been admitted."""
+        self._service = service
+        self._guard = guard
+        self._memory = memory
+        self._keep_alive_s = keep_alive_s
+
+    async def poll(self, request: Request, session: Session, topic: str) -> None:
+        """Respond with the next records, or with none after a wait."""
+        query = decode_query(request.raw_query, PollQuery)
+        wanted = await self._wanted(request, topic, query)
+        await _while_open(request, session, self._poll(request, wanted, query))
+
+    async def stream(self, request: Request, session: Session, topic: str) -> None:
+        """Send records as events. A reconnecting ``EventSource`` repeats its first URL."""
+        query = decode_query(request.raw_query, SubscribeQuery)
+        query.position = request.headers.get("last-event-id") or query.position
+        wanted = await self._wanted(request, topic, query)
+        try:
+            await _while_open(request, session, self._stream(request, wanted, query.format))
+        except OttlaError as error:
+            if request.has_responded and not request.is_writing:
+                await request.write(events.failure_event(error), is_last=True)
+            raise
+
+    async def acknowledge(self, request: Request, _session: Session) -> None:
+        """Store acknowledgements, whichever broker holds their subscriptions."""
+        asked = decode_body(await request.read_json(ACKNOWLEDGEMENT_BYTES_MAX), AcknowledgeRequest)
+        expired = await self._service().acknowledge(
+            Acknowledgements(
+                accept=asked.ack,
+                retry=asked.retry,
+                reject=asked.reject,
+                retry_after_ms=asked.retry_after_ms,
+                reason=asked.reason,
+            )
+        )
+        await request.respond(200, msgspec.json.encode(AcknowledgeResponse(list(expired))) + b"\n")
+
+    async def unsubscribe(self, request: Request, _session: Session, position: str) -> None:
+        """Leave a group now instead of after the idle timeout."""
+        await self._service().unsubscribe(position)
+        await request.respond(204)
+
+    async def _wanted(
+        self, request: Request, topic: str, query: SubscribeQuery
+    ) -> SubscribeRequest:
+        if query.group or query.queue:
+            self._guard.check_intent(request.headers)
+        await request.read_body(SMALL_BODY_BYTES)  # ignored; a disconnect shows only after it
+        return SubscribeRequest(
+            topic=topic,
+            group=query.group,
+            queue=query.queue,
+            start=_start_of(query),
+            position=query.position,
+            read_uncommitted=query.read_uncommitted,
+            max_unacknowledged=query.max_unacknowledged,
+            ack_timeout_ms=query.ack_timeout_ms,
+            client_id=CLIENT_ID.get(),
+        )
+
+    async def _poll(self, request: Request, wanted: SubscribeRequest, query: PollQuery) -> None:
+        reservation = self._memory.reservation(copies=_RESPONSE_COPIES)
+        try:
+            delivery = await self._service().poll(
+                wanted,
+                max_wait_ms=query.wait_ms,
+                max_records=query.max_records,
+                idle_timeout_ms=query.idle_timeout_ms,
+                reservation=reservation,
+            )
+            body = _charged(poll_response(delivery, query.format), reservation, request)
+            del delivery  # a slow reader holds only the JSON
+            await request.respond(200, body)
+        finally:
+            reservation.release()
+
+    async def _stream(self, request: Request, wanted: SubscribeRequest, form: Format) -> None:
+        reservation = self._memory.reservation(copies=_RESPONSE_COPIES)
+        with closing(await self._service().subscribe(wanted)) as subscription:
+            first = subscribed_event(await subscription.receive())
+            await request.start_stream(events.HEADERS)
+            await request.write(events.RETRY + first)
+            while True:
+                try:
+                    await request.write(await self._next(request, subscription, reservation, form))
+                finally:
+                    reservation.release()
+
+    async def _next(
+        self, request: Request, subscription: Subscription, reservation: Reservation, form: Format
+    ) -> bytes:
+        try:
+            async with asyncio.timeout(self._keep_alive_s):
+                delivery = await subscription.receive(reservation=reservation)
+        except TimeoutError:
+            return events.KEEP_ALIVE
+        return _charged(record_events(delivery, form), reservation, request)
+
+
+def _charged(body: bytes, reservation: Reservation, request: Request) -> bytes:
+    """Count a response at its real size, and start the client's time to read it."""
+    reservation.keep(len(body) // _RESPONSE_COPIES)
+    reservation.sending(request.abort)
+    return body
+
+
+def _start_of(query: SubscribeQuery) -> Start | FromTime | FromOffsets:
+    starts: list[Start | FromTime | FromOffsets] = []
+    if query.start is not UNSET:
+        starts.append(Start(query.start))
+    if query.timestamp_ms is not UNSET:
+        starts.append(FromTime(query.timestamp_ms))
+    if query.offsets.strip():
+        pairs = (pair.split(":") for pair in query.offsets.split(","))
+        starts.append(FromOffsets({int(partition): int(offset) for partition, offset in pairs}))
+    if len(starts) > 1:
+        raise InvalidRequestError("specify only one of start, timestamp_ms and offsets")
+    return starts[0] if starts else Start.EARLIEST
+
+
+async def _while_open(
+    request: Request, session: Session, work: Coroutine[object, object, None]
+) -> None:
+    """Run ``work``, and cancel it when the client or its session is gone."""
+    working = may_go_unretrieved(asyncio.ensure_future(work))
+    disconnected = asyncio.ensure_future(request.wait_disconnected())
+    tasks = (working, disconnected, asyncio.ensure_future(session.wait_closing()))
+    try:
+        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.wait(tasks)
+    if not working.cancelled():
+        working.result()
+    elif disconnected.cancelled():
+        raise session.refusal()
+    else:
+        disconnected.result()
+        raise ConnectionResetError("the client has disconnected")

@@ -1,0 +1,49 @@
+"""The API does what its OpenAPI document says, for whatever Schemathesis generates from it."""
+
+import asyncio
+import os
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from tests.http_api.served import served
+
+SCHEMATHESIS = Path(__file__).resolve().parents[2] / ".venv/schemathesis/bin/schemathesis"
+
+CONFIG = """
+[checks]
+# The schemas cannot say that ids are opaque, or which parameters exclude each other.
+positive_data_acceptance.enabled = false
+
+[parameters]
+"path.topic" = "topic-0"
+"query.wait_ms" = 0
+"query.timeout_ms" = 2000
+"header.Ottla-Client-Id" = "schemathesis"
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(600)
+async def test_schemathesis_finds_no_deviation(tmp_path):
+    if not SCHEMATHESIS.exists():
+        pytest.skip("scripts/setup-schemathesis installs Schemathesis")
+    (tmp_path / "schemathesis.toml").write_text(CONFIG)
+    async with served() as api:
+        await api.topic({"id": 1}, None, partitions=2)
+        done = await asyncio.to_thread(
+            subprocess.run,
+            [
+                *(SCHEMATHESIS, "run", f"http://127.0.0.1:{api.port}/v1/openapi.json"),
+                *("--max-examples", "30", "--phases", "coverage,fuzzing", "--no-color"),
+                # Its response never ends. It has the parameters and records of Poll.
+                *("--exclude-operation-id", "Subscribe"),
+            ],
+            cwd=tmp_path,
+            env={**os.environ, "NO_PROXY": "127.0.0.1"},
+            capture_output=True,
+            text=True,
+        )
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert "Tested: 5" in done.stdout
