@@ -1,13 +1,16 @@
-"""The examples in Go, Node and Java publish and receive everything while a leader is killed.
+"""The examples in Go, Node, Java and curl publish and receive everything while a broker dies.
 
 They run against ``docker-compose.yml``, and against broker processes (``-k processes``).
 """
 
 import asyncio
+import json
 import os
 import shutil
 import subprocess
 import sys
+import time
+import urllib.request
 from pathlib import Path
 
 import pytest
@@ -46,14 +49,16 @@ def example(request, tmp_path_factory):
 
 @pytest.fixture(params=["processes", "containers"])
 def cluster(request, tmp_path):
-    """The gRPC address of one broker, and a function that kills another."""
+    """The gRPC address of broker 0, the URLs of brokers 1 and 0, and a function that kills 1."""
     if request.param == "processes":
         with ClusterProcesses(data_directory=tmp_path) as processes:
-            yield processes.running[0].grpc_address, processes.running[1].kill
+            first, second, _ = processes.running
+            yield first.grpc_address, [second.http_url, first.http_url], second.kill
     else:
         compose = request.getfixturevalue("compose")
         compose.up()
-        yield "127.0.0.1:7092", compose.container(1).kill
+        urls = ["http://127.0.0.1:8093", "http://127.0.0.1:8092"]
+        yield "127.0.0.1:7092", urls, compose.container(1).kill
         compose.down()
 
 
@@ -63,7 +68,7 @@ async def create_topic(address):
 
 
 def test_example_receives_each_published_record_once(example, cluster):
-    (directory, command), (address, kill) = example, cluster
+    (directory, command), (address, _, kill) = example, cluster
     asyncio.run(create_topic(address))
     received = []
 
@@ -77,3 +82,25 @@ def test_example_receives_each_published_record_once(example, cluster):
                 received.append(int(line.split()[1]))
 
     assert (process.returncode, sorted(received)) == (0, list(range(1, 51)))
+
+
+def has_records(url):
+    with urllib.request.urlopen(f"{url}/v1/topics/numbers/records", timeout=60) as response:
+        return bool(json.load(response)["records"])
+
+
+def test_curl_example_continues_at_another_broker_when_its_own_is_killed(cluster):
+    if not (shutil.which("curl") and shutil.which("jq")):
+        pytest.skip("curl or jq is not installed")
+    address, urls, kill = cluster
+    asyncio.run(create_topic(address))
+    command = [ROOT / "examples" / "curl" / "pubsub.sh", "numbers", "100", *urls]
+
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+        while process.poll() is None and not has_records(urls[1]):
+            time.sleep(0.01)
+        assert process.poll() is None, "the example ended before the fault"
+        kill()
+        received = list(map(int, process.stdout))
+
+    assert (process.returncode, received) == (0, list(range(1, 101)))

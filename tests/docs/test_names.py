@@ -58,14 +58,6 @@ def test_every_file_of_tests_that_a_page_names_exists() -> None:
 def test_the_guide_to_the_grpc_api_names_every_method() -> None:
     contract = ROOT / "proto" / "ottla" / "v1"
     page = (DOCS / "grpc-api.md").read_text()
-        "controller",
-        "forwarding",
-        "lags",
-        "quorum",
-        "replication",
-        "share_state",
-        "transaction_markers",
-    }
     methods = {
         (path.name, method)
         for path in contract.glob("*.proto")
