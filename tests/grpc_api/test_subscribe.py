@@ -1,15 +1,20 @@
 """``Subscribe`` at a whole broker: its three modes, flow control, and the statuses that end it."""
 
 import asyncio
+import time
+from contextlib import suppress
 
 import grpc
 import pytest
 
+from ottla.client import Admin, Producer
+from ottla.model.image import QuotaEntity
 from ottla.v1 import pubsub_pb2 as pb
 from ottla.v1 import pubsub_pb2_grpc, topics_pb2
 from tests.grpc_api.running_broker import RunningBroker
 
 SETTINGS = {
+    "transaction.state.log.num.partitions": "1",
     "offsets.topic.num.partitions": "1",
     "group.consumer.assignment.interval.ms": "0",
     "group.initial.rebalance.delay.ms": "0",
@@ -66,7 +71,7 @@ async def test_a_successor_gets_exactly_the_unacknowledged_records(broker):
     await publish(broker, b"a", b"b", b"c")
     first = await subscribe(broker, group="g", max_unacknowledged=2)
     done, _ = await receive(first, 2)
-    await first.write(pb.SubscribeRequest(ack=[done.ack_id]))
+    await first.write(pb.SubscribeRequest(ack=["", done.ack_id]))
     assert await values(first, 1) == [b"c"]
     second = await subscribe(broker, group="g", position=first.position)
     assert await values(second, 2) == [b"b", b"c"]
@@ -84,6 +89,7 @@ async def test_a_queue_starts_at_the_earliest_record_and_repeats_only_retries(br
     assert [(r.value, r.delivery_count) for r in await receive(stream, 1)] == [(b"again", 2)]
 
 
+@pytest.mark.slow
 async def test_each_failure_has_its_status(broker):
     await publish(broker, b"a")
     beyond = await subscribe(broker, offsets={"by_partition": {0: 5}})
@@ -132,3 +138,32 @@ async def test_a_subscriber_shares_its_group_with_a_kafka_consumer(broker, proto
         assert (await asyncio.to_thread(consumer.poll, 5)).value() == b"theirs"
     finally:
         await asyncio.to_thread(consumer.close)
+
+
+@pytest.mark.slow
+async def test_records_of_aborted_transactions_come_only_on_request(broker):
+    async with Producer(str(broker.broker.grpc_address), transactional_id="t") as producer:
+        with suppress(KeyError):
+            async with producer.transaction():
+                await producer.send_and_wait("web", b"aborted", partition=0)
+                raise KeyError
+    await publish(broker, b"kept")
+    assert await values(await subscribe(broker), 1) == [b"kept"]
+    assert await values(await subscribe(broker, read_uncommitted=True), 2) == [b"aborted", b"kept"]
+
+
+@pytest.mark.slow
+async def test_a_fetch_quota_slows_a_subscriber_down():
+    broker = await RunningBroker(**SETTINGS, **{"quota.window.num": "1"}).start()
+    try:
+        await broker.create_topic()
+        await publish(broker, *[bytes(10_000)] * 30)
+        async with Admin(str(broker.broker.grpc_address)) as admin:
+            await admin.alter_client_quotas(
+                {QuotaEntity("ANONYMOUS"): {"consumer_byte_rate": 100_000}}
+            )
+        began_s = time.monotonic()
+        await receive(await subscribe(broker), 30)
+        assert time.monotonic() - began_s > 1
+    finally:
+        await broker.end()

@@ -131,7 +131,7 @@ def outcomes_by_subscription(acknowledgements: Acknowledgements) -> dict[str, li
         )
     outcomes: dict[str, list[Outcome]] = {}
     for outcome_type, ack_ids in by_type.items():
-        for ack_id in ack_ids:
+        for ack_id in filter(None, ack_ids):  # A response without records has an empty id.
             subscription_id, first_number, end_number = parse_ack_id(ack_id)
             outcome = Outcome(ack_id, first_number, end_number, outcome_type)
             outcomes.setdefault(subscription_id, []).append(outcome)

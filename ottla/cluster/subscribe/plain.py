@@ -12,6 +12,7 @@ from ottla.cluster.api.subscribe import (
     Start,
     SubscribeRequest,
 )
+from ottla.cluster.subscribe.options import outcomes_by_subscription
 from ottla.cluster.subscribe.reader import TopicReader
 from ottla.cluster.subscribe.subscription import BaseSubscription, Shared
 from ottla.model.errors import (
@@ -92,7 +93,7 @@ class PlainSubscription(BaseSubscription):
         self.end(error)
 
     def acknowledge(self, acknowledgements: Acknowledgements) -> None:
-        if acknowledgements.accept or acknowledgements.retry or acknowledgements.reject:
+        if outcomes_by_subscription(acknowledgements):
             raise InvalidRequestError(
                 "a subscription without a group takes no acknowledgements; keep the position of "
                 "the last response instead, or specify a group"

@@ -1,0 +1,212 @@
+"""Whole brokers, in virtual time, serve subscriptions through rebalances and failures."""
+
+import pytest
+
+from ottla.cluster.api.access import CALLER, Caller
+from ottla.cluster.api.publish import Publication, RecordToPublish
+from ottla.cluster.api.subscribe import Acknowledgements, FromTime, Start, SubscribeRequest
+from ottla.cluster.subscribe.progress import REVOCATION_SILENCE_MAX_MS
+from ottla.cluster.subscribe.service import ISOLATION_MAX_MS
+from ottla.controller.requests import CreatePartitions, NewPartitions
+from ottla.model import errors
+from ottla.model.ids import TopicPartition
+from ottla.model.replacing import replace
+from ottla.record.builder import BatchBuilder
+from ottla.record.compression import Codec
+from tests.simulation.small_cluster import running_cluster
+
+pytestmark = pytest.mark.slow
+
+ALL = SubscribeRequest(topic="web")
+GROUP = replace(ALL, group="g")
+QUEUE = replace(ALL, queue=True)
+
+
+@pytest.fixture
+def cluster():
+    with running_cluster() as running:
+        yield running
+
+
+def begin(machine, work):
+    """Run ``work(services)`` in a broker; return a list that gets its result or error."""
+    process, results = machine.process, []
+
+    async def run():
+        try:
+            results.append(await work(process.broker.services))
+        except errors.OttlaError as error:
+            results.append(error)
+
+    process.run("test", lambda: process.spawn(run()))
+    return results
+
+
+def do(cluster, number, work):
+    results = begin(cluster.machines[number], work)
+    cluster.until(lambda: results, 20_000)
+    return results[0]
+
+
+def publish(cluster, value, partitions=range(3), at=0):
+    for partition in partitions:
+        request = Publication("web", [RecordToPublish(value=value)], partition=partition)
+        do(cluster, at, lambda services, request=request: services.publish.publish(request))
+
+
+def values_of(delivery):
+    return [record.value for part in delivery.parts for record in part.records]
+
+
+class Subscriber:
+    """Reads a stream, and acknowledges if told to."""
+
+    def __init__(self, cluster, number, request, *, acknowledges=True):
+        self.records, self.ack_ids = [], []
+        self.machine = cluster.machines[number]
+        self.subscription = do(cluster, number, lambda each: each.subscribe.subscribe(request))
+
+        async def read(_):
+            while True:
+                delivery = await self.subscription.receive()
+                self.records += [(p.partition, r.value) for p in delivery.parts for r in p.records]
+                self.ack_ids.append(delivery.ack_id)
+                if acknowledges:
+                    self.subscription.acknowledge(Acknowledgements(accept=[delivery.ack_id]))
+
+        self.errors = begin(self.machine, read)
+
+    def acknowledge_all(self):
+        async def acknowledge(_):
+            self.subscription.acknowledge(Acknowledgements(accept=self.ack_ids))
+
+        begin(self.machine, acknowledge)
+
+
+@pytest.mark.parametrize("request_", [ALL, GROUP, QUEUE], ids=["all", "group", "queue"])
+def test_latest_skips_old_records_but_none_of_a_new_partition(cluster, request_):
+    publish(cluster, b"old")
+    subscriber = Subscriber(cluster, 1, replace(request_, start=Start.LATEST))
+    cluster.wait(500)
+    cluster.machines[0].process.submit(CreatePartitions(topics=(NewPartitions("web", 4),)))
+    cluster.wait(200)
+    publish(cluster, b"new", [0, 3])
+    cluster.wait(2_000)
+    assert sorted(subscriber.records) == [(0, b"new"), (3, b"new")]
+
+
+def test_a_time_starts_at_the_first_record_from_then_on(cluster):
+    publish(cluster, b"old")
+    cluster.wait(1_000)
+    start = FromTime(cluster.machines[0].process.clock.wall_ms())
+    publish(cluster, b"new", [1])
+    subscriber = Subscriber(cluster, 1, replace(ALL, start=start))
+    cluster.wait(500)
+    assert subscriber.records == [(1, b"new")]
+
+
+def test_a_partition_moves_only_when_its_records_are_acknowledged(cluster):
+    publish(cluster, b"first")
+    slow = Subscriber(cluster, 0, GROUP, acknowledges=False)
+    cluster.until(lambda: len(slow.records) == 3, 2_000)
+    joining = Subscriber(cluster, 1, GROUP)
+    cluster.wait(1_000)
+    publish(cluster, b"second")
+    cluster.wait(3_000)
+    assert joining.records == []
+    slow.acknowledge_all()
+    cluster.wait(1_000)
+    assert [value for _, value in joining.records] == [b"second"]
+
+
+def test_a_silent_subscriber_keeps_a_revoked_partition_for_a_bounded_time(cluster):
+    publish(cluster, b"first")
+    silent = Subscriber(cluster, 0, GROUP, acknowledges=False)
+    cluster.until(lambda: len(silent.records) == 3, 2_000)
+    joining = Subscriber(cluster, 1, GROUP)
+    cluster.until(lambda: joining.records, REVOCATION_SILENCE_MAX_MS + 2_000)
+    assert [value for _, value in joining.records] == [b"first"]
+
+
+def test_a_queue_renews_locks_and_releases_them_when_the_broker_is_killed(cluster):
+    publish(cluster, b"job", [p.partition for p in cluster.led_by(cluster.machines[0])])
+    working = Subscriber(cluster, 1, QUEUE, acknowledges=False)
+    cluster.until(lambda: working.records, 2_000)
+    other = Subscriber(cluster, 2, QUEUE)
+    cluster.wait(35_000)
+    assert (len(working.records), other.records) == (1, [])
+    cluster.machines[1].kill(power=False)
+    cluster.until(lambda: other.records, 5_000)
+
+
+def test_a_stopping_broker_commits_what_its_subscribers_acknowledged(cluster):
+    publish(cluster, b"done")
+    first = Subscriber(cluster, 1, GROUP, acknowledges=False)
+    cluster.until(lambda: len(first.records) == 3, 2_000)
+    first.acknowledge_all()
+    cluster.wait(5)
+    cluster.machines[1].stop()
+    cluster.wait(1_000)
+    second = Subscriber(cluster, 0, GROUP)
+    publish(cluster, b"next")
+    cluster.wait(1_000)
+    assert isinstance(first.errors[0], errors.BrokerNotAvailableError)
+    assert [value for _, value in second.records] == [b"next"] * 3
+
+
+def test_an_isolated_broker_does_not_take_a_later_position_for_out_of_range(cluster):
+    isolated = cluster.choose(controller=False)
+    (partition,) = cluster.led_by(isolated)
+    others = [each.id for each in cluster.machines if each is not isolated]
+    for other in others:
+        isolated.network.block(isolated.id, other)
+        isolated.network.block(other, isolated.id)
+    publish(cluster, b"new", [partition.partition], at=others[0])
+    polled = do(cluster, others[0], lambda each: each.subscribe.poll(ALL, max_wait_ms=5_000))
+    subscriber = Subscriber(cluster, isolated.id, replace(ALL, position=polled.position))
+    cluster.until(lambda: subscriber.errors, ISOLATION_MAX_MS + 2_000)
+    assert isinstance(subscriber.errors[0], errors.BrokerNotAvailableError)
+
+
+@pytest.mark.parametrize("request_", [GROUP, QUEUE], ids=["group", "queue"])
+def test_a_lost_response_is_delivered_again_by_a_poll_at_another_broker(cluster, request_):
+    def poll(number, position):
+        request = replace(request_, position=position)
+        return do(cluster, number, lambda each: each.subscribe.poll(request, max_wait_ms=500))
+
+    position = poll(0, "").position
+    publish(cluster, b"job", [0])
+    lost, again = poll(1, position), poll(2, position)
+    assert values_of(lost) == values_of(again) == [b"job"]
+    both = Acknowledgements(accept=[lost.ack_id, again.ack_id])
+    assert do(cluster, 1, lambda each: each.subscribe.acknowledge(both)) == [lost.ack_id]
+    assert values_of(poll(1, again.position)) == []
+
+
+def test_another_user_cannot_acknowledge(cluster):
+    publish(cluster, b"job", [0])
+    polled = do(cluster, 0, lambda each: each.subscribe.poll(GROUP, max_wait_ms=2_000))
+
+    async def as_other_user(services):
+        CALLER.set(Caller("User:other", ""))
+        return await services.subscribe.acknowledge(Acknowledgements(accept=[polled.ack_id]))
+
+    assert isinstance(do(cluster, 1, as_other_user), errors.GroupAuthorizationError)
+
+
+def test_a_batch_that_expands_beyond_a_chunk_is_delivered_whole_and_once(cluster):
+    builder = BatchBuilder(Codec.ZSTD, size_bytes_max=32 << 20)
+    for number in range(12):
+        value = bytes([number]) * 900_000
+        builder.append(
+            key=None, value=value, timestamp_ms=cluster.machines[0].process.clock.wall_ms()
+        )
+    forwarder = cluster.machines[0].process.broker.wired.forwarding.forwarder
+    do(
+        cluster,
+        0,
+        lambda _: forwarder.append(TopicPartition("web", 0), builder.build(), timeout_ms=5_000),
+    )
+    subscriber = Subscriber(cluster, 1, ALL)
+    cluster.wait(1_000)
+    assert [value[0] for _, value in subscriber.records] == list(range(12))
