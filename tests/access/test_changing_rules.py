@@ -376,3 +376,11 @@ async def test_changes_of_rules_and_passwords_are_logged(broker, caplog):
     logged = " ".join(str(getattr(record, "ottla_fields", "")) for record in caplog.records)
     assert "added the rule" in logged
     assert "set a password" in logged
+
+
+async def test_idle_subscription_ends_when_read_is_revoked(broker):
+    await broker.set_rules(rule("read topic"))
+    stream = open_call(broker, "PubSub.Subscribe", topic=TOPIC, latest=True)
+    await stream.read()
+    await broker.set_rules()
+    assert (await stream.code()).name == "PERMISSION_DENIED"

@@ -159,9 +159,7 @@ async def test_a_fetch_quota_slows_a_subscriber_down():
         await broker.create_topic()
         await publish(broker, *[bytes(10_000)] * 30)
         async with Admin(str(broker.broker.grpc_address)) as admin:
-            await admin.alter_client_quotas(
-                {QuotaEntity("ANONYMOUS"): {"consumer_byte_rate": 100_000}}
-            )
+            await admin.alter_quotas(QuotaEntity("ANONYMOUS"), {"consumer_byte_rate": 100_000})
         began_s = time.monotonic()
         await receive(await subscribe(broker), 30)
         assert time.monotonic() - began_s > 1
