@@ -12,7 +12,7 @@ from ottla.client.settings import WorkerSettings
 from ottla.client.worker.consumer import ShareConsumer
 from ottla.client.worker.delivery import RETURNED, Delivery, Outcome, released
 from ottla.client.worker.handler import Handler, name_of
-from ottla.client.worker.prefetch import WAIT_MAX_MS, Prefetch
+from ottla.client.worker.prefetch import WAIT_MAX_MS, WINDOW_MS, Prefetch
 from ottla.client.worker.slots import TaskSlots, ThreadSlots
 from ottla.model.errors import OttlaError
 
@@ -38,6 +38,7 @@ class Dispatcher:
         self._prefetch = Prefetch(settings.slots)
         self._unsettled: set[Delivery] = set()
         self._is_stopping = False
+        self._finished_ms = 0.0
         self._idle = asyncio.Event()
         self._stall_check: asyncio.TimerHandle | None = None
 
@@ -96,6 +97,8 @@ class Dispatcher:
 
     def _take_finished(self) -> None:
         finished = self.slots.finished
+        if finished:
+            self._finished_ms = loop_time_ms()
         while finished:
             delivery, outcome, duration_ms = finished.popleft()
             was_locked = self._settle(delivery, outcome)
@@ -131,6 +134,6 @@ class Dispatcher:
         self._take_finished()
         if (due_ms := self._stall_due_ms()) is not None and loop_time_ms() >= due_ms:
             self._return(len(self._unsettled) - self._settings.slots)
-            self._prefetch.stalled()
+            self._prefetch.stalled(is_moving=loop_time_ms() - self._finished_ms < WINDOW_MS)
         self._collect()
         self._watch_waiting_jobs()

@@ -8,8 +8,7 @@ from typing import NoReturn
 
 from ottla.client.consumer.record import ConsumerRecord
 from ottla.client.worker.delivery import Delivery, Outcome, rejected, released
-
-_INT64_MAX = 2**63 - 1
+from ottla.model.share_delivery import RETRY_AFTER_MAX_MS
 
 
 class JobEnded(BaseException):
@@ -44,7 +43,7 @@ class Job:
         """End this attempt, and have the job run again. The attempt counts as failed.
 
         Args:
-            after: seconds until the next attempt. ``None``: the queue's back-off.
+            after: seconds until the next attempt. At most a day. ``None``: the queue's back-off.
             reason: the dead letter's cause, if this was the last attempt.
         """
         after_ms = None if after is None else _milliseconds(after)
@@ -71,6 +70,9 @@ def _milliseconds(after: object) -> int:
     after_s = after.total_seconds() if isinstance(after, timedelta) else after
     if isinstance(after_s, bool) or not isinstance(after_s, int | float):
         raise TypeError(f"after is {after!r}; pass seconds or a timedelta")
-    if not math.isfinite(after_s):
-        raise ValueError(f"after is {after!r}; pass a finite number of seconds")
-    return min(max(0, math.ceil(after_s * 1000)), _INT64_MAX)
+    if not after_s * 1000 <= RETRY_AFTER_MAX_MS:  # also true of NaN
+        raise ValueError(
+            f"after is {after!r}; pass at most {RETRY_AFTER_MAX_MS // 1000} seconds, or send a "
+            "scheduled record for a longer wait"
+        )
+    return math.ceil(max(0, after_s) * 1000)

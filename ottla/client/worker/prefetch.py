@@ -53,6 +53,6 @@ class Prefetch:
         self._duration_ms += weight * (duration_ms - self._duration_ms)
         self._size_bytes += weight * (size_bytes - self._size_bytes)
 
-    def stalled(self) -> None:
-        """Start again from zero, because a job has waited for ``WAIT_MAX_MS``."""
-        self._finished = 0
+    def stalled(self, *, is_moving: bool) -> None:
+        """A job has waited for ``WAIT_MAX_MS``: halve the number, or reset it if no job ends."""
+        self._finished = self.jobs // 2 if is_moving else 0

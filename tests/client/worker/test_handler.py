@@ -139,3 +139,11 @@ def test_unknown_annotation_is_rejected_at_once():
 
     with pytest.raises(InvalidConfigError, match="value_type"):
         handler(send)
+
+
+@pytest.mark.parametrize("after", [timedelta(days=2), float("inf"), float("nan")])
+def test_wait_that_the_broker_would_reject_fails_only_that_job(after):
+    outcome = handler(lambda _, job: job.retry(after)).run(delivery())
+
+    assert outcome.retry_after_ms is None
+    assert "scheduled record" in outcome.reason

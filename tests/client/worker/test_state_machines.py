@@ -103,3 +103,13 @@ def test_prefetch(count, duration_ms, size_bytes, expected):
         prefetch.finished(duration_ms, size_bytes)
 
     assert prefetch.jobs == expected
+
+
+@pytest.mark.parametrize(("is_moving", "expected"), [(True, JOBS_MAX // 2), (False, 0)])
+def test_stall_halves_the_prefetch_only_while_jobs_still_finish(is_moving, expected):
+    prefetch = Prefetch(slots=1)
+    for _ in range(1000):
+        prefetch.finished(0.01, 100)
+    prefetch.stalled(is_moving=is_moving)
+
+    assert prefetch.jobs == expected
