@@ -215,21 +215,22 @@ class _ConsumeStream:
     # --- Records ---
 
     async def _deliver(self, *, structured: bool) -> None:
-        session, reservation = self._session, self._reservation
         while not self._is_ending:
-            results = await self._acquire()
-            if not results:
-                await asyncio.sleep(0)  # While the broker stops, a fetch does not wait.
-                continue
-            size_bytes = sum(len(each.records) for each in results)
-            failed: list[Undeliverable] = []
-            responses = (
-                record_responses(results, failed) if structured else batch_responses(results)
-            )
-            await self._send(responses, size_bytes if structured else 0)
-            reservation.release()
-            _release(session, failed)
+            await self._deliver_once(structured=structured)
+            self._reservation.release()
         await asyncio.Event().wait()  # The confirmer ends the call.
+
+    async def _deliver_once(self, *, structured: bool) -> None:
+        results = await self._acquire()
+        if not results:
+            await asyncio.sleep(0)  # While the broker stops, a fetch does not wait.
+        elif structured:
+            failed: list[Undeliverable] = []
+            size_bytes = sum(len(each.records) for each in results)
+            await self._send(record_responses(results, failed), size_bytes)
+            _release(self._session, failed)
+        else:
+            await self._send(batch_responses(results), 0)
 
     async def _send(self, responses: Iterator[pb.ShareConsumeResponse], decoded_bytes: int) -> None:
         reservation = self._reservation

@@ -15,13 +15,14 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from ottla.cluster.delivery.windows import Window, off_the_loop
+from ottla.cluster.delivery.windows import off_the_loop
 from ottla.config.share_settings import allows_dead_letters
 from ottla.config.topic_settings import DEAD_LETTERS_ALLOWED
 from ottla.delivery.machine import DeadRange, DeliveryMachine
 from ottla.model import dead_letters
 from ottla.model.errors import (
     InvalidConfigError,
+    OffsetNotAvailableError,
     OttlaError,
     RefusedError,
     UnknownTopicOrPartitionError,
@@ -218,12 +219,14 @@ class DeadLetterWriter:
         partition = self._partition
         if first < partition.hosted.log.log_start_offset:
             return {}, min(end, partition.hosted.log.log_start_offset)
-        partition.hosted.served_high_watermark  # noqa: B018 -- raises until it is known
-        window: Window | None = await partition.window_at(
+        window = await partition.window_at(
             first, read_bytes=_READ_BYTES, is_first=True, reservation=None
         )
         if window is None:
-            return {}, end
+            raise OffsetNotAvailableError(
+                f"offset {first} of {partition.topic_partition} is not readable yet; its dead "
+                "letter is written when the open transactions before it have ended"
+            )
         run_first, run_end = window.run_from(first)
         if run_first > first:
             return {}, min(end, run_first)

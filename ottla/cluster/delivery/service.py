@@ -172,7 +172,7 @@ class BrokerDeliveryService:
         try:
             while self._failure is None:
                 if not self._gate.is_closing:
-                    self._sweep()
+                    self.sweep()
                 with suppress(TimeoutError):
                     async with asyncio.timeout(SWEEP_INTERVAL_MS / 1000):
                         await self._sweep_now.wait()
@@ -186,7 +186,8 @@ class BrokerDeliveryService:
         self._failure = error
         self._sweep_now.set()
 
-    def _sweep(self) -> None:
+    def sweep(self) -> None:
+        """Drop idle state, and load or verify that of queues."""
         now_ms = self.context.clock.now_ms()
         queues = dict.fromkeys(self._queue_partitions())
         for partition in self.partitions():

@@ -207,7 +207,9 @@ class BrokerShareSession(Member):
                 now_ms = self._clock.now_ms()
                 if results or now_ms >= deadline_ms:
                     return results
-                if not (self._due and self.can_acquire and limits.max_records > 0):
+                if self._due and self.can_acquire and limits.max_records > 0:
+                    await asyncio.sleep(0)
+                else:
                     await self._wakeup.wait(deadline_ms=deadline_ms)
                     waited((self._clock.now_ms() - now_ms) / 1000)
             return []

@@ -85,7 +85,7 @@ class ShareFetchHandler:
             begun = Acknowledging(session, request, self._cluster.image, context.api_version)
             if not is_closing:
                 _update(session, request)
-                if not request.is_renew_ack and request.max_records > 0:
+                if not request.is_renew_ack:
                     mute_ms = await self._fetch(context, request, session, fetched)
         except OttlaError as error:
             is_closing |= isinstance(error, GroupAuthorizationError)
@@ -132,7 +132,7 @@ class ShareFetchHandler:
             max_bytes = min(max_bytes, rate.portion_bytes)
         limits = AcquireLimits(
             max_wait_ms=0 if fetched else _wait_ms(request),
-            max_records=request.max_records,
+            max_records=request.max_records if request.max_bytes > 0 else 0,
             max_bytes=max_bytes,
             is_strict=request.share_acquire_mode == _RECORD_LIMIT,
         )

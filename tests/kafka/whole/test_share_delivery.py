@@ -15,7 +15,13 @@ from ottla.record.records import iterate_records
 from ottla.v1 import configs_pb2, groups_pb2, groups_pb2_grpc, share_groups_pb2_grpc
 from ottla.v1 import share_groups_pb2 as pb
 from ottla.wire.messages import share_acknowledge, share_fetch
-from tests.kafka.whole.broker import batch
+from ottla.wire.messages.alter_client_quotas import (
+    AlterClientQuotasRequest,
+    OpData,
+    RequestEntityData,
+    RequestEntryData,
+)
+from tests.kafka.whole.broker import WholeBroker, batch
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -175,7 +181,7 @@ async def test_the_end_of_a_session_releases_its_records(broker, ending):
     if ending == "connection":
         leaving.client.writer.close()
     elif ending == "reopening":
-        await leaving.fetch(share_session_epoch=0, max_records=0)
+        await leaving.fetch(share_session_epoch=0, max_records=0, max_wait_ms=0)
     else:
         assert not (await getattr(leaving, ending)(share_session_epoch=-1)).error_code
     assert acquired(await other.fetch()) == [(0, 0, 2)]
@@ -232,6 +238,15 @@ async def test_a_renewal_fetches_nothing_and_must_have_no_limits(broker):
     nothing = {"max_records": 0, "max_wait_ms": 0, "max_bytes": 0}
     renewed = only(await member.fetch((0, 0, [RENEW]), is_renew_ack=True, **nothing))
     assert (renewed.acknowledge_error_code, renewed.acquired_records) == (0, [])
+
+
+@pytest.mark.parametrize("limit", ["max_bytes", "max_records"])
+async def test_a_limit_of_zero_acquires_nothing(broker, limit):
+    queue = await Queue(broker).create(b"a")
+    member = await queue.member()
+    assert acquired(await member.fetch()) == [(0, 0, 1)]
+    assert acquired(await member.fetch((0, 0, [RELEASE]), max_wait_ms=10, **{limit: 0})) == []
+    assert acquired(await member.fetch(max_bytes=1)) == [(0, 0, 2)]
 
 
 async def test_an_unknown_topic_id_fails_in_every_fetch_of_its_session(broker):
@@ -319,13 +334,37 @@ async def test_a_record_that_cannot_be_decoded_uses_up_its_attempts(broker):
     queue = await Queue(broker).create()
     (sound,) = split_batches(batch(bytes(100), codec=Codec.GZIP))
     damaged = bytes(with_header(sound.header, bytes(sound.records)[:-9]).view)
-    if (await broker.produce(damaged, name=queue.name)).error_code:
-        pytest.fail("the broker rejects such a batch, so this test needs another")
+    await queue.send(damaged)
     await queue.send(batch(b"sound"))
     call = await queue.stream(1, structured=True)
     assert [each.value for each in (await call.read()).partitions[0].records] == [b"sound"]
     assert (await queue.describe()).dead == 1
     call.cancel()
+
+
+@pytest.mark.parametrize("protocol", ["kafka", "grpc"])
+async def test_the_consumer_quota_applies(protocol):
+    broker = await WholeBroker().open()
+    try:
+        queue = await Queue(broker).create(bytes(200_000))
+        await queue.send(batch(bytes(200_000)))
+        quota = RequestEntryData(
+            entity=[RequestEntityData(entity_type="client-id", entity_name=None)],
+            ops=[OpData(key="consumer_byte_rate", value=1_000.0)],
+        )
+        await broker.ask(1, AlterClientQuotasRequest(entries=[quota]))
+        if protocol == "kafka":
+            member = await queue.member()
+            assert acquired(await member.fetch(max_records=1)) == [(0, 0, 1)]
+            assert (await member.fetch()).throttle_time_ms > 0
+        else:
+            call = await queue.stream(1)
+            await call.read()
+            await call.write(queue.acknowledgement(outcome(0, 1, "ACCEPT")))
+            assert (await call.read()).results
+        assert (await queue.describe()).waiting == 1
+    finally:
+        await broker.close()
 
 
 @pytest.mark.parametrize("first", [{"member_id": ""}, {"slots": -1}])
