@@ -22,6 +22,7 @@ from ottla.cluster.delivery.group import DeliveryGroup
 from ottla.cluster.delivery.partition import SharePartition
 from ottla.cluster.delivery.session import BrokerShareSession
 from ottla.cluster.services.produce import check_partitions
+from ottla.coordinator.share.serving import check_share_groups_enabled
 from ottla.model.errors import (
     BrokerNotAvailableError,
     InvalidGroupIdError,
@@ -30,12 +31,10 @@ from ottla.model.errors import (
     Result,
     ShareSessionLimitReachedError,
     UnknownTopicIdError,
-    UnsupportedVersionError,
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import GROUP_STRING_BYTES_MAX
-from ottla.model.metadata_levels import SHARE_GROUPS, VERSIONS
 from ottla.runtime.tasks import TaskSupervisor
 
 SHARE_PARTITIONS_MAX: Final = 20_000
@@ -119,11 +118,7 @@ class BrokerDeliveryService:
         return await describe_partitions(loaded, self.context)
 
     def check_group(self, group_id: str) -> None:
-        if self.context.metadata.image.metadata_level < SHARE_GROUPS:
-            raise UnsupportedVersionError(
-                f"share groups need Ottla {VERSIONS[SHARE_GROUPS]} on all brokers; finish the "
-                "upgrade with 'ottla cluster finish-upgrade'"
-            )
+        check_share_groups_enabled(self.context.metadata.image)
         if not 0 < len(group_id.encode(errors="replace")) <= GROUP_STRING_BYTES_MAX:
             raise InvalidGroupIdError(
                 f"the group id has {len(group_id)} characters; use 1 to {GROUP_STRING_BYTES_MAX} "

@@ -23,7 +23,7 @@ from ottla.wire.messages.alter_client_quotas import (
 )
 from tests.kafka.whole.broker import WholeBroker, batch
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 
 ACCEPT, RELEASE, REJECT, RENEW = 1, 2, 3, 4
 INVALID_REQUEST, INVALID_RECORD_STATE, SESSION_NOT_FOUND, INVALID_EPOCH = 42, 121, 122, 123
