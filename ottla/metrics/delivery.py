@@ -13,14 +13,17 @@ from ottla.metrics.samples import DeliverySample
 _LABELS: Final = ("group", "topic", "partition")
 
 _COUNTERS: Final = (
-    ("expired_locks", "Records of a share group whose lock expired before an acknowledgement."),
     (
-        "deleted_records",
+        "ottla_share_expired_locks_total",
+        "Records of a share group whose lock expired before an acknowledgement.",
+    ),
+    (
+        "ottla_share_deleted_records_total",
         "Records that were deleted from the log before a share group finished them.",
     ),
-    ("dead_letters", "Dead letters that were written for a share group."),
+    ("ottla_share_dead_letters_total", "Dead letters that were written for a share group."),
     (
-        "dead_letter_failures",
+        "ottla_share_dead_letter_failures_total",
         "Failed attempts to write dead letters; the event share.dead_letter_failed says why.",
     ),
 )
@@ -54,13 +57,12 @@ def delivery_metrics(sample: DeliverySample) -> Iterable[Metric]:
         labels=_LABELS,
     )
     acknowledged = CounterMetricFamily(
-        "ottla_share_acknowledged_records",
+        "ottla_share_acknowledged_records_total",
         "Records that the members of a share group acknowledged, by type.",
         labels=(*_LABELS, "type"),
     )
     counters = {
-        name: CounterMetricFamily(f"ottla_share_{name}", help_text, labels=_LABELS)
-        for name, help_text in _COUNTERS
+        name: CounterMetricFamily(name, help_text, labels=_LABELS) for name, help_text in _COUNTERS
     }
     for each in sample.partitions:
         labels = each.group, each.topic, str(each.partition)
@@ -72,5 +74,7 @@ def delivery_metrics(sample: DeliverySample) -> Iterable[Metric]:
         for kind, count in each.acknowledged.items():
             acknowledged.add_metric((*labels, kind), count)
         for name, counter in counters.items():
-            counter.add_metric(labels, getattr(each, name))
+            counter.add_metric(
+                labels, getattr(each, name.removeprefix("ottla_share_").removesuffix("_total"))
+            )
     yield from (records, ages, dead, acknowledged, *counters.values())

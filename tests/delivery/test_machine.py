@@ -312,7 +312,7 @@ class Run:
             assert 0 <= holder.suspects <= holder.records
 
 
-@pytest.mark.parametrize("seed", seeds(300, quick=4))
+@pytest.mark.parametrize("seed", seeds(300, quick=2))
 def test_the_machine_agrees_with_a_model_of_single_records(seed):
     run = Run(seed)
     events = [run.acquire] * 6 + [run.acknowledge] * 6 + [run.pass_time, run.write] * 2

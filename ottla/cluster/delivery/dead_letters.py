@@ -13,9 +13,12 @@ import asyncio
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
-from ottla.cluster.delivery.windows import off_the_loop
+from ottla.cluster.delivery.group import DeliveryGroup
+from ottla.cluster.delivery.stored_state import StoredState
+from ottla.cluster.delivery.windows import Window, off_the_loop
+from ottla.cluster.partitions.partition import Partition
 from ottla.config.share_settings import allows_dead_letters
 from ottla.config.topic_settings import DEAD_LETTERS_ALLOWED
 from ottla.delivery.machine import DeadRange, DeliveryMachine
@@ -35,9 +38,7 @@ from ottla.record.builder import BatchBuilder, size_upper_bound
 from ottla.record.records import HEADERS_PER_RECORD_MAX, Record, iterate_records
 from ottla.runtime.files import Buffer
 from ottla.runtime.logging import Event, Severity, emit
-
-if TYPE_CHECKING:
-    from ottla.cluster.delivery.partition import SharePartition
+from ottla.runtime.response_memory import Reservation
 
 DEAD_LETTER_FAILED: Final = Event("share.dead_letter_failed", Severity.WARNING)
 """A dead letter could not be written; its record stays unfinished until a retry succeeds."""
@@ -69,13 +70,29 @@ class _Target(NamedTuple):
     topic_id: TopicId
 
 
+class Source(Protocol):
+    """The partition, as the writer of its dead letters sees it."""
+
+    async def window_at(
+        self, offset: int, *, read_bytes: int, is_first: bool, reservation: Reservation | None
+    ) -> Window | None:
+        """Return the batches from ``offset``, if they are readable."""
+
+    def changed(self) -> None:
+        """Some records were finished."""
+
+
 class DeadLetterWriter:
     """Runs a task while its partition has archiving records."""
 
-    def __init__(self, partition: SharePartition) -> None:
-        self._partition = partition
-        self._group = partition.group
-        self._context = partition.group.context
+    def __init__(
+        self, group: DeliveryGroup, hosted: Partition, state: StoredState, source: Source
+    ) -> None:
+        self._group = group
+        self._context = group.context
+        self._hosted = hosted
+        self._state = state
+        self._source = source
         self._is_running = False
         self._retry = asyncio.Event()
         self.error = ""
@@ -95,13 +112,13 @@ class DeadLetterWriter:
 
     async def _run(self) -> None:
         pause_ms, pause_max_ms = DEAD_LETTER_RETRY_MS
-        while (machine := self._partition.state.machine) and machine.archiving_records:
+        while (machine := self._state.machine) and machine.archiving_records:
             self._retry.clear()
             try:
                 error = await self._write_all(machine)
             except OttlaError as failure:
                 error = failure
-            if error is None or self._partition.state.machine is not machine:
+            if error is None or self._state.machine is not machine:
                 self.error, pause_ms = "", DEAD_LETTER_RETRY_MS[0]
                 continue
             self._failed(error)
@@ -114,7 +131,7 @@ class DeadLetterWriter:
     def _failed(self, error: OttlaError) -> None:
         self.error = str(error)
         self.failures += 1
-        group_id, source = self._group.group_id, self._partition.topic_partition
+        group_id, source = self._group.group_id, self._hosted.topic_partition
         emit(
             DEAD_LETTER_FAILED,
             about=(group_id, source),
@@ -132,7 +149,7 @@ class DeadLetterWriter:
             return None
         target = self._target()
         # Otherwise the next leader could deliver a record that already has a dead letter.
-        await self._partition.state.wait_stored()
+        await self._state.wait_stored()
         rejection: OttlaError | None = None
         letters: list[_Letter] = []
         size_bytes = 0
@@ -158,14 +175,14 @@ class DeadLetterWriter:
             )
         if not allows_dead_letters(topic.configs):
             raise InvalidConfigError(f"topic {name!r} does not accept dead letters; set {setting}")
-        number = self._partition.topic_partition.partition % len(topic.partitions)
+        number = self._hosted.topic_partition.partition % len(topic.partitions)
         return _Target(TopicPartition(name, number), topic.topic_id)
 
     async def _append(
         self, machine: DeliveryMachine, target: _Target, letters: Sequence[_Letter]
     ) -> OttlaError | None:
         """Append one batch, or its halves if it is rejected; raises transient errors."""
-        if not letters or self._partition.state.machine is not machine:
+        if not letters or self._state.machine is not machine:
             return None
         try:
             builder, now_ms = BatchBuilder(), self._context.clock.wall_ms()
@@ -194,7 +211,7 @@ class DeadLetterWriter:
     def _finish(self, machine: DeliveryMachine, ranges: Sequence[tuple[int, int]]) -> None:
         for first, end in ranges:
             machine.archived(first, end)
-        self._partition.changed()
+        self._source.changed()
 
     # --- Contents ---
 
@@ -203,7 +220,7 @@ class DeadLetterWriter:
     ) -> AsyncIterator[_Letter]:
         for dead in ranges:
             offset = dead.first_offset
-            while offset < dead.end_offset and self._partition.state.machine is machine:
+            while offset < dead.end_offset and self._state.machine is machine:
                 end = min(dead.end_offset, offset + DEAD_LETTERS_AT_ONCE_MAX)
                 copies = self._group.settings.dead_letters_copy_record
                 originals: dict[int, Record] = {}
@@ -216,15 +233,14 @@ class DeadLetterWriter:
 
     async def _originals(self, first: int, end: int) -> tuple[dict[int, Record], int]:
         """Return the records that still exist from ``first`` up to the returned offset."""
-        partition = self._partition
-        if first < partition.hosted.log.log_start_offset:
-            return {}, min(end, partition.hosted.log.log_start_offset)
-        window = await partition.window_at(
+        if first < self._hosted.log.log_start_offset:
+            return {}, min(end, self._hosted.log.log_start_offset)
+        window = await self._source.window_at(
             first, read_bytes=_READ_BYTES, is_first=True, reservation=None
         )
         if window is None:
             raise OffsetNotAvailableError(
-                f"offset {first} of {partition.topic_partition} is not readable yet; its dead "
+                f"offset {first} of {self._hosted.topic_partition} is not readable yet; its dead "
                 "letter is written when the open transactions before it have ended"
             )
         run_first, run_end = window.run_from(first)
@@ -238,7 +254,7 @@ class DeadLetterWriter:
     def _letter(
         self, offset: int, dead: DeadRange, original: Record | None, *, is_lost: bool
     ) -> _Letter:
-        topic, partition = self._partition.topic_partition
+        topic, partition = self._hosted.topic_partition
         note = " (the original record was deleted, or cannot be decoded)" if is_lost else ""
         facts = {
             dead_letters.TOPIC: topic,

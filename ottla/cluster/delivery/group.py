@@ -7,17 +7,37 @@ meanwhile go into the next call, so the number of calls does not grow with the l
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 from ottla.cluster.delivery.context import DeliveryContext
-from ottla.model.ids import TopicPartition
+from ottla.model.errors import OttlaError, Result
+from ottla.model.share_state import ShareState, ShareStateRead, ShareStateWrite
 from ottla.runtime.tasks import TaskSupervisor
 
-if TYPE_CHECKING:
-    from ottla.cluster.delivery.partition import SharePartition
-    from ottla.cluster.delivery.stored_state import StoredState
-
 _NO_CONFIGS: Final[Mapping[str, str]] = {}
+
+
+class StoreUser(Protocol):
+    """One partition's part in a call; see :mod:`ottla.cluster.delivery.stored_state`."""
+
+    @property
+    def is_read(self) -> bool:
+        """Whether it needs no read."""
+
+    async def choose_start(self) -> None:
+        """Find the start offset, if the next write must store one."""
+
+    def begin_write(self) -> ShareStateWrite | None:
+        """Return what to write, if anything."""
+
+    def finish_write(self, write: ShareStateWrite, error: OttlaError | None) -> None:
+        """Take the result of the write."""
+
+    def begin_read(self) -> ShareStateRead | None:
+        """Return what to read, if anything."""
+
+    def finish_read(self, result: Result[ShareState]) -> None:
+        """Take the result of the read."""
 
 
 class DeliveryGroup:
@@ -27,20 +47,20 @@ class DeliveryGroup:
         self.group_id: Final = group_id
         self.context: Final = context
         self.tasks: Final = tasks
-        self.partitions: Final[dict[TopicPartition, SharePartition]] = {}
+        self.partition_count = 0
         self.session_count = 0
         self.settings = context.settings.of_group(_NO_CONFIGS)
         self.defaults = _NO_CONFIGS
         """Settings that a session has requested, for those that the group does not have."""
         self._configs = _NO_CONFIGS
-        self._due: dict[StoredState, None] = {}
+        self._due: dict[StoreUser, None] = {}
         self._is_calling = False
         self.refresh_settings()
 
     @property
     def is_unused(self) -> bool:
         """Whether it can be forgotten."""
-        return not (self.partitions or self.session_count or self._is_calling)
+        return not (self.partition_count or self.session_count or self._is_calling)
 
     def refresh_settings(self) -> None:
         """Take the settings from the latest metadata."""
@@ -50,7 +70,7 @@ class DeliveryGroup:
             self._configs = configs
             self.settings = self.context.settings.of_group(configs)
 
-    def request_call(self, state: StoredState) -> None:
+    def request_call(self, state: StoreUser) -> None:
         """Include a partition in the next call to the store."""
         self._due[state] = None
         if not self._is_calling:

@@ -89,14 +89,17 @@ class _LogWatch(Watchlist[Any]):
 class SharePartition:
     """See the module."""
 
-    def __init__(self, group: DeliveryGroup, hosted: Partition) -> None:
+    def __init__(
+        self, group: DeliveryGroup, hosted: Partition, ended: Callable[[SharePartition], None]
+    ) -> None:
+        self._ended = ended
         self.group: Final = group
         self.hosted: Final = hosted
         self.topic_partition: Final = hosted.topic_partition
         self._context = context = group.context
         self._leadership = hosted.leader
         self.state: Final = StoredState(group, hosted, self)
-        self.dead_letters: Final = DeadLetterWriter(self)
+        self.dead_letters: Final = DeadLetterWriter(group, hosted, self.state, self)
         self.members: Final[dict[Member, bool]] = {}
         """The attached sessions, and whether the state was verified since each attached."""
         self.queue: Final[dict[Member, None]] = {}
@@ -320,7 +323,7 @@ class SharePartition:
         if self.ended_by is not None:
             return
         self.ended_by = error
-        del self.group.partitions[self.topic_partition]
+        self._ended(self)
         for member in list(self.members):
             member.lose(self, error)
         self.state.close(error)

@@ -56,6 +56,7 @@ class BrokerDeliveryService:
         self.context: Final = context
         self._gate = gate
         self._groups: dict[str, DeliveryGroup] = {}
+        self._partitions: dict[tuple[str, TopicPartition], SharePartition] = {}
         self._session_count = 0
         self._tasks = TaskSupervisor(self._fail)
         self._failure: BaseException | None = None
@@ -69,7 +70,7 @@ class BrokerDeliveryService:
 
     def partitions(self) -> list[SharePartition]:
         """Return the state that is loaded."""
-        return [each for group in self._groups.values() for each in group.partitions.values()]
+        return list(self._partitions.values())
 
     def open_session(
         self, group_id: str, member_id: str, *, defaults: Mapping[str, str] | None = None
@@ -86,11 +87,12 @@ class BrokerDeliveryService:
                 "raise group.share.max.share.sessions"
             )
         group = self._group(group_id)
-        if defaults:
+        if defaults and defaults != group.defaults:
             group.defaults = defaults
             group.refresh_settings()
-            for partition in list(group.partitions.values()):
-                partition.metadata_changed()
+            for partition in self.partitions():
+                if partition.group is group:
+                    partition.metadata_changed()
         group.session_count += 1
         self._session_count += 1
         return BrokerShareSession(
@@ -139,7 +141,7 @@ class BrokerDeliveryService:
 
     def _load(self, group: DeliveryGroup, requested: PartitionToShare) -> SharePartition:
         topic_partition = requested.topic_partition
-        partition = group.partitions.get(topic_partition)
+        partition = self._partitions.get((group.group_id, topic_partition))
         if partition is not None and not partition.check_leadership():
             partition = None
         hosted = self.context.partitions.led(topic_partition)
@@ -148,13 +150,19 @@ class BrokerDeliveryService:
                 f"no topic has the id {requested.topic_id}; refresh the metadata"
             )
         if partition is None:
-            if sum(len(each.partitions) for each in self._groups.values()) >= SHARE_PARTITIONS_MAX:
+            if len(self._partitions) >= SHARE_PARTITIONS_MAX:
                 raise ShareSessionLimitReachedError(
                     f"the broker delivers {SHARE_PARTITIONS_MAX} partitions to share groups, which "
                     "is its limit; stop unused groups, or add brokers"
                 )
-            partition = group.partitions[topic_partition] = SharePartition(group, hosted)
+            partition = SharePartition(group, hosted, self._ended)
+            self._partitions[group.group_id, topic_partition] = partition
+            group.partition_count += 1
         return partition
+
+    def _ended(self, partition: SharePartition) -> None:
+        del self._partitions[partition.group.group_id, partition.topic_partition]
+        partition.group.partition_count -= 1
 
     def _metadata_changed(self, _image: ClusterImage) -> None:
         for group in self._groups.values():
@@ -203,7 +211,7 @@ class BrokerDeliveryService:
                 partition.end(BrokerNotAvailableError("the idle state was dropped; retry"))
         for group_id, topic_partition in queues:
             group = self._group(group_id)
-            if topic_partition not in group.partitions:
+            if (group_id, topic_partition) not in self._partitions:
                 with suppress(OttlaError):  # Too many are loaded.
                     self._load(group, PartitionToShare(topic_partition)).state.request()
         for group in list(self._groups.values()):
