@@ -31,14 +31,19 @@ from ottla.cluster.api.share import (
 )
 from ottla.grpc_api.calls import Calls
 from ottla.grpc_api.log import GRPC_RESPONSE_COPIES, GRPC_STRUCTURED_RESPONSE_COPIES
-from ottla.grpc_api.share_records import Undeliverable, batch_responses, record_responses
+from ottla.grpc_api.share_records import (
+    CONSUME_RESPONSE_BYTES_MAX,
+    Undeliverable,
+    batch_responses,
+    record_responses,
+)
 from ottla.grpc_api.slow_readers import start_sending
 from ottla.grpc_api.structured import in_background
 from ottla.grpc_common.errors import to_message
 from ottla.grpc_common.streams import WRITE_ENDS_MS, next_request
 from ottla.model.errors import OttlaError
 from ottla.model.ids import NO_OFFSET, NO_TIMESTAMP_MS, TopicPartition
-from ottla.model.limits import FETCH_RESPONSE_BYTES_DEFAULT, FETCH_WAIT_MAX_MS
+from ottla.model.limits import FETCH_WAIT_MAX_MS
 from ottla.model.share_delivery import Acknowledgement, AcknowledgeType
 from ottla.runtime.busy_time import measured
 from ottla.runtime.response_memory import Reservation
@@ -244,7 +249,7 @@ class _ConsumeStream:
 
     async def _acquire(self) -> list[PartitionAcquired]:
         """Acquire within the client's quotas. It waits beforehand, when it holds no new locks."""
-        quotas, max_bytes = self._quotas, FETCH_RESPONSE_BYTES_DEFAULT
+        quotas, max_bytes = self._quotas, CONSUME_RESPONSE_BYTES_MAX
         time_rate = None
         if quotas.has_quotas:
             time_rate = quotas.time_rate(*self._names)

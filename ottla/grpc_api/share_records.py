@@ -3,16 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from ottla.cluster.api.share import PartitionAcquired
-from ottla.grpc_api.structured import ANSWER_BYTES_MAX, RECORD_BYTES_MAX, message_bytes
+from ottla.grpc_api.structured import RECORD_BYTES_MAX, message_bytes
 from ottla.grpc_common.errors import to_message
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
+from ottla.model.limits import MIB
 from ottla.record.batch import split_batches
 from ottla.record.records import Record, iterate_records
 from ottla.v1 import share_groups_pb2 as pb
+
+CONSUME_RESPONSE_BYTES_MAX: Final = 3 * MIB
+"""Records in one response, unless its only batch or record is larger. With all other fields, it
+fits the 4 MiB that gRPC's clients accept by default.
+"""
 
 
 class Undeliverable(NamedTuple):
@@ -50,7 +56,7 @@ def record_responses(
         message: pb.PartitionAcquired | None = None
         last = pb.AcquiredRange(end_offset=-1)
         for record, delivery_count, record_bytes in _sendable(result, failed):
-            if size_bytes >= ANSWER_BYTES_MAX:
+            if size_bytes and size_bytes + record_bytes > CONSUME_RESPONSE_BYTES_MAX:
                 yield response
                 response, size_bytes, message = pb.ShareConsumeResponse(), 0, None
             offset = record.offset

@@ -319,7 +319,7 @@ async def test_a_rejected_record_becomes_a_dead_letter_with_its_cause(broker):
 
 async def test_decoded_records_that_exceed_a_message_come_in_several(broker):
     queue = await Queue(broker).create()
-    await queue.send(batch(*[bytes(3 << 20)] * 3, codec=Codec.ZSTD))
+    await queue.send(batch(*[bytes(1_500_000)] * 3, codec=Codec.ZSTD))
     call = await queue.stream(3, structured=True)
     parts = [(await call.read()).partitions[0] for _ in range(2)]
     assert [[one.offset for one in each.records] for each in parts] == [[0, 1], [2]]
