@@ -60,6 +60,10 @@ _COMMANDS: Final = {
         "ottla.cli.group.commands:group",
         "Show consumer groups and their lag, and reset their offsets.",
     ),
+    "queue": LazyCommand(
+        "ottla.cli.queue.commands:queue",
+        "Manage queues and their dead letters.",
+    ),
     "transaction": LazyCommand(
         "ottla.cli.transaction.commands:transaction",
         "List, describe and abort transactions.",

@@ -30,6 +30,7 @@ from ottla.console.overview import overview_page
 from ottla.console.pace import PAUSE_HEADER, page_pause_ms
 from ottla.console.page import Page, address, sentence_of
 from ottla.console.prefix import PrefixedRedirects
+from ottla.console.queues import queue_page, queues_page, resolve_letters
 from ottla.console.record import ask_to_send_again, record_page, record_value, send_again
 from ottla.console.records import records_page, send_record
 from ottla.console.topic_changes import (
@@ -88,6 +89,9 @@ PAGES: Final[Sequence[View]] = (
     View("/reset-group", ask_to_reset),
     View("/reset-group", reset_group, changes=True),
     View("/groups/{group:path}", group_page),
+    View("/queues", queues_page),
+    View("/queues/{queue:path}", queue_page),
+    View("/dead-letters", resolve_letters, changes=True),
     *CLUSTER_PAGES,
 )
 

@@ -85,7 +85,12 @@ async def group_page(page: Page) -> Response:
 
 async def _group_page(page: Page, name: str) -> Response:
     admin, viewer = await page.admin(), await page.viewer()
-    lag = await lag_of_group(admin, name)
+    try:
+        lag = await lag_of_group(admin, name)
+    except GroupIdNotFoundError:
+        if (await admin.describe_group(name)).type != "share":
+            raise
+        return page.go_to("queues", name)
     history = await lag_history(admin, name)
     now = now_ms()
     known = {

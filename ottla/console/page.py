@@ -161,7 +161,7 @@ def places_text(places: Mapping[int, int]) -> str:
 
 def address(*parts: str, **query: object) -> str:
     """Return the address of a page; parts and values may be any text."""
-    if parts[:1] == ("groups",) and parts[1:] and not _fits_path(parts[1]):
+    if parts[1:] and parts[0] in ("groups", "queues") and not _fits_path(parts[1]):
         parts, query = parts[:1], {"name": parts[1], **query}
     path = "/" + "/".join(quote(part, safe="") for part in parts)
     asked = "&".join(

@@ -43,6 +43,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     cluster_checks.check_versions,
     client_checks.check_groups,
     client_checks.check_backlogs,
+    client_checks.check_queues,
     client_checks.check_transactions,
 )
 

@@ -1,13 +1,18 @@
-"""Checks of what clients do: groups and transactions."""
+"""Checks of what clients do: groups, queues and transactions."""
 
 from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator
+from typing import Final
 
+from ottla.client.admin.queue_state import QueueDescription
 from ottla.health.facts import Facts
 from ottla.health.finding import Finding, Severity
 from ottla.model.wording import counted, duration, named, plural
+
+QUEUE_AGE_MAX_S: Final = 900
+"""Longer than the default attempts of a record take, so that retries alone are not reported."""
 
 
 def check_groups(facts: Facts) -> Iterator[Finding]:
@@ -71,6 +76,59 @@ def check_backlogs(facts: Facts) -> Iterator[Finding]:
             remedy="Start the consumers, or delete a group that is no longer used.",
             command=f"ottla group lag {_argument(empty[0])}",
             group=empty[0],
+        )
+
+
+def check_queues(facts: Facts) -> Iterator[Finding]:
+    """Find queues with dead letters, or with records that no worker takes."""
+    for queue in facts.queues:
+        name = queue.name
+        for severity, problem, remedy in _problems_of_queue(queue, facts.now_ms):
+            yield Finding(
+                severity=severity,
+                check="queues",
+                problem=problem,
+                remedy=remedy,
+                command=f"ottla queue describe {_argument(name)}",
+                queue=name,
+            )
+        if queue.dead and queue.dead_letter_ids:
+            yield Finding(
+                severity=Severity.NOTE,
+                check="queues",
+                problem=f"Queue {name} has {counted(queue.dead, 'dead letter')}.",
+                remedy="Fix their cause, then resend or discard them.",
+                command=f"ottla queue dead-letters {_argument(name)}",
+                queue=name,
+            )
+
+
+def _problems_of_queue(queue: QueueDescription, now_ms: int) -> Iterator[tuple[Severity, str, str]]:
+    name, age_s = queue.name, queue.oldest_seconds(now_ms) or 0
+    if queue.archiving_error:
+        yield (
+            Severity.ERROR,
+            (
+                f"Queue {name} cannot write {counted(queue.archiving, 'dead letter')}: "
+                f"{queue.archiving_error.rstrip('.')}."
+            ),
+            "Create or repair its dead-letter topic; the brokers keep retrying.",
+        )
+    elif queue.waiting and age_s > QUEUE_AGE_MAX_S:
+        yield (
+            Severity.WARNING,
+            (
+                f"Queue {name} has {counted(queue.waiting, 'waiting record')} and "
+                f"{counted(len(queue.members), 'member')}; its oldest unfinished record is "
+                f"{duration(1000 * age_s)} old."
+            ),
+            "Add workers, or check whether they hang." if queue.members else "Start a worker.",
+        )
+    if queue.dead and not queue.dead_letter_topic:
+        yield (
+            Severity.NOTE,
+            f"Share group {name} has dropped {counted(queue.dead, 'failed record')}.",
+            "Set errors.deadletterqueue.topic.name to keep such records.",
         )
 
 

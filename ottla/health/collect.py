@@ -14,6 +14,7 @@ from ottla.client.addresses import Address, parse_addresses
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.checked_access import known_users
 from ottla.client.admin.lags import CONSUMER_GROUP_TYPES, GroupLag, lags_of_groups
+from ottla.client.admin.queue_state import QueueDescription, describe_queues, list_queues
 from ottla.client.admin.stalled_brokers import describe_if_stalled
 from ottla.client.admin.transactions import TransactionDescription
 from ottla.client.admin.values import BrokerAddress, ClusterDescription, TopicDescription
@@ -84,11 +85,12 @@ class Collector:
         )
         self.groups = groups
         serving = [number for number, each in answers.items() if not each.broker.has_stalled_disk]
-        settings, endpoints, broker_settings, stored = await asyncio.gather(
+        settings, endpoints, broker_settings, stored, queues = await asyncio.gather(
             self._settings(topics or ()),
             _try_all(_endpoints(cluster, answers) if self._bootstrap else ()),
             _each(serving, self._broker_settings),
             self._seen("rules and quotas", self._unmatchable()),
+            self._seen("queues", self._queues(topics or ())),
         )
         return Facts(
             now_ms=_now_ms(),
@@ -107,6 +109,7 @@ class Collector:
                 if seen.rebalancing_ms
             },
             transactions=tuple(transactions),
+            queues=tuple(queues or ()),
             backlogs={lag.group.group_id: seen.backlog for lag, seen in groups if seen.backlog},
             broker_settings=dict(zip(serving, broker_settings, strict=True)),
             unmatchable=stored or Unmatchable(),
@@ -206,6 +209,17 @@ class Collector:
             elif not isinstance(lag, GroupIdNotFoundError):
                 self._unseen.append(f"group {name}: {lag}")
         return found
+
+    async def _queues(self, topics: Sequence[TopicDescription]) -> list[QueueDescription]:
+        names = await list_queues(self._admin, [each.name for each in topics])
+        self._leave_out("queues", len(names))
+        queues = []
+        for name, found in (await describe_queues(self._admin, names[:DESCRIBED_MAX])).items():
+            if isinstance(found, OttlaError):
+                self._unseen.append(f"queue {name}: {found}")
+            else:
+                queues.append(found)
+        return queues
 
     async def _transactions(self) -> list[TransactionDescription]:
         listed = await self._seen("transactions", self._admin.list_transactions(states=_OPEN)) or []

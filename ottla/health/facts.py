@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 
 from ottla.client.addresses import Address
 from ottla.client.admin.groups import GroupDescription
+from ottla.client.admin.queue_state import QueueDescription
 from ottla.client.admin.transactions import TransactionDescription
 from ottla.client.admin.values import ClusterDescription, TopicDescription
 from ottla.model.administration import BrokerDescription, QuorumDescription, RecentChange
@@ -82,6 +83,7 @@ class Facts:
     """For how long groups were watched that did not finish to rebalance meanwhile."""
     backlogs: Mapping[str, Backlog] = field(default_factory=dict)
     """By group."""
+    queues: tuple[QueueDescription, ...] = ()
     transactions: tuple[TransactionDescription, ...] = ()
     unmatchable: Unmatchable = Unmatchable()
     recent_changes: tuple[RecentChange, ...] = ()

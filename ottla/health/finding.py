@@ -36,6 +36,8 @@ class Finding:
     """A command that applies the remedy or shows more; may be empty."""
     group: str = ""
     """The consumer group that it is about, if any."""
+    queue: str = ""
+    """The queue that it is about, if any."""
     connector: str = ""
     """The connector that it is about, if any."""
     topics: tuple[str, ...] = ()

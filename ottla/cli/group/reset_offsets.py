@@ -81,18 +81,23 @@ def reset(
 
 async def plan(admin: Admin, name: str, topics: Sequence[str], goal: Goal) -> ResetPlan:
     """Plan the reset that the options describe. Raises as :func:`named` and ``plan_reset``."""
+    partitions = await named(admin, topics) if topics else None
+    return await plan_reset(admin, name, target_of(goal), partitions)
+
+
+def target_of(goal: Goal) -> Target:
+    """Return the target that an option describes."""
     match goal:
         case Beginning():
-            target = Target("start")
+            return Target("start")
         case End():
-            target = Target("end")
+            return Target("end")
         case ToOffset(offset):
-            target = Target("offset", offset)
+            return Target("offset", offset)
         case AtTime(timestamp_ms):
-            target = Target("time", timestamp_ms)
+            return Target("time", timestamp_ms)
         case Shift(offsets):
-            target = Target("shift", offsets)
-    return await plan_reset(admin, name, target, await named(admin, topics) if topics else None)
+            return Target("shift", offsets)
 
 
 async def named(admin: Admin, topics: Sequence[str]) -> list[TopicPartition]:

@@ -135,8 +135,8 @@ async def lags_of_groups(
             return error
         if group.type not in CONSUMER_GROUP_TYPES:
             return GroupIdNotFoundError(
-                f"group {name} is a {group.type} group, which has no committed offsets; describe "
-                "it as a queue"
+                f"group {name} is a {group.type} group, which has no committed offsets; see "
+                "its backlog with 'ottla queue list'"
             )
         return _Progress(group, {each: at.offset for each, at in offsets.items() if at})
 

@@ -16,8 +16,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple, Self
 
-from ottla.client.admin.admin import Admin
 from ottla.client.admin.session import session_of
+from ottla.client.admin.topics import TopicAdmin
 from ottla.client.admin.values import TopicDescription
 from ottla.client.errors import PartialFailureError
 from ottla.client.offset_lookup import (
@@ -81,7 +81,11 @@ class Logs:
     """The partitions of some topics, with their leaders."""
 
     def __init__(
-        self, admin: Admin, topics: Iterable[TopicDescription] = (), *, retry_s: float = RETRY_S
+        self,
+        admin: TopicAdmin,
+        topics: Iterable[TopicDescription] = (),
+        *,
+        retry_s: float = RETRY_S,
     ) -> None:
         self.errors: dict[TopicPartition, OttlaError] = {}
         """Why partitions are unavailable. They are not requested again."""
@@ -91,9 +95,11 @@ class Logs:
         self._learn(topics)
 
     @classmethod
-    async def of(cls, admin: Admin, topics: Iterable[str], *, retry_s: float = RETRY_S) -> Self:
+    async def of(
+        cls, admin: TopicAdmin, topics: Iterable[str], *, retry_s: float = RETRY_S
+    ) -> Self:
         """Look up topics; those that do not exist or that the user may not see are left out."""
-        return cls(admin, await _describe(admin, sorted(set(topics))), retry_s=retry_s)
+        return cls(admin, await describe_existing(admin, sorted(set(topics))), retry_s=retry_s)
 
     def __contains__(self, partition: TopicPartition) -> bool:
         return partition.partition < len(self._leaders.get(partition.topic, ()))
@@ -185,7 +191,9 @@ class Logs:
                     self.errors[each] = result
             if left:
                 await asyncio.sleep(_RETRY_DELAY_S)
-                self._learn(await _describe(self._admin, sorted({each.topic for each in left})))
+                self._learn(
+                    await describe_existing(self._admin, sorted({each.topic for each in left}))
+                )
         return {each: responses[each] for each in requests if each in responses}
 
     async def _ask_once(
@@ -241,7 +249,7 @@ class Logs:
 
 
 async def records_of_topics(
-    admin: Admin, topics: Sequence[TopicDescription]
+    admin: TopicAdmin, topics: Sequence[TopicDescription]
 ) -> dict[str, Count | None]:
     """Return how many records each topic has; ``None`` if a partition is unavailable."""
     logs = Logs(admin, topics)
@@ -297,7 +305,8 @@ def _count(response: _Response, offsets: range) -> Count:
     return Count(len(offsets), False, timestamp_ms, first_offset)  # noqa: FBT003
 
 
-async def _describe(admin: Admin, names: Sequence[str]) -> list[TopicDescription]:
+async def describe_existing(admin: TopicAdmin, names: Sequence[str]) -> list[TopicDescription]:
+    """Describe those of the topics that exist and that the user may describe."""
     found: list[TopicDescription] = []
     for start in range(0, len(names), TOPICS_PER_REQUEST_MAX):
         try:

@@ -2,7 +2,7 @@
 
 No request creates all three, so each step checks whether it is needed. The group's settings are
 written in one atomic change, after the dead-letter topic exists, and only while the group lacks
-one of :data:`_MARKERS`. So a call that follows an interrupted or concurrent one completes the
+one of :data:`QUEUE_MARKERS`. So a call that follows an interrupted or concurrent one completes the
 queue, and a later call changes nothing, whatever an operator has set since.
 
 The topic comes last: a broker that knows the topic then also knows that the group starts at its
@@ -12,19 +12,19 @@ first record.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
-from typing import Final, Protocol
+from typing import Final
 
 from ottla.client.addresses import Address
 from ottla.client.admin.convert import config_entry
-from ottla.client.admin.groups import GroupListing
-from ottla.client.admin.session import AdminSession
-from ottla.client.admin.values import CreatedTopic, NewTopic, TopicDescription
+from ottla.client.admin.session import AdminSession, session_of
+from ottla.client.admin.share_groups import ShareGroupAdmin
+from ottla.client.admin.values import NewTopic
 from ottla.client.clock import monotonic_ms
 from ottla.client.rpc import call
-from ottla.model.administration import ConfigChange, ConfigEntry, ConfigResource, ConfigSource
+from ottla.model.administration import ConfigChange, ConfigResource, ConfigSource
 from ottla.model.errors import (
     InvalidRequestError,
     InvalidTopicError,
@@ -43,12 +43,12 @@ DEAD_LETTER_TOPIC: Final = "errors.deadletterqueue.topic.name"
 COPY_RECORD: Final = "errors.deadletterqueue.copy.record.enable"
 OFFSET_RESET: Final = "share.auto.offset.reset"
 
-RESOLVED_PREFIX: Final = "resolved."
-"""Precedes the name of a dead-letter topic in the name of the topic that records which of its
+RESOLVED_SUFFIX: Final = ".resolved"
+"""Follows the name of a dead-letter topic in the name of the topic that records which of its
 letters were resent or discarded."""
 
 QUEUE_NAME_CHARACTERS_MAX: Final = TOPIC_NAME_CHARACTERS_MAX - len(
-    RESOLVED_PREFIX + DEAD_LETTER_PREFIX
+    DEAD_LETTER_PREFIX + RESOLVED_SUFFIX
 )
 
 GROUP_DEFAULTS: Final = {
@@ -76,7 +76,7 @@ DEAD_LETTER_DEFAULTS: Final = {
 }
 """Set explicitly, so that no default of the brokers deletes or rejects a dead letter."""
 
-_MARKERS: Final = frozenset({OFFSET_RESET, COPY_RECORD})
+QUEUE_MARKERS: Final = frozenset({OFFSET_RESET, COPY_RECORD})
 """A group that has both settings is already a queue."""
 
 _OWN_SOURCES: Final = (ConfigSource.DYNAMIC_GROUP_CONFIG, ConfigSource.DYNAMIC_TOPIC_CONFIG)
@@ -85,41 +85,18 @@ _BROKER_TIMEOUT_MS: Final = 3_000
 """A broker that takes longer is unavailable, and must not keep a worker from starting."""
 
 
-class Administers(Protocol):
-    """The methods of :class:`ottla.client.Admin` that this module uses."""
-
-    async def create_topics(
-        self, topics: Iterable[NewTopic], *, validate_only: bool = False
-    ) -> list[CreatedTopic]: ...
-
-    async def describe_topics(self, names: Iterable[str]) -> list[TopicDescription]: ...
-
-    async def describe_configs(
-        self, resources: Iterable[ConfigResource]
-    ) -> dict[ConfigResource, list[ConfigEntry]]: ...
-
-    async def alter_configs(
-        self,
-        changes: Mapping[ConfigResource, Iterable[ConfigChange]],
-        *,
-        validate_only: bool = False,
-    ) -> None: ...
-
-    async def list_groups(self) -> list[GroupListing]: ...
-
-
 def is_group_setting(key: str) -> bool:
     """Return whether a setting of a queue belongs to its group, and not to its topic."""
     return key.startswith("share.") or key in (DEAD_LETTER_TOPIC, COPY_RECORD)
 
 
-async def own_configs(admin: Administers, resource: ConfigResource) -> dict[str, str]:
+async def own_configs(admin: ShareGroupAdmin, resource: ConfigResource) -> dict[str, str]:
     """Return the settings that are set for this group or topic itself."""
     entries = (await admin.describe_configs([resource]))[resource]
     return {each.key: each.value for each in entries if each.source in _OWN_SOURCES}
 
 
-async def create_queue(admin: Administers, session: AdminSession, wanted: NewTopic) -> bool:
+async def create_queue(admin: ShareGroupAdmin, wanted: NewTopic) -> bool:
     """See :meth:`ottla.client.Admin.create_queue`."""
     name = wanted.name
     _check_name(name)
@@ -129,8 +106,8 @@ async def create_queue(admin: Administers, session: AdminSession, wanted: NewTop
     topic = replace(wanted, configs={key: given[key] for key in given if key not in of_group})
 
     present = await own_configs(admin, group)
-    is_new = not present.keys() >= _MARKERS
-    has_topic = await _exists(admin, name)
+    is_new = not present.keys() >= QUEUE_MARKERS
+    has_topic = await topic_exists(admin, name)
     settings = present
     if is_new:
         settings = GROUP_DEFAULTS | {DEAD_LETTER_TOPIC: DEAD_LETTER_PREFIX + name}
@@ -148,19 +125,23 @@ async def create_queue(admin: Administers, session: AdminSession, wanted: NewTop
         await _set_missing(admin, group, settings)
     if not has_topic:
         changed |= await _create(admin, topic)
-    await _wait_for_brokers(session, name)  # also for the changes of a concurrent call
+    await _wait_for_brokers(session_of(admin), name)  # also for the changes of a concurrent call
     return changed
 
 
 def _check_name(name: str) -> None:
     check_topic_name(name)
+    if name.endswith(RESOLVED_SUFFIX):
+        raise InvalidTopicError(
+            f"queue name {name!r} ends with {RESOLVED_SUFFIX!r}, which is reserved; choose another"
+        )
     if len(name) > QUEUE_NAME_CHARACTERS_MAX:
         raise InvalidTopicError(
             f"the queue name has {len(name)} characters; use at most {QUEUE_NAME_CHARACTERS_MAX}"
         )
 
 
-async def _check_group_type(admin: Administers, name: str) -> None:
+async def _check_group_type(admin: ShareGroupAdmin, name: str) -> None:
     for group in await admin.list_groups():
         if group.group_id == name and group.type != "share":
             raise InvalidRequestError(
@@ -169,7 +150,8 @@ async def _check_group_type(admin: Administers, name: str) -> None:
             )
 
 
-async def _exists(admin: Administers, topic: str) -> bool:
+async def topic_exists(admin: ShareGroupAdmin, topic: str) -> bool:
+    """Return whether a topic exists."""
     try:
         await admin.describe_topics([topic])
     except UnknownTopicOrPartitionError:
@@ -177,7 +159,7 @@ async def _exists(admin: Administers, topic: str) -> bool:
     return True
 
 
-async def _create(admin: Administers, topic: NewTopic, *, validate_only: bool = False) -> bool:
+async def _create(admin: ShareGroupAdmin, topic: NewTopic, *, validate_only: bool = False) -> bool:
     try:
         await admin.create_topics([topic], validate_only=validate_only)
     except TopicAlreadyExistsError:
@@ -185,9 +167,11 @@ async def _create(admin: Administers, topic: NewTopic, *, validate_only: bool = 
     return True
 
 
-async def _create_dead_letter_topic(admin: Administers, topic: NewTopic, *, is_new: bool) -> bool:
+async def _create_dead_letter_topic(
+    admin: ShareGroupAdmin, topic: NewTopic, *, is_new: bool
+) -> bool:
     try:
-        exists = await _exists(admin, topic.name)
+        exists = await topic_exists(admin, topic.name)
     except TopicAuthorizationError:
         if is_new:
             raise
@@ -203,7 +187,7 @@ async def _create_dead_letter_topic(admin: Administers, topic: NewTopic, *, is_n
 
 
 async def _set_missing(
-    admin: Administers,
+    admin: ShareGroupAdmin,
     resource: ConfigResource,
     settings: Mapping[str, str],
     *,

@@ -9,10 +9,16 @@ import shlex
 from collections.abc import Mapping, Sequence
 from typing import Literal, NamedTuple
 
+from ottla.client.admin import queue_state
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.groups import GroupMemberDescription
 from ottla.client.admin.logs import CHANGE_RETRY_S, Count, Logs, total_of
-from ottla.model.errors import GroupIdNotFoundError, InvalidRequestError, NonEmptyGroupError
+from ottla.model.errors import (
+    GroupIdNotFoundError,
+    InvalidRequestError,
+    LeaderNotAvailableError,
+    NonEmptyGroupError,
+)
 from ottla.model.ids import TopicPartition
 from ottla.model.wording import counted, named, plural
 
@@ -61,10 +67,15 @@ class ResetPlan(NamedTuple):
 async def check_no_members(admin: Admin, group: str) -> None:
     """Raise :exc:`NonEmptyGroupError` if the group has members, which would commit over a reset."""
     try:
-        members = (await admin.describe_group(group)).members
+        described = await admin.describe_group(group)
     except GroupIdNotFoundError:
         return
-    if members:
+    if described.type == "share":
+        raise InvalidRequestError(
+            f"group {group} is a share group, which has no committed offsets; reset it with "
+            "'ottla queue reset'"
+        )
+    if members := described.members:
         names = named([f"{m.instance_id or m.client_id} at {m.client_host}" for m in members])
         raise NonEmptyGroupError(
             f"group {group} has {counted(len(members), 'active member')} ({names}); stop "
@@ -94,6 +105,32 @@ async def plan_reset(
     """
     await check_no_members(admin, group)
     committed = {each: at.offset for each, at in (await admin.group_offsets(group)).items() if at}
+    return await _plan(admin, committed, target, partitions)
+
+
+async def plan_queue_reset(
+    admin: Admin, name: str, target: Target, partitions: Sequence[TopicPartition] | None = None
+) -> ResetPlan:
+    """Plan a reset of a queue's start offsets, like :func:`plan_reset`."""
+    queue = await admin.describe_queue(name)
+    queue_state.check_no_members(name, queue.members, "resetting")
+    for each in queue.unavailable:
+        if partitions is None or each.topic_partition in partitions:
+            raise LeaderNotAvailableError(each.error)
+    starts = {
+        each.topic_partition: each.start_offset
+        for each in queue.partitions
+        if each.start_offset is not None
+    }
+    return await _plan(admin, starts, target, partitions)
+
+
+async def _plan(
+    admin: Admin,
+    committed: Mapping[TopicPartition, int],
+    target: Target,
+    partitions: Sequence[TopicPartition] | None,
+) -> ResetPlan:
     selected = sorted(committed if partitions is None else partitions)
     logs = await Logs.of(admin, (each.topic for each in selected), retry_s=CHANGE_RETRY_S)
     bounds = await logs.bounds(each for each in selected if each in logs)

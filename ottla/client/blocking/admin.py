@@ -7,7 +7,9 @@ from typing import Unpack
 
 from ottla.client.admin.access import AccessVerdict
 from ottla.client.admin.admin import Admin as AsyncioAdmin
+from ottla.client.admin.dead_letters import DeadLetter, Resolution
 from ottla.client.admin.groups import GroupDescription, GroupListing
+from ottla.client.admin.queue_state import QueueDescription
 from ottla.client.admin.transactions import TransactionDescription, TransactionListing
 from ottla.client.admin.values import (
     ClusterDescription,
@@ -108,6 +110,36 @@ class Admin(BlockingClient):
             replication_factor=replication_factor,
             configs=configs,
         )
+
+    def list_queues(self) -> list[str]:
+        """Return the names of all queues and other share groups, sorted."""
+        return self._call(self._admin.list_queues)
+
+    def describe_queue(self, name: str) -> QueueDescription:
+        """Return a queue's members, settings and counts."""
+        return self._call(self._admin.describe_queue, name)
+
+    def dead_letters(
+        self, name: str, ids: Iterable[str] | None = None, *, limit: int = 100
+    ) -> list[DeadLetter]:
+        """Return the oldest dead letters that were neither resent nor discarded."""
+        return self._call(self._admin.dead_letters, name, ids, limit=limit)
+
+    def resend_dead_letters(self, name: str, ids: Iterable[str] | None = None) -> Resolution:
+        """Send dead letters to their original topic as new records; by default, all of them."""
+        return self._call(self._admin.resend_dead_letters, name, ids)
+
+    def discard_dead_letters(self, name: str, ids: Iterable[str] | None = None) -> Resolution:
+        """Discard dead letters; by default, all."""
+        return self._call(self._admin.discard_dead_letters, name, ids)
+
+    def reset_queue(self, name: str, offsets: Mapping[TopicPartition, int]) -> None:
+        """Deliver all records from these offsets on, with fresh attempts, and none before them."""
+        self._call(self._admin.reset_queue, name, offsets)
+
+    def delete_queue(self, name: str, *, keep_topic: bool = False) -> None:
+        """Delete a queue's group, settings, topic and dead letters."""
+        self._call(self._admin.delete_queue, name, keep_topic=keep_topic)
 
     def describe_configs(
         self, resources: Iterable[ConfigResource], *, keys: Iterable[str] = ()

@@ -1,0 +1,277 @@
+"""Options and help of ``ottla queue``; ``run`` and ``letters`` implement the commands."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+import click
+
+from ottla.cli.arguments import AtTime, Beginning, End, parse_configs, time_option
+from ottla.cli.connection import Connection, connection_options
+
+_config_option = click.option(
+    "--config",
+    "configs",
+    metavar="KEY=VALUE",
+    multiple=True,
+    callback=lambda _context, _parameter, texts: parse_configs(texts),
+    help="Setting of the queue's group or topic, e.g. share.delivery.count.limit=3; can be "
+    "repeated.",
+)
+_json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+_yes_option = click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+_ids_argument = click.argument("ids", metavar="[ID]...", nargs=-1)
+_all_option = click.option("--all", "wants_all", is_flag=True, help="Select all dead letters.")
+
+
+@click.group
+def queue() -> None:
+    """Manage queues and their dead letters.
+
+    A queue NAME is the topic NAME, the share group NAME, and the topic dlq.NAME. These commands
+    also apply to the share groups that Kafka's clients create.
+    """
+
+
+@queue.command
+@click.argument("names", metavar="NAME...", nargs=-1, required=True)
+@click.option(
+    "--partitions",
+    type=click.IntRange(min=1),
+    metavar="N",
+    help="Number of partitions, which does not limit the number of workers.  [default: the "
+    "broker's num.partitions]",
+)
+@click.option(
+    "--replication-factor",
+    type=click.IntRange(min=1),
+    metavar="N",
+    help="Number of replicas per partition.  [default: the broker's default.replication.factor]",
+)
+@_config_option
+@_json_option
+@connection_options
+def create(
+    names: Sequence[str],
+    *,
+    partitions: int | None,
+    replication_factor: int | None,
+    configs: Mapping[str, str],
+    as_json: bool,
+    connection: Connection,
+) -> None:
+    """Create queues, or their missing parts.
+
+    Parts that exist keep their settings. By default, a record gets ten attempts, with a back-off
+    from one second to five minutes, and dead letters are kept until they are resent or discarded.
+    """
+    from ottla.cli.queue import run as work  # noqa: PLC0415 -- brings gRPC along
+
+    work.create(
+        connection,
+        names,
+        partitions=partitions or 0,
+        replication_factor=replication_factor or 0,
+        configs=configs,
+        as_json=as_json,
+    )
+
+
+@queue.command(name="list")
+@_json_option
+@connection_options
+def list_(*, as_json: bool, connection: Connection) -> None:
+    """List queues with their counts and the age of their oldest record."""
+    from ottla.cli.queue import run as work  # noqa: PLC0415 -- brings gRPC along
+
+    work.list_(connection, as_json=as_json)
+
+
+@queue.command
+@click.argument("names", metavar="NAME...", nargs=-1, required=True)
+@_json_option
+@connection_options
+def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> None:
+    """Show the counts, settings, partitions and members of queues.
+
+    Waiting records can be delivered now, locked ones are with a worker, and retrying ones are in
+    their back-off.
+    """
+    from ottla.cli.queue import run as work  # noqa: PLC0415 -- brings gRPC along
+
+    work.describe(connection, names, as_json=as_json)
+
+
+@queue.command
+@click.argument("name")
+@_config_option
+@connection_options
+def alter(name: str, *, configs: Mapping[str, str], connection: Connection) -> None:
+    """Change the settings of a queue's group."""
+    if not configs:
+        raise click.UsageError("specify a setting with --config")
+    from ottla.cli.queue import run as work  # noqa: PLC0415 -- brings gRPC along
+
+    work.alter(connection, name, configs)
+
+
+@queue.command
+@click.argument("name")
+@_ids_argument
+@click.option(
+    "--max",
+    "limit",
+    type=click.IntRange(min=1),
+    default=100,
+    show_default=True,
+    metavar="N",
+    help="List at most this many.",
+)
+@_json_option
+@connection_options
+def dead_letters(
+    name: str, ids: Sequence[str], *, limit: int, as_json: bool, connection: Connection
+) -> None:
+    """List dead letters with their cause, attempts and record, oldest first.
+
+    An ID is from the first column, or is a range such as 3-9. The table shortens long causes and
+    values; --json has them whole.
+    """
+    from ottla.cli.queue import letters  # noqa: PLC0415 -- brings gRPC along
+
+    letters.list_(connection, name, ids or None, limit=limit, as_json=as_json)
+
+
+@queue.command
+@click.argument("name")
+@_ids_argument
+@_all_option
+@_yes_option
+@_json_option
+@connection_options
+def resend(
+    name: str,
+    ids: Sequence[str],
+    *,
+    wants_all: bool,
+    yes: bool,
+    as_json: bool,
+    connection: Connection,
+) -> None:
+    """Send dead letters again, as new records with fresh attempts.
+
+    Each letter is sent once, even if the command is interrupted and repeated. If other groups read
+    the topic, the command prints a warning and, at a terminal, asks first.
+    """
+    selected = _selected(ids, wants_all=wants_all)
+    from ottla.cli.queue import letters  # noqa: PLC0415 -- brings gRPC along
+
+    letters.resend(connection, name, selected, yes=yes, as_json=as_json)
+
+
+@queue.command
+@click.argument("name")
+@_ids_argument
+@_all_option
+@_yes_option
+@_json_option
+@connection_options
+def discard(
+    name: str,
+    ids: Sequence[str],
+    *,
+    wants_all: bool,
+    yes: bool,
+    as_json: bool,
+    connection: Connection,
+) -> None:
+    """Discard dead letters, after confirmation."""
+    selected = _selected(ids, wants_all=wants_all)
+    from ottla.cli.queue import letters  # noqa: PLC0415 -- brings gRPC along
+
+    letters.discard(connection, name, selected, yes=yes, as_json=as_json)
+
+
+def _selected(ids: Sequence[str], *, wants_all: bool) -> Sequence[str] | None:
+    if bool(ids) == wants_all:
+        raise click.UsageError("specify either the IDs of dead letters or --all")
+    return ids or None
+
+
+@queue.command
+@click.argument("name")
+@click.option(
+    "--topic",
+    "topics",
+    multiple=True,
+    metavar="TOPIC[:P,P-P]",
+    help="Reset only this topic, or these partitions of it; can be repeated.",
+)
+@click.option("--to-earliest", is_flag=True, help="Deliver all records of the topic again.")
+@click.option("--to-latest", is_flag=True, help="Skip all unfinished records.")
+@click.option("--to-offset", type=click.IntRange(min=0), metavar="N", help="Reset to this offset.")
+@click.option(
+    "--to-timestamp",
+    metavar="TIME",
+    callback=time_option,
+    help="Reset to the first record at or after this time: 1h30m (that long ago), "
+    "2026-01-31T12:00:00Z, or milliseconds since 1970.",
+)
+@click.option("--dry-run", is_flag=True, help="Show the new offsets without applying them.")
+@_yes_option
+@_json_option
+@connection_options
+def reset(
+    name: str,
+    *,
+    topics: Sequence[str],
+    to_earliest: bool,
+    to_latest: bool,
+    to_offset: int | None,
+    to_timestamp: AtTime | None,
+    dry_run: bool,
+    yes: bool,
+    as_json: bool,
+    connection: Connection,
+) -> None:
+    """Move the start of a queue, after confirmation.
+
+    All records from there on are delivered, even those that were finished, and none before. The
+    queue must have no active members. Dead letters are kept.
+    """
+    from ottla.cli.group.reset_offsets import ToOffset  # noqa: PLC0415 -- brings gRPC along
+    from ottla.cli.queue import run as work  # noqa: PLC0415
+
+    given = (
+        Beginning() if to_earliest else None,
+        End() if to_latest else None,
+        None if to_offset is None else ToOffset(to_offset),
+        to_timestamp,
+    )
+    goals = [goal for goal in given if goal is not None]
+    if len(goals) != 1:
+        raise click.UsageError(
+            "specify exactly one of --to-earliest, --to-latest, --to-offset or --to-timestamp"
+        )
+    work.reset(
+        connection, name, topics=topics, goal=goals[0], dry_run=dry_run, yes=yes, as_json=as_json
+    )
+
+
+@queue.command
+@click.argument("names", metavar="NAME...", nargs=-1, required=True)
+@click.option("--keep-topic", is_flag=True, help="Keep the topic NAME and its records.")
+@click.option("--if-exists", is_flag=True, help="Do not fail if a queue does not exist.")
+@_yes_option
+@connection_options
+def delete(
+    names: Sequence[str], *, keep_topic: bool, if_exists: bool, yes: bool, connection: Connection
+) -> None:
+    """Delete queues with their topics and dead letters, after confirmation.
+
+    A queue must have no active members. Of another share group, no topic is deleted.
+    """
+    from ottla.cli.queue import run as work  # noqa: PLC0415 -- brings gRPC along
+
+    for name in dict.fromkeys(names):
+        work.delete(connection, name, keep_topic=keep_topic, if_exists=if_exists, yes=yes)

@@ -1,0 +1,117 @@
+"""Implements the ``ottla queue`` commands for dead letters."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from dataclasses import asdict
+from typing import Final
+
+from ottla.cli.admin_call import with_admin
+from ottla.cli.confirmation import confirm, warn
+from ottla.cli.connection import Connection
+from ottla.cli.failure import CommandError
+from ottla.cli.output import print_json, print_table, say
+from ottla.cli.records.record_json import encode_fields
+from ottla.client.admin.admin import Admin
+from ottla.client.admin.dead_letters import DeadLetter, Resolution, pending_letters
+from ottla.client.admin.offset_sets import OffsetSet
+from ottla.client.admin.queue_readers import resend_warnings
+from ottla.client.admin.queue_state import letters_of
+from ottla.model.wording import counted, duration
+
+CELL_CHARACTERS_MAX: Final = 200
+REASONS_SHOWN: Final = 10
+
+
+def list_(
+    connection: Connection, name: str, ids: Sequence[str] | None, *, limit: int, as_json: bool
+) -> None:
+    """List dead letters."""
+
+    async def call(admin: Admin) -> tuple[list[DeadLetter], OffsetSet]:
+        return await admin.dead_letters(name, ids, limit=limit), await _pending(admin, name, ids)
+
+    letters, pending = with_admin(connection, call)
+    if as_json:
+        print_json([_as_document(each) for each in letters])
+    elif letters:
+        print_table(
+            ("id", "age", "attempts", "cause", "from", "key", "value"), list(map(_row, letters))
+        )
+    else:
+        say(f"queue {name} has no {'such ' if ids else ''}dead letters")
+    if letters and pending.count > len(letters):
+        say(
+            f"listed {len(letters):,} of {counted(pending.count, 'dead letter')}; raise --max or "
+            "specify a range of ids for more"
+        )
+
+
+def resend(
+    connection: Connection, name: str, ids: Sequence[str] | None, *, yes: bool, as_json: bool
+) -> None:
+    """Warn about other readers, and resend dead letters."""
+
+    async def warnings(admin: Admin) -> list[str]:
+        if not await _pending(admin, name, ids):
+            return []
+        return await resend_warnings(admin, name, (await admin.describe_queue(name)).topics)
+
+    warn(with_admin(connection, warnings), yes=yes)
+    done = with_admin(connection, lambda admin: admin.resend_dead_letters(name, ids))
+    _report(name, "resent", done, as_json=as_json)
+
+
+def discard(
+    connection: Connection, name: str, ids: Sequence[str] | None, *, yes: bool, as_json: bool
+) -> None:
+    """Ask, and discard the dead letters that were counted in the question."""
+    pending = with_admin(connection, lambda admin: _pending(admin, name, ids))
+    if pending:
+        confirm(f"Discard {counted(pending.count, 'dead letter')} of queue {name}?", yes=yes)
+    selected = pending.texts() if pending or ids is None else ids
+    done = with_admin(connection, lambda admin: admin.discard_dead_letters(name, selected))
+    _report(name, "discarded", done, as_json=as_json)
+
+
+async def _pending(admin: Admin, name: str, ids: Sequence[str] | None) -> OffsetSet:
+    pending = await pending_letters(admin, await letters_of(admin, name))
+    return pending if ids is None else pending & OffsetSet.parse(ids)
+
+
+def _report(name: str, verb: str, done: Resolution, *, as_json: bool) -> None:
+    if as_json:
+        print_json({"queue": name, verb: done.count, "skipped": done.skipped})
+    else:
+        print(f"{verb} {counted(done.count, 'dead letter')} of queue {name}")
+    if done.skipped:
+        reasons = list(done.skipped.items())[:REASONS_SHOWN]
+        lines = [f"dead letter {each}: {_printable(reason)}" for each, reason in reasons]
+        total = counted(len(done.skipped), "dead letter")
+        raise CommandError("\n".join([*lines, f"kept {total} that could not be resent"]))
+
+
+def _row(letter: DeadLetter) -> tuple[object, ...]:
+    source = f"{letter.topic}-{letter.partition} at {letter.offset}" if letter.topic else "-"
+    key, value = (
+        "-" if part is None else part[: 4 * CELL_CHARACTERS_MAX + 1].decode(errors="replace")
+        for part in (letter.key, letter.value)
+    )
+    return (
+        letter.id,
+        duration(1000 * int(time.time() - letter.timestamp_ms / 1000)),
+        "-" if letter.attempts is None else letter.attempts,
+        *(_printable(text, CELL_CHARACTERS_MAX) for text in (letter.cause, source, key, value)),
+    )
+
+
+def _printable(text: str, characters_max: int | None = None) -> str:
+    """Escape control characters, so that a record cannot control the terminal."""
+    shown = "".join(each if each.isprintable() else repr(each)[1:-1] for each in text)
+    return shown if len(shown) <= (characters_max or len(shown)) else f"{shown[:characters_max]}…"
+
+
+def _as_document(letter: DeadLetter) -> dict[str, object]:
+    document = {key: value for key, value in asdict(letter).items() if key not in ("key", "value")}
+    return document | encode_fields(letter.key, letter.value, letter.headers)

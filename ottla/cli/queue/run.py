@@ -1,0 +1,273 @@
+"""Implements the ``ottla queue`` commands other than those for dead letters."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict
+from typing import Final
+
+from ottla.cli.admin_call import with_admin
+from ottla.cli.confirmation import confirm
+from ottla.cli.connection import Connection
+from ottla.cli.failure import CommandError
+from ottla.cli.group import reset_offsets
+from ottla.cli.group.run import partitions_text
+from ottla.cli.output import print_facts, print_json, print_table, say
+from ottla.client.admin import queue_state
+from ottla.client.admin.admin import Admin
+from ottla.client.admin.queue_creation import is_group_setting
+from ottla.client.admin.queue_readers import other_readers
+from ottla.client.admin.queue_state import QueueDescription
+from ottla.client.admin.resets import ResetPlan, plan_queue_reset
+from ottla.model.administration import ConfigChange, ConfigResource
+from ottla.model.errors import GroupIdNotFoundError, OttlaError
+from ottla.model.wording import counted, duration, named, plural
+
+COLUMNS: Final = ("queue", "waiting", "locked", "retrying", "dead", "oldest_seconds", "members")
+PARTITION_COLUMNS: Final = ("topic", "partition", "start", "waiting", "locked", "retrying")
+
+
+def create(
+    connection: Connection,
+    names: Sequence[str],
+    *,
+    partitions: int,
+    replication_factor: int,
+    configs: Mapping[str, str],
+    as_json: bool,
+) -> None:
+    """Create queues; 0 leaves a number to the broker."""
+    done: list[dict[str, object]] = []
+
+    async def call(admin: Admin) -> None:
+        for name in dict.fromkeys(names):
+            is_new = await admin.create_queue(
+                name, partitions=partitions, replication_factor=replication_factor, configs=configs
+            )
+            done.append({"queue": name, "created": is_new})
+            if not is_new:
+                say(f"queue {name} already exists, and keeps its settings")
+            elif not as_json:
+                print(f"created queue {name}")
+
+    try:
+        with_admin(connection, call)
+    finally:
+        if as_json:
+            print_json(done)
+
+
+def list_(connection: Connection, *, as_json: bool) -> None:
+    """List queues. One that is unavailable affects only its own row."""
+
+    async def call(admin: Admin) -> dict[str, QueueDescription | OttlaError]:
+        return await queue_state.describe_queues(admin, await admin.list_queues())
+
+    rows: list[Mapping[str, object]] = []
+    for name, found in with_admin(connection, call).items():
+        if isinstance(found, OttlaError):
+            say(f"the counts of queue {name} are unknown: {found}")
+            rows.append({**dict.fromkeys(COLUMNS), "queue": name})
+        else:
+            _explain(found)
+            rows.append(_summary(found))
+    if as_json:
+        print_json(rows)
+    else:
+        print_table(
+            [each.replace("_", " ") for each in COLUMNS], [_cells(*row.values()) for row in rows]
+        )
+
+
+def describe(connection: Connection, names: Sequence[str], *, as_json: bool) -> None:
+    """Describe queues."""
+
+    async def call(admin: Admin) -> list[QueueDescription]:
+        return [await admin.describe_queue(name) for name in names]
+
+    queues = with_admin(connection, call)
+    if as_json:
+        print_json([_as_document(each) for each in queues])
+    for index, queue in enumerate(queues):
+        if not as_json:
+            if index:
+                print()
+            _print_queue(queue)
+        _explain(queue)
+
+
+def alter(connection: Connection, name: str, configs: Mapping[str, str]) -> None:
+    """Change settings of a queue's group."""
+    for key in configs:
+        if not is_group_setting(key):
+            raise CommandError(
+                f"{key} is not a setting of a share group; those begin with 'share.' or "
+                "'errors.deadletterqueue.', and topic settings belong to the topic"
+            )
+
+    async def call(admin: Admin) -> None:
+        await admin.describe_queue(name)  # fails if the queue does not exist
+        changes = [ConfigChange(key, value) for key, value in configs.items()]
+        await admin.alter_configs({ConfigResource.group(name): changes})
+
+    with_admin(connection, call)
+    print(f"altered queue {name}")
+
+
+def reset(
+    connection: Connection,
+    name: str,
+    *,
+    topics: Sequence[str],
+    goal: reset_offsets.Goal,
+    dry_run: bool,
+    yes: bool,
+    as_json: bool,
+) -> None:
+    """Show what would change, ask, and apply it."""
+
+    async def plan(admin: Admin) -> ResetPlan:
+        partitions = await reset_offsets.named(admin, topics) if topics else None
+        return await plan_queue_reset(admin, name, reset_offsets.target_of(goal), partitions)
+
+    planned = with_admin(connection, plan)
+    if not planned.changes:
+        raise CommandError(f"queue {name} has read no topic yet; specify one with --topic")
+    columns = ("topic", "partition", "start", "new", "difference")
+    rows = [
+        (*each.topic_partition, each.committed, each.new, each.difference)
+        for each in planned.changes
+    ]
+    if as_json:
+        print_json([dict(zip(columns, row, strict=True)) for row in rows])
+    else:
+        print_table(columns, [_cells(*row) for row in rows])
+        say(f"{planned.effect()} All records from the new start on are delivered again.".strip())
+    if dry_run:
+        return
+    confirm(f"Reset queue {name}?", yes=yes)
+    offsets = {each.topic_partition: each.new for each in planned.changes}
+    with_admin(connection, lambda admin: admin.reset_queue(name, offsets))
+    if not as_json:
+        print(f"reset queue {name}")
+
+
+def delete(
+    connection: Connection, name: str, *, keep_topic: bool, if_exists: bool, yes: bool
+) -> None:
+    """Show what would be lost, ask, and delete a queue."""
+
+    async def losses(admin: Admin) -> list[str] | None:
+        try:
+            queue = await admin.describe_queue(name)
+        except GroupIdNotFoundError:
+            if not if_exists:
+                raise
+            return None
+        queue_state.check_no_members(name, queue.members, "deleting")
+        own = await queue_state.own_topics(admin, name)
+        lines = [f"queue {name} has {counted(queue.unfinished, 'unfinished record')}"]
+        if queue.dead_letter_topic in own:
+            lost = "all dead letters" if queue.dead is None else counted(queue.dead, "dead letter")
+            lines.append(f"topic {queue.dead_letter_topic} will be deleted, with {lost}")
+        if name in own and not keep_topic:
+            lines.append(f"topic {name} will be deleted, with all its records")
+            if readers := await other_readers(admin, name, [name]):
+                lines.append(
+                    f"warning: {plural(len(readers), 'group')} {named(readers)} also "
+                    f"{plural(len(readers), 'reads', 'read')} that topic; --keep-topic keeps it"
+                )
+        return lines
+
+    if (lines := with_admin(connection, losses)) is None:
+        say(f"queue {name} does not exist")
+        return
+    say("\n".join(lines))
+    confirm(f"Delete queue {name}?", yes=yes)
+    with_admin(connection, lambda admin: admin.delete_queue(name, keep_topic=keep_topic))
+    print(f"deleted queue {name}")
+
+
+def _summary(queue: QueueDescription) -> dict[str, object]:
+    is_known = not queue.partitions or len(queue.unavailable) < len(queue.partitions)
+    counts = (queue.waiting, queue.locked, queue.retrying) if is_known else (None, None, None)
+    oldest_s = queue.oldest_seconds(time.time() * 1000)
+    cells = (queue.name, *counts, queue.dead, oldest_s, len(queue.members))
+    return dict(zip(COLUMNS, cells, strict=True))
+
+
+def _explain(queue: QueueDescription) -> None:
+    if missing := queue.unavailable:
+        partitions = named([each.topic_partition for each in missing])
+        say(f"the counts of queue {queue.name} leave out {partitions}: {missing[0].error}")
+    if queue.archiving_error:
+        say(
+            f"warning: {counted(queue.archiving, 'dead letter')} of queue {queue.name} cannot be "
+            f"written: {queue.archiving_error}"
+        )
+    elif queue.dead_letter_error:
+        say(f"the dead letters of queue {queue.name} cannot be counted: {queue.dead_letter_error}")
+    elif queue.dead and not queue.dead_letter_topic:
+        say(
+            f"share group {queue.name} has no dead-letter topic, and has dropped "
+            f"{counted(queue.dead, 'record')}"
+        )
+
+
+def _print_queue(queue: QueueDescription) -> None:
+    facts = _summary(queue)
+    oldest_s = facts.pop("oldest_seconds")
+    facts["oldest"] = duration(1000 * oldest_s) if isinstance(oldest_s, int) else None
+    print_facts(dict(zip(facts, _cells(*facts.values()), strict=True)) | dict(queue.configs))
+    print_table(
+        PARTITION_COLUMNS,
+        [
+            _cells(*each.topic_partition, None, None, None, None)
+            if each.error
+            else (
+                *each.topic_partition,
+                each.start_offset,
+                each.waiting,
+                each.locked,
+                each.retrying,
+            )
+            for each in queue.partitions
+        ],
+    )
+    if queue.members:
+        print_table(
+            ("member", "client", "host", "reads"),
+            [
+                (each.member_id, each.client_id, each.client_host, partitions_text(each.assignment))
+                for each in queue.members
+            ],
+        )
+
+
+def _as_document(queue: QueueDescription) -> dict[str, object]:
+    partitions = []
+    for each in queue.partitions:
+        fields = asdict(each)
+        del fields["topic_partition"]
+        partitions.append(each.topic_partition._asdict() | fields)
+    return _summary(queue) | {
+        "archiving": queue.archiving,
+        "archiving_error": queue.archiving_error,
+        "dead_letter_topic": queue.dead_letter_topic,
+        "configs": queue.configs,
+        "partitions": partitions,
+        "members": [
+            {
+                "member_id": each.member_id,
+                "client_id": each.client_id,
+                "client_host": each.client_host,
+                "assignment": [partition._asdict() for partition in sorted(each.assignment)],
+            }
+            for each in queue.members
+        ],
+    }
+
+
+def _cells(*values: object) -> list[object]:
+    return ["-" if value is None else value for value in values]

@@ -1,0 +1,350 @@
+"""Lists, resends and discards dead letters.
+
+Letters are resolved in small transactions, each of which contains the resent records and the new
+state of :mod:`ottla.client.admin.letter_topic`. So an interrupted run loses nothing, and the next
+one repeats nothing. All runs on a topic use one transactional id, which fences concurrent ones, and
+read the state only after they have acquired it. A run ends at the letters that existed when it
+began, even if the resent records fail again at once.
+
+Anyone who may write to a dead-letter topic can choose a letter's headers, so a letter is resent
+only to a topic that its group reads.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator, Collection, Iterable, Mapping, Sequence
+from contextlib import aclosing, suppress
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Final
+
+from ottla.client.admin.letter_topic import (
+    LetterState,
+    LetterTopic,
+    read_records,
+    read_resolved,
+    read_state,
+)
+from ottla.client.admin.offset_sets import OffsetSet, Span
+from ottla.client.admin.queue_creation import topic_exists
+from ottla.client.admin.session import session_of
+from ottla.client.admin.share_groups import ShareGroupAdmin
+from ottla.client.admin.values import NewTopic
+from ottla.client.clock import monotonic_ms
+from ottla.client.settings import connection_options
+from ottla.model import dead_letters as names
+from ottla.model.errors import (
+    InvalidRecordError,
+    InvalidRequestError,
+    MessageTooLargeError,
+    OttlaError,
+    RecordListTooLargeError,
+    TopicAlreadyExistsError,
+    TransactionAbortableError,
+)
+from ottla.model.ids import TopicPartition
+from ottla.model.limits import MIB, REQUEST_BYTES_MAX
+from ottla.record.records import Record
+
+if TYPE_CHECKING:
+    from ottla.client.producer.producer import Producer
+
+LETTERS_PER_TRANSACTION_MAX: Final = 500
+BYTES_PER_TRANSACTION_MAX: Final = 8 * MIB
+
+TRANSACTION_TIMEOUT_MS: Final = 20_000
+"""The open transaction of a killed run delays the queue's new records for this long."""
+
+LISTED_BYTES_MAX: Final = 64 * MIB
+"""A list ends after the letter that exceeds this."""
+
+SCANNED_MAX: Final = 10_000
+"""Letters that are read to count those of one group in a shared topic."""
+
+REMEMBERED_MAX: Final = 200_000
+"""Resent records that a run remembers, to recognise a letter that a broker wrote twice."""
+
+SKIPPED_MAX: Final = 10_000
+"""A run stops after this many letters that cannot be resent."""
+
+_POLL_INTERVAL_S: Final = 0.01
+_DIGITS_MAX: Final = 18
+
+
+@dataclass(frozen=True, slots=True)
+class DeadLetter:
+    """A record that was rejected or used up its attempts."""
+
+    id: str
+    """Its offset in the dead-letter topic; ``PARTITION:OFFSET`` outside partition 0."""
+    timestamp_ms: int
+    cause: str
+    attempts: int | None
+    topic: str
+    """With ``partition`` and ``offset``, the original position; empty if it is not stated."""
+    partition: int | None
+    offset: int | None
+    key: bytes | None
+    value: bytes | None
+    headers: tuple[tuple[str, bytes | None], ...]
+    """The original record's own headers."""
+
+    @property
+    def has_record(self) -> bool:
+        """Whether it contains a copy of the record, and not only its position."""
+        return self.key is not None or self.value is not None or bool(self.headers)
+
+    @property
+    def size_bytes(self) -> int:
+        """The size of the key, the value and the headers."""
+        parts = (self.key, self.value, *(part for header in self.headers for part in header))
+        return sum(len(part or b"") for part in parts)
+
+
+@dataclass(frozen=True, slots=True)
+class Resolution:
+    """The result of resending or discarding dead letters."""
+
+    count: int
+    """The letters that this call resent or discarded."""
+    skipped: Mapping[str, str]
+    """The letters that could not be resent and are kept: the reason, by id."""
+
+
+async def read_letters(
+    admin: ShareGroupAdmin, topic: LetterTopic, ids: Iterable[str] | None, limit: int
+) -> list[DeadLetter]:
+    """See :meth:`ottla.client.Admin.dead_letters`."""
+    if limit < 1:
+        raise InvalidRequestError(f"limit is {limit}; it takes 1 or more")
+    found: list[DeadLetter] = []
+    size_bytes = 0
+    selected = _selected(await read_state(admin, topic), topic, _parsed(ids))
+    async with aclosing(_letters(admin, topic, selected)) as letters:
+        async for letter in letters:
+            found.append(letter)
+            size_bytes += letter.size_bytes
+            if len(found) == limit or size_bytes > LISTED_BYTES_MAX:
+                break
+    return found
+
+
+async def pending_letters(admin: ShareGroupAdmin, topic: LetterTopic) -> OffsetSet:
+    """Return a group's unresolved letters; in a large shared topic, also those of others."""
+    pending = (await read_state(admin, topic)).pending
+    if topic.is_own or pending.count > SCANNED_MAX:
+        return pending
+    return OffsetSet.parse([letter.id async for letter in _letters(admin, topic, pending)])
+
+
+async def resolve(
+    admin: ShareGroupAdmin,
+    topic: LetterTopic,
+    ids: Iterable[str] | None,
+    *,
+    resend_to: Collection[str] | None,
+) -> Resolution:
+    """Resend letters to their topics if those are in ``resend_to``; with ``None``, discard them."""
+    from ottla.client.producer.producer import Producer  # noqa: PLC0415 -- rarely needed
+
+    wanted = _parsed(ids)
+    if not _selected(await read_state(admin, topic), topic, wanted):
+        return Resolution(0, {})
+    await _create_companion(admin, topic)
+    session = session_of(admin)
+    async with Producer(
+        [str(address) for address in session.metadata.addresses()],
+        transactional_id=topic.companion.topic,
+        transaction_timeout_ms=TRANSACTION_TIMEOUT_MS,
+        delivery_timeout_ms=2 * session.settings.request_timeout_ms,
+        linger_ms=1,
+        buffer_memory=REQUEST_BYTES_MAX,
+        compression_type="zstd",  # a record may have fitted its topic only when compressed
+        allow_auto_create_topics=False,
+        **connection_options(session.settings),
+    ) as producer:
+        run = _Run(admin, producer, topic, await read_state(admin, topic))
+        selected = _selected(run.state, topic, wanted)
+        if resend_to is None and topic.is_own:
+            await run.commit(selected, ())
+        else:
+            await run.resolve_each(selected, resend_to)
+        await run.finish()
+    return Resolution(run.count, run.skipped)
+
+
+class _Run:
+    """One call of :func:`resolve`."""
+
+    def __init__(
+        self, admin: ShareGroupAdmin, producer: Producer, topic: LetterTopic, state: LetterState
+    ) -> None:
+        self.state = state
+        self.count = 0
+        self.skipped: dict[str, str] = {}
+        self._admin = admin
+        self._producer = producer
+        self._topic = topic
+        self._state_offset: int | None = None
+        self._sent: set[int] = set()
+
+    async def resolve_each(self, selected: OffsetSet, resend_to: Collection[str] | None) -> None:
+        chunk: list[DeadLetter] = []
+        size_bytes = 0
+        async with aclosing(_letters(self._admin, self._topic, selected)) as letters:
+            async for letter in letters:
+                ready = letter if resend_to is None else await self._complete(letter, resend_to)
+                if isinstance(ready, str):
+                    self.skipped[letter.id] = ready
+                else:
+                    chunk.append(ready)
+                    size_bytes += ready.size_bytes
+                is_full = len(chunk) == LETTERS_PER_TRANSACTION_MAX
+                if is_full or size_bytes > BYTES_PER_TRANSACTION_MAX:
+                    await self._resolve(chunk, resends=resend_to is not None)
+                    chunk, size_bytes = [], 0
+                if len(self.skipped) >= SKIPPED_MAX:
+                    break
+        await self._resolve(chunk, resends=resend_to is not None)
+
+    async def commit(self, offsets: OffsetSet, resent: Sequence[DeadLetter]) -> None:
+        if not offsets:
+            return
+        state, producer = self.state.resolving(offsets), self._producer
+        async with producer.transaction():
+            for letter in resent:
+                has_partition = letter.partition in await producer.partitions_for(letter.topic)
+                await producer.send(
+                    letter.topic,
+                    letter.value,
+                    key=letter.key,
+                    headers=letter.headers,
+                    partition=letter.partition if has_partition else None,
+                )
+            stored = await producer.send(self._topic.companion.topic, state.encode(), partition=0)
+        self.state, self._state_offset = state, (await stored).offset
+        self.count += offsets.count
+
+    async def finish(self) -> None:
+        """Wait until readers see the new state, and delete the records that are not needed."""
+        if self._state_offset is None:
+            return
+        admin, topic, state = self._admin, self._topic, self.state
+        deadline_ms = monotonic_ms() + session_of(admin).settings.request_timeout_ms
+        while state.resolved - await read_resolved(admin, topic, state.topic_id):
+            if monotonic_ms() >= deadline_ms:
+                return
+            await asyncio.sleep(_POLL_INTERVAL_S)
+        starts = {topic.companion: self._state_offset}
+        if topic.is_own:
+            starts |= {
+                TopicPartition(topic.name, span.partition): span.end_offset
+                for span in state.resolved
+                if span.first_offset == 0
+            }
+        with suppress(OttlaError):  # this only frees space, and needs the right to delete
+            await admin.delete_records(starts)
+
+    async def _resolve(self, letters: Sequence[DeadLetter], *, resends: bool) -> None:
+        new = {_identity(each): each for each in letters if _identity(each) not in self._sent}
+        try:
+            offsets = OffsetSet.parse(each.id for each in letters)
+            await self.commit(offsets, list(new.values()) if resends else ())
+        except TransactionAbortableError as error:
+            if not isinstance(error.__cause__, _OF_ONE_RECORD):
+                raise
+            if len(letters) == 1:
+                self.skipped[letters[0].id] = str(error.__cause__)
+                return
+            # A record that its topic rejects must not hold back the others.
+            await self._resolve(letters[: len(letters) // 2], resends=resends)
+            await self._resolve(letters[len(letters) // 2 :], resends=resends)
+        else:
+            if len(self._sent) < REMEMBERED_MAX:
+                self._sent.update(new)
+
+    async def _complete(self, letter: DeadLetter, topics: Collection[str]) -> DeadLetter | str:
+        """Return the letter with its record, or why it cannot be resent."""
+        if letter.topic not in topics:
+            return (
+                f"its topic {letter.topic!r} does not exist, or group {self._topic.group} does "
+                "not read it"
+            )
+        if letter.has_record:
+            return letter
+        if letter.offset is not None and letter.partition in await self._producer.partitions_for(
+            letter.topic
+        ):
+            assert letter.partition is not None, "it is one of the topic's"
+            source = TopicPartition(letter.topic, letter.partition)
+            originals = read_records(self._admin, source, letter.offset, letter.offset + 1)
+            for found in [each async for each in originals]:
+                return replace(letter, key=found.key, value=found.value, headers=found.headers)
+        return f"it has no copy of the record, and the original in {letter.topic} was deleted"
+
+
+_OF_ONE_RECORD: Final = (MessageTooLargeError, RecordListTooLargeError, InvalidRecordError)
+
+
+def _identity(letter: DeadLetter) -> int:
+    return hash((letter.topic, letter.partition, letter.offset, letter.key, letter.value))
+
+
+def _parsed(ids: Iterable[str] | None) -> OffsetSet | None:
+    return None if ids is None else OffsetSet.parse(ids)
+
+
+def _selected(state: LetterState, topic: LetterTopic, wanted: OffsetSet | None) -> OffsetSet:
+    if wanted is None:
+        return state.pending
+    for span in wanted:
+        if span.end_offset == span.first_offset + 1 and OffsetSet([span]) - state.written:
+            raise InvalidRequestError(
+                f"{topic.name} has no dead letter {span}; list the dead letters to see their ids"
+            )
+    return state.pending & wanted
+
+
+async def _letters(
+    admin: ShareGroupAdmin, topic: LetterTopic, offsets: OffsetSet
+) -> AsyncGenerator[DeadLetter]:
+    for number, first_offset, end_offset in offsets:
+        partition = TopicPartition(topic.name, number)
+        async with aclosing(read_records(admin, partition, first_offset, end_offset)) as records:
+            async for record in records:
+                stated = {
+                    name: (value or b"").decode(errors="replace")
+                    for name, value in record.headers
+                    if name.startswith(names.HEADER_PREFIX)
+                }
+                if topic.is_own or stated.get(names.GROUP) == topic.group:
+                    yield _letter(number, record, stated)
+
+
+def _letter(partition: int, record: Record, stated: Mapping[str, str]) -> DeadLetter:
+    def number(name: str) -> int | None:
+        text = stated.get(name, "")
+        return int(text) if text.isdecimal() and len(text) <= _DIGITS_MAX else None
+
+    return DeadLetter(
+        id=str(Span(partition, record.offset, record.offset + 1)),
+        timestamp_ms=record.timestamp_ms,
+        cause=stated.get(names.MESSAGE, ""),
+        attempts=number(names.DELIVERY_COUNT),
+        topic=stated.get(names.TOPIC, ""),
+        partition=number(names.PARTITION),
+        offset=number(names.OFFSET),
+        key=record.key,
+        value=record.value,
+        headers=tuple(names.own_headers(record.headers)),
+    )
+
+
+async def _create_companion(admin: ShareGroupAdmin, topic: LetterTopic) -> None:
+    name = topic.companion.topic
+    if await topic_exists(admin, name):
+        return
+    (letters,) = await admin.describe_topics([topic.name])
+    configs = {"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
+    with suppress(TopicAlreadyExistsError):
+        await admin.create_topics([NewTopic(name, 1, len(letters.partitions[0].replicas), configs)])

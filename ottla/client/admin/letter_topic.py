@@ -1,0 +1,121 @@
+"""A dead-letter topic, and the record of which of its letters are resolved: resent or discarded.
+
+A log cannot delete single records. So the resolved offsets are stored in a companion topic,
+``TOPIC.resolved``, whose last committed record has all of them. That record is written in the same
+transaction as the resent records. It names the topic's id, so it does not apply to a later topic
+of the same name. Committed offsets would not do, because they expire.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator
+from typing import Final, NamedTuple, Self
+
+import msgspec
+
+from ottla.client.admin.logs import Logs
+from ottla.client.admin.offset_sets import OffsetSet, Span
+from ottla.client.admin.pieces import read_pieces
+from ottla.client.admin.queue_creation import DEAD_LETTER_PREFIX, RESOLVED_SUFFIX, topic_exists
+from ottla.client.admin.share_groups import ShareGroupAdmin
+from ottla.model.errors import InvalidRecordError, InvalidRequestError
+from ottla.model.ids import TopicPartition
+from ottla.record.records import Record, iterate_records
+
+_ANY_END: Final = 2**63 - 1
+
+
+class LetterTopic(NamedTuple):
+    """The topic that has the dead letters of a group."""
+
+    name: str
+    group: str
+
+    @property
+    def is_own(self) -> bool:
+        """Whether it is named after the group. Any other topic may be shared by several groups."""
+        return self.name == DEAD_LETTER_PREFIX + self.group
+
+    @property
+    def companion(self) -> TopicPartition:
+        """Where the resolved offsets are stored."""
+        return TopicPartition(self.name + RESOLVED_SUFFIX, 0)
+
+
+class _Stored(msgspec.Struct):
+    topic_id: str
+    resolved: list[str]
+
+
+class LetterState(NamedTuple):
+    """The offsets of a dead-letter topic at one moment."""
+
+    topic_id: str
+    present: OffsetSet
+    """From each partition's log start to its end."""
+    written: OffsetSet
+    """From 0 to each partition's end."""
+    resolved: OffsetSet
+
+    @property
+    def pending(self) -> OffsetSet:
+        """The letters that are neither resolved nor deleted."""
+        return self.present - self.resolved
+
+    def resolving(self, offsets: OffsetSet) -> Self:
+        """Return the state with more resolved offsets. Deleted ones count, so that spans merge."""
+        return self._replace(resolved=self.resolved | offsets | (self.written - self.present))
+
+    def encode(self) -> bytes:
+        """Return the value of the companion topic's record."""
+        return msgspec.json.encode(_Stored(self.topic_id, self.resolved.texts()))
+
+
+async def read_state(admin: ShareGroupAdmin, topic: LetterTopic) -> LetterState:
+    """Return the current state. Raises the errors of either topic."""
+    (described,) = await admin.describe_topics([topic.name])
+    logs = Logs(admin, [described])
+    bounds = await logs.bounds(logs.partitions(topic.name))
+    logs.check()
+    topic_id = described.topic_id.hex
+    return LetterState(
+        topic_id,
+        present=OffsetSet(Span(each.partition, at.start, at.stop) for each, at in bounds.items()),
+        written=OffsetSet(Span(each.partition, 0, at.stop) for each, at in bounds.items()),
+        resolved=await read_resolved(admin, topic, topic_id),
+    )
+
+
+async def read_resolved(admin: ShareGroupAdmin, topic: LetterTopic, topic_id: str) -> OffsetSet:
+    """Return the resolved offsets."""
+    last = None
+    if await topic_exists(admin, topic.companion.topic):
+        async for record in read_records(admin, topic.companion, 0, _ANY_END):
+            last = record
+    if last is None:
+        return OffsetSet()
+    try:
+        stored = msgspec.json.decode(last.value or b"", type=_Stored)
+        return OffsetSet.parse(stored.resolved if stored.topic_id == topic_id else ())
+    except (msgspec.DecodeError, InvalidRequestError) as error:
+        raise InvalidRecordError(
+            f"the last record of topic {topic.companion.topic} is not a list of resolved dead "
+            f"letters ({error}); delete that topic, and check for letters that are listed again"
+        ) from None
+
+
+async def read_records(
+    admin: ShareGroupAdmin, partition: TopicPartition, offset: int, end_offset: int
+) -> AsyncGenerator[Record]:
+    """Yield the committed records in a range of offsets, up to the end of the log."""
+    while offset < end_offset:
+        piece = (await read_pieces(admin, {partition: offset}, committed=True))[partition]
+        for batch in piece.batches:
+            header = batch.header
+            if not header.is_control and header.base_offset < end_offset:
+                for record in iterate_records(batch):
+                    if offset <= record.offset < end_offset:
+                        yield record
+        if piece.next_offset <= offset:
+            return
+        offset = piece.next_offset

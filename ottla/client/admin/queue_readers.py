@@ -1,0 +1,43 @@
+"""Finds the other groups that read a queue's topics, to warn before a change affects them."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Final
+
+from ottla.client.admin.admin import Admin
+from ottla.client.admin.lags import lags_of_groups
+from ottla.client.admin.queue_state import describe_queues
+from ottla.model.errors import OttlaError
+from ottla.model.wording import named, plural
+
+CHECKED_MAX: Final = 500
+"""Groups, each of which costs several requests. Those with members come first."""
+
+
+async def other_readers(admin: Admin, queue: str, topics: Collection[str]) -> list[str]:
+    """Return the groups that read one of the topics, as far as the user may describe them."""
+    listed = [each for each in await admin.list_groups() if each.group_id != queue]
+    listed = sorted(listed, key=lambda each: each.state == "Empty")[:CHECKED_MAX]
+    lags = await lags_of_groups(admin, [each.group_id for each in listed if each.type != "share"])
+    shared = await describe_queues(
+        admin, [each.group_id for each in listed if each.type == "share"]
+    )
+    return sorted(
+        name
+        for name, found in (*lags.items(), *shared.items())
+        if not isinstance(found, OttlaError)
+        and any(each.topic_partition.topic in topics for each in found.partitions)
+    )
+
+
+async def resend_warnings(admin: Admin, queue: str, topics: Collection[str]) -> list[str]:
+    """Return the warnings about resending a queue's dead letters."""
+    if not (readers := await other_readers(admin, queue, topics)):
+        return []
+    warning = (
+        f"{plural(len(readers), 'group')} {named(readers)} also "
+        f"{plural(len(readers), 'reads', 'read')} {named(sorted(topics))}, and will receive the "
+        "resent records a second time"
+    )
+    return [warning]

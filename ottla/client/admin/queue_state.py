@@ -1,0 +1,253 @@
+"""Lists, describes and deletes queues, for programs, ``ottla queue``, the doctor and the console.
+
+A queue exists once its group has a queue's settings, even before a member has joined. Any other
+share group is shown in the same way, but its topics do not belong to it. What the user may not
+see, or what is unavailable, is left out of a description and does not fail it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+from ottla.client.admin.dead_letters import pending_letters
+from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
+from ottla.client.admin.letter_topic import LetterTopic
+from ottla.client.admin.offset_sets import OffsetSet
+from ottla.client.admin.queue_creation import (
+    DEAD_LETTER_PREFIX,
+    DEAD_LETTER_TOPIC,
+    QUEUE_MARKERS,
+    is_group_setting,
+    own_configs,
+)
+from ottla.client.admin.session import session_of
+from ottla.client.admin.share_groups import (
+    QueuePartition,
+    ShareGroupAdmin,
+    describe_delivery,
+    started_partitions,
+)
+from ottla.model.administration import ConfigChange, ConfigOperation, ConfigResource, ConfigSource
+from ottla.model.ages import age_seconds
+from ottla.model.errors import (
+    GroupAuthorizationError,
+    GroupIdNotFoundError,
+    InvalidRequestError,
+    NonEmptyGroupError,
+    OttlaError,
+    RequestTimedOutError,
+    UnknownTopicOrPartitionError,
+)
+from ottla.model.wording import counted, named, plural
+
+QUEUES_AT_ONCE: Final = 16
+
+QUEUE_TIMEOUT_S: Final = 8.0
+"""In a list, a queue whose coordinator takes longer is unavailable."""
+
+
+@dataclass(frozen=True, slots=True)
+class QueueDescription:
+    """A queue, or another share group. The counts are sums over the available partitions."""
+
+    name: str
+    members: Sequence[GroupMemberDescription]
+    partitions: Sequence[QueuePartition]
+    configs: Mapping[str, str]
+    """The group's settings in force; empty if the user may not describe them."""
+    dead_letter_ids: Sequence[str] | None
+    """The unresolved dead letters, as ranges of ids; ``None`` without a readable topic of them."""
+    dead_letter_error: str = ""
+    """Why the dead letters cannot be counted."""
+
+    @property
+    def topics(self) -> list[str]:
+        """The topics that the group reads."""
+        return sorted({each.topic_partition.topic for each in self.partitions})
+
+    @property
+    def waiting(self) -> int:
+        """Records that a member could receive now."""
+        return sum(each.waiting for each in self.partitions)
+
+    @property
+    def locked(self) -> int:
+        """Records that members hold."""
+        return sum(each.locked for each in self.partitions)
+
+    @property
+    def retrying(self) -> int:
+        """Records in their back-off."""
+        return sum(each.retrying for each in self.partitions)
+
+    @property
+    def archiving(self) -> int:
+        """Failed records whose dead letter is not yet written."""
+        return sum(each.archiving for each in self.partitions)
+
+    @property
+    def archiving_error(self) -> str:
+        """Why dead letters cannot be written; empty if they can."""
+        stuck = (each.archiving_error for each in self.partitions if each.archiving)
+        return next(filter(None, stuck), "")
+
+    @property
+    def unfinished(self) -> int:
+        """All records that are neither acknowledged nor dead."""
+        return self.waiting + self.locked + self.retrying + self.archiving
+
+    @property
+    def dead_letter_topic(self) -> str:
+        """Empty if failed records are dropped, or if the user may not describe the settings."""
+        return self.configs.get(DEAD_LETTER_TOPIC, "")
+
+    @property
+    def dead(self) -> int | None:
+        """Unresolved dead letters, or without a topic for them, the records that were dropped.
+
+        ``None`` if that is unknown.
+        """
+        if self.dead_letter_ids is not None:
+            return OffsetSet.parse(self.dead_letter_ids).count
+        return None if self.dead_letter_error else sum(each.failed for each in self.partitions)
+
+    @property
+    def unavailable(self) -> list[QueuePartition]:
+        """The partitions that the counts leave out."""
+        return [each for each in self.partitions if each.error]
+
+    def oldest_seconds(self, now_ms: float) -> int | None:
+        """Return the age of the oldest unfinished record; ``None`` if there is none."""
+        times = [at for each in self.partitions if (at := each.oldest_timestamp_ms) is not None]
+        return age_seconds(min(times), now_ms=now_ms) if times else None
+
+
+class _Found(NamedTuple):
+    group: GroupDescription | None
+    """``None`` until a member has joined."""
+    configs: Mapping[str, str]
+    is_queue: bool
+
+
+async def list_queues(admin: ShareGroupAdmin, topics: Iterable[str]) -> list[str]:
+    """Return the share groups, and the queues among ``topics`` that no member has joined yet."""
+    groups = await admin.list_groups(types=["share"])
+    found, present = {each.group_id for each in groups}, set(topics)
+    for name in sorted(present - found):
+        if DEAD_LETTER_PREFIX + name in present:
+            with suppress(GroupAuthorizationError):
+                if (await own_configs(admin, ConfigResource.group(name))).keys() >= QUEUE_MARKERS:
+                    found.add(name)
+    return sorted(found)
+
+
+async def describe_queue(admin: ShareGroupAdmin, name: str) -> QueueDescription:
+    """See :meth:`ottla.client.Admin.describe_queue`."""
+    group, configs, is_queue = await _find(admin, name)
+    members = group.members if group else ()
+    topics = {name} if is_queue else set()
+    if group is not None:
+        topics.update(each.topic for each in await started_partitions(session_of(admin), name))
+        topics.update(*(member.topics for member in members))
+    partitions = await describe_delivery(admin, name, topics)
+    ids, why_not = None, "" if configs else f"you may not describe the settings of group {name}"
+    if letters := configs.get(DEAD_LETTER_TOPIC):
+        try:
+            ids = (await pending_letters(admin, LetterTopic(letters, name))).texts()
+        except OttlaError as error:
+            why_not = str(error)
+    return QueueDescription(name, members, partitions, configs, ids, why_not)
+
+
+async def describe_queues(
+    admin: ShareGroupAdmin, names: Sequence[str]
+) -> dict[str, QueueDescription | OttlaError]:
+    """Return each queue or its error, leaving out those that were deleted meanwhile."""
+    places = asyncio.Semaphore(QUEUES_AT_ONCE)
+
+    async def described(name: str) -> QueueDescription | OttlaError:
+        try:
+            async with places, asyncio.timeout(QUEUE_TIMEOUT_S):
+                return await describe_queue(admin, name)
+        except TimeoutError:
+            return RequestTimedOutError(f"the coordinator of queue {name} does not respond")
+        except OttlaError as error:
+            return error
+
+    found = zip(names, await asyncio.gather(*map(described, names)), strict=True)
+    return {name: each for name, each in found if not isinstance(each, GroupIdNotFoundError)}
+
+
+async def letters_of(admin: ShareGroupAdmin, name: str) -> LetterTopic:
+    """Return a group's dead-letter topic; raises :exc:`InvalidRequestError` if it has none."""
+    topic = (await own_configs(admin, ConfigResource.group(name))).get(DEAD_LETTER_TOPIC)
+    if not topic:
+        await _find(admin, name)
+        raise InvalidRequestError(
+            f"share group {name} has no dead-letter topic, so it drops failed records; set "
+            f"{DEAD_LETTER_TOPIC} to keep them"
+        )
+    return LetterTopic(topic, name)
+
+
+def check_no_members(name: str, members: Sequence[GroupMemberDescription], action: str) -> None:
+    """Raise :exc:`NonEmptyGroupError` if there are members."""
+    if members:
+        listed = named([f"{each.client_id} at {each.client_host}" for each in members])
+        raise NonEmptyGroupError(
+            f"queue {name} has {counted(len(members), 'active member')} ({listed}); stop "
+            f"{plural(len(members), 'it', 'them')} before {action} the queue"
+        )
+
+
+async def own_topics(admin: ShareGroupAdmin, name: str) -> list[str]:
+    """Return the topics that belong to a queue, whether or not they exist."""
+    _, configs, is_queue = await _find(admin, name)
+    letters = LetterTopic(configs.get(DEAD_LETTER_TOPIC, ""), name)
+    if not is_queue:
+        return []
+    return [name, letters.name, letters.companion.topic] if letters.is_own else [name]
+
+
+async def delete_queue(admin: ShareGroupAdmin, name: str, *, keep_topic: bool) -> None:
+    """See :meth:`ottla.client.Admin.delete_queue`. The settings go last: they identify a queue."""
+    group = ConfigResource.group(name)
+    found, topics = await _find(admin, name), await own_topics(admin, name)
+    unset = [
+        ConfigChange(key, operation=ConfigOperation.DELETE)
+        for key in await own_configs(admin, group)
+        if is_group_setting(key)
+    ]
+    if unset:
+        await admin.alter_configs({group: unset}, validate_only=True)
+    if found.group is not None:
+        check_no_members(name, found.group.members, "deleting")
+        with suppress(GroupIdNotFoundError):
+            await admin.delete_group(name)
+    for topic in topics:
+        if topic != name or not keep_topic:
+            with suppress(UnknownTopicOrPartitionError):
+                await admin.delete_topics([topic])
+    if unset:
+        await admin.alter_configs({group: unset})
+
+
+async def _find(admin: ShareGroupAdmin, name: str) -> _Found:
+    resource, entries, group = ConfigResource.group(name), [], None
+    with suppress(GroupIdNotFoundError):
+        group = await admin.describe_group(name)
+    if group is not None and group.type != "share":
+        raise GroupIdNotFoundError(f"{name} is a consumer group, not a queue")
+    with suppress(GroupAuthorizationError):
+        entries = (await admin.describe_configs([resource]))[resource]
+    own = {each.key for each in entries if each.source is ConfigSource.DYNAMIC_GROUP_CONFIG}
+    if group is None and not own >= QUEUE_MARKERS:
+        raise GroupIdNotFoundError(
+            f"there is no queue {name!r}; 'ottla queue list' shows the existing queues"
+        )
+    configs = {each.key: each.value for each in entries if is_group_setting(each.key)}
+    return _Found(group, configs, own >= QUEUE_MARKERS)

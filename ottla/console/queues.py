@@ -1,0 +1,127 @@
+"""Pages of queues: the list, one queue with its dead letters, and resending or discarding those."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from starlette.responses import Response
+
+from ottla.client.admin.dead_letters import DeadLetter
+from ottla.client.admin.offset_sets import OffsetSet
+from ottla.client.admin.queue_readers import resend_warnings
+from ottla.client.admin.queue_state import QueueDescription, describe_queues
+from ottla.console.page import Page, address, sentence_of
+from ottla.model.errors import InvalidRequestError, OttlaError
+from ottla.model.wording import counted
+
+ROWS: Final = 50
+PARTITIONS_SHOWN: Final = 500
+
+RESENT_MAX: Final = 2_000
+"""Per click. The console shares its broker's event loop, and this work touches single records."""
+
+
+async def queues_page(page: Page) -> Response:
+    """List queues."""
+    if name := page.request.query_params.get("name"):  # a name that a path cannot hold
+        return await _queue_page(page, name)
+    admin, asked = await page.admin(), {"find": page.asked("find")}
+    names = [each for each in await admin.list_queues() if asked["find"].lower() in each.lower()]
+    skip = page.asked_number("skip", 0, most=len(names))
+    found = await describe_queues(admin, names[skip : skip + ROWS])
+    return page.render(
+        "queues.html",
+        rows=[
+            (name, None if isinstance(each, OttlaError) else each, _status(each))
+            for name, each in found.items()
+        ],
+        count=len(names),
+        skip=skip,
+        pages=page.pages(("queues",), asked, skip=skip, rows=ROWS, count=len(names)),
+        asked=asked,
+    )
+
+
+async def queue_page(page: Page) -> Response:
+    """Show one queue."""
+    return await _queue_page(page, page.path("queue"))
+
+
+async def _queue_page(page: Page, name: str) -> Response:
+    admin = await page.admin()
+    queue = await admin.describe_queue(name)
+    pending = OffsetSet.parse(queue.dead_letter_ids or ())
+    skip = page.asked_number("skip", 0, most=max(0, pending.count - 1))
+    letters: Sequence[DeadLetter] = ()
+    why_none = queue.dead_letter_error
+    if pending:
+        try:
+            letters = await admin.dead_letters(name, pending.part(skip, ROWS).texts(), limit=ROWS)
+        except OttlaError as error:
+            why_none = str(error)
+    return page.render(
+        "queue.html",
+        queue=queue,
+        condition=_status(queue),
+        partitions=queue.partitions[:PARTITIONS_SHOWN],
+        letters=letters,
+        why_none=why_none,
+        resent=pending.part(0, RESENT_MAX),
+        pending=pending,
+        skip=skip,
+        pages=page.pages(("queues", name), {}, skip=skip, rows=ROWS, count=pending.count),
+        done=page.asked("done"),
+    )
+
+
+async def resolve_letters(page: Page) -> Response:
+    """Resend or discard the letters that a page listed; later ones are not affected."""
+    form, admin = await page.form(), await page.admin()
+    name, action = form.get("queue", ""), form.get("action")
+    ids = OffsetSet.parse(form.get("ids", "").split(","))
+    if action not in ("resend", "discard"):
+        raise InvalidRequestError(f"action is {action!r}; use resend or discard")
+    if action == "resend" and ids.count > RESENT_MAX:
+        raise InvalidRequestError(f"the console resends at most {RESENT_MAX:,} letters at a time")
+    letters = counted(ids.count, "dead letter")
+    if not form.get("confirmed"):
+        says = [f"This permanently discards {letters} of queue {name}"]
+        if action == "resend":
+            says = await resend_warnings(admin, name, (await admin.describe_queue(name)).topics)
+        if says:
+            return page.ask(
+                f"Send {letters} again" if action == "resend" else f"Discard {letters}",
+                [sentence_of(each) for each in says],
+                action="/dead-letters",
+                fields={**form, "confirmed": "1"},
+                back=address("queues", name),
+                is_dangerous=True,
+                status=409,
+            )
+    resolve = admin.resend_dead_letters if action == "resend" else admin.discard_dead_letters
+    done = await resolve(name, ids.texts())
+    text = (
+        f"{'Resent' if action == 'resend' else 'Discarded'} {counted(done.count, 'dead letter')}."
+    )
+    for letter_id, reason in list(done.skipped.items())[:1]:
+        raise InvalidRequestError(
+            f"{text} Kept {len(done.skipped):,} that could not be resent. Dead letter {letter_id}: "
+            f"{reason}"
+        )
+    return page.go_to("queues", name, done=text)
+
+
+def _status(queue: QueueDescription | OttlaError) -> tuple[str, str, str]:
+    """Return the level, the text and the explanation of a queue's badge."""
+    if isinstance(queue, OttlaError):
+        return "bad", "unavailable", sentence_of(queue)
+    if queue.unavailable:
+        return "bad", "unavailable", sentence_of(queue.unavailable[0].error)
+    if queue.archiving_error:
+        return "bad", "stuck", sentence_of(queue.archiving_error)
+    if queue.unfinished and not queue.members:
+        return "warn", "no workers", ""
+    if queue.dead_letter_ids:
+        return "warn", "dead letters", ""
+    return ("ok", "healthy", "") if queue.members else ("idle", "idle", "")
