@@ -1,7 +1,8 @@
-"""A proxy in front of a broker's Kafka port that can cut, delay, or respond instead of the broker.
+"""A proxy in front of a broker's port that can cut, delay, or respond instead of the broker.
 
 Each connection of a client has its counterpart at the broker. What passes between the two is
-:mod:`ottla.testing.conversation`'s business; here are the sockets::
+the business of :mod:`ottla.testing.conversation` for Kafka's protocol, and of
+:mod:`ottla.testing.grpc_conversation` for gRPC; here are the sockets::
 
     client ==> _Way: cut, delay ==> Conversation ==> broker
     client <== Conversation <== _Way: cut <== broker
@@ -25,6 +26,7 @@ from typing import Final, cast
 
 from ottla.testing.conversation import Conversation
 from ottla.testing.faults import Faults
+from ottla.testing.grpc_conversation import GrpcConversation
 from ottla.testing.ports import HeldPort
 from ottla.wire.schema import Buffer
 
@@ -47,11 +49,20 @@ class KafkaProxy:
     """One broker's proxy. All methods belong to the event loop that runs it, the first excepted.
 
     Args:
-        target: returns the address of the broker's Kafka port; called for every connection.
+        target: returns the address of the broker's port; called for every connection.
+        faults: those of the broker's other proxy, to share them.
+        is_grpc: whether the port serves gRPC instead of Kafka's protocol.
     """
 
-    def __init__(self, target: Callable[[], tuple[str, int]]) -> None:
-        self.faults = Faults()
+    def __init__(
+        self,
+        target: Callable[[], tuple[str, int]],
+        faults: Faults | None = None,
+        *,
+        is_grpc: bool = False,
+    ) -> None:
+        self.faults = faults or Faults()
+        self.is_grpc = is_grpc
         self.target = target
         self._held = HeldPort()
         self._server: asyncio.Server | None = None
@@ -109,7 +120,12 @@ class _Connection:
         self._faults = proxy.faults
         self._target = proxy.target
         self._connecting: asyncio.Task[None] | None = None
-        conversation = Conversation(proxy.faults, self)
+        conversation: Conversation | GrpcConversation = (
+            GrpcConversation(proxy.faults, self)
+            if proxy.is_grpc
+            else Conversation(proxy.faults, self)
+        )
+        self._conversation = conversation
         self.closed: asyncio.Future[None] = loop.create_future()
         """Done when both ends are closed."""
         self.client = _End(self, _Way(conversation.from_client), self._connect)
@@ -119,6 +135,8 @@ class _Connection:
         """Cut, delay and pass on by the present faults."""
         self.client.way.set_faults(is_cut=self._faults.cuts_requests, delay_s=self._faults.delay_s)
         self.broker.way.set_faults(is_cut=self._faults.cuts_responses, delay_s=0)
+        if isinstance(self._conversation, GrpcConversation):
+            self._conversation.follow_faults()
 
     def to_broker(self, content: Buffer) -> None:
         self.broker.send(content)

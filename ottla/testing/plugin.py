@@ -6,6 +6,7 @@
 ``ottla_shared_broker``   one broker for the whole run; each test gets it without faults
 ``ottla_shared_cluster``  three for the whole run, likewise
 ``ottla_topic``           a topic of its own on whichever of these the test uses
+``ottla_queue``           likewise a queue, which can run a job function
 ``ottla_settings``        settings of the brokers of a whole suite; to be overridden
 ========================  ======================================================================
 
@@ -26,6 +27,7 @@ import pytest
 
 if TYPE_CHECKING:
     from ottla.testing.sandbox import OttlaBroker, OttlaCluster
+    from ottla.testing.sandbox_queue import OttlaQueue
 
 MARKER: Final = (
     "ottla(size=None, settings={}): the number of brokers in ottla_cluster, and broker settings "
@@ -44,7 +46,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def pytest_collection_finish(session: pytest.Session) -> None:
     """Begin with what the first broker would wait for, if there is a test that wants one."""
-    wanted = {*_NEW, *_SHARED, "ottla_topic"}
+    wanted = {*_NEW, *_SHARED, "ottla_topic", "ottla_queue"}
     if session.config.option.collectonly:
         return
     if any(wanted.intersection(getattr(item, "fixturenames", ())) for item in session.items):
@@ -182,8 +184,18 @@ def _healed(request: pytest.FixtureRequest, cluster: OttlaCluster) -> Iterator[N
 @pytest.fixture
 def ottla_topic(request: pytest.FixtureRequest) -> str:
     """The name of a new topic with one partition, on the broker or cluster that the test uses."""
+    return _used(request).topic()
+
+
+@pytest.fixture
+def ottla_queue(request: pytest.FixtureRequest) -> OttlaQueue:
+    """A new queue with three attempts and no back-off, on the test's broker or cluster."""
+    return _used(request).queue()
+
+
+def _used(request: pytest.FixtureRequest) -> OttlaCluster | OttlaBroker:
     name = next(
         (name for name in (*_NEW, *_SHARED) if name in request.fixturenames), "ottla_shared_broker"
     )
     used: OttlaCluster | OttlaBroker = request.getfixturevalue(name)
-    return used.topic()
+    return used

@@ -1,8 +1,8 @@
 """Real brokers for other people's tests, with switches for faults.
 
 Each broker is a process of its own, which runs what ``ottla broker`` runs; nothing is synced to
-disk, and nothing is left behind. Kafka's clients come to it through a proxy in this process
-(:mod:`ottla.testing.kafka_proxy`), which is what can be cut, delayed, or made to answer errors; the
+disk, and nothing is left behind. Clients come to it through proxies in this process
+(:mod:`ottla.testing.kafka_proxy`), which can be cut, delayed, or made to answer errors; the
 brokers give clients the proxies' addresses, so that no client finds a way around them. Between each
 two brokers there is a :class:`~ottla.testing.link_proxy.LinkProxy`.
 
@@ -23,7 +23,7 @@ from itertools import permutations
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from types import TracebackType
-from typing import Final, Self
+from typing import TYPE_CHECKING, Final, Self
 
 from ottla.config.addresses import Address
 from ottla.config.inter_broker_settings import SECRET, SECRET_LOCATION
@@ -37,7 +37,10 @@ from ottla.testing.kafka_proxy import KafkaProxy
 from ottla.testing.link_proxy import LinkProxy
 from ottla.testing.loop_thread import LoopThread
 from ottla.testing.ports import HOST, HeldPort
-from ottla.testing.sandbox_broker import OttlaBroker, kafka_address
+from ottla.testing.sandbox_broker import OttlaBroker, kafka_address, new_queue
+
+if TYPE_CHECKING:
+    from ottla.testing.sandbox_queue import OttlaQueue
 
 __all__ = ["BrokerDidNotStartError", "OttlaBroker", "OttlaCluster"]
 
@@ -56,6 +59,11 @@ OWN_SETTINGS: Final = frozenset(
     }
 )
 """Settings by which brokers, proxies and clients find each other."""
+
+GRPC_LISTENER_SETTINGS: Final = frozenset(
+    {"grpc.advertised", "grpc.security.protocol.map", "grpc.inter.broker.listener"}
+)
+"""A test that has one of these arranges the gRPC listener itself, and gets no proxy for it."""
 
 VOTERS_MAX: Final = 3
 """Brokers of a large cluster that vote, the first ones."""
@@ -110,6 +118,11 @@ class OttlaCluster:
         """``bootstrap_servers`` for :mod:`ottla.client`: all brokers."""
         return ",".join(broker.grpc for broker in self.brokers)
 
+    @property
+    def direct_grpc(self) -> str:
+        """Like :attr:`grpc`, but without the proxies' faults: for a test's own checks."""
+        return ",".join(broker.direct_grpc for broker in self.brokers)
+
     def start(self) -> Self:
         """Start every broker; return when all are ready. No error if they are.
 
@@ -136,6 +149,10 @@ class OttlaCluster:
     def topic(self, name: str | None = None, *, partitions: int = 1, **configs: str) -> str:
         """Create a topic; see :meth:`OttlaBroker.topic`."""
         return self._any_broker().topic(name, partitions=partitions, **configs)
+
+    def queue(self, name: str | None = None, *, partitions: int = 1, **configs: str) -> OttlaQueue:
+        """Create a queue; see :meth:`OttlaBroker.queue`."""
+        return new_queue(self.brokers, name, partitions, configs)
 
     def leader_of(self, topic: str, partition: int = 0) -> OttlaBroker:
         """Return the broker that leads a partition, as soon as one does.
@@ -225,9 +242,9 @@ class OttlaCluster:
         for process in self._processes:
             self._undo.callback(process.leave)
             process.launch()
-        for broker, process, proxy in made:
+        for broker, process, _ in made:
             self._wait_ready(broker, process)
-            self._loop.run(proxy.listen)
+            broker.start()  # it runs, so this only opens its proxies
         addresses = [BrokerAddress(broker.id, HOST, proxy.port) for broker, _, proxy in made]
         for _, _, proxy in made:
             proxy.faults.brokers = addresses
@@ -245,6 +262,17 @@ class OttlaCluster:
             "log.ephemeral": "true",
             "advertised.listeners": f"PLAINTEXT://{HOST}:{proxy.port}",
         }
+        grpc_proxy = None
+        if not GRPC_LISTENER_SETTINGS & settings.keys():
+            # Brokers use the first listener, and clients get the proxies of the second.
+            behind = HeldPort()
+            self._undo.callback(behind.release)
+            grpc_proxy = KafkaProxy(lambda: (HOST, behind.port), proxy.faults, is_grpc=True)
+            self._undo.callback(self._loop.run, grpc_proxy.close)
+            settings["grpc.listen"] = (
+                f"DIRECT://{HOST}:{ports[broker_id].port},PROXIED://{HOST}:{behind.port}"
+            )
+            settings["grpc.advertised"] = f"PROXIED://{HOST}:{grpc_proxy.port}"
         if self._size > 1:
             voters = range(VOTERS_MAX if self._size >= VOTERS_MAX else 1)
             settings["controller.quorum.voters"] = ",".join(
@@ -265,7 +293,9 @@ class OttlaCluster:
             start_timeout_s=self._start_timeout_s,
             launcher=forked_brokers.launch,
         )
-        broker = OttlaBroker(broker_id, process, proxy, self._loop, self._questions)
+        broker = OttlaBroker(
+            broker_id, process, proxy, self._loop, self._questions, grpc_proxy=grpc_proxy
+        )
         return broker, process, proxy
 
     def _wait_ready(self, broker: OttlaBroker, process: BrokerProcess) -> None:

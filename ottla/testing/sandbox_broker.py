@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+from uuid import uuid4
+
 from ottla.config.addresses import Address
 from ottla.testing.broker_process import BrokerProcess
 from ottla.testing.cluster_queries import ClusterQueries
@@ -9,6 +13,9 @@ from ottla.testing.faults import Order, Refused, RequestOutcome
 from ottla.testing.kafka_names import api_key_of, api_name, error_code_of
 from ottla.testing.kafka_proxy import KafkaProxy
 from ottla.testing.loop_thread import LoopThread
+
+if TYPE_CHECKING:
+    from ottla.testing.sandbox_queue import OttlaQueue
 
 
 class OttlaBroker:
@@ -26,11 +33,15 @@ class OttlaBroker:
         proxy: KafkaProxy,
         loop: LoopThread,
         questions: ClusterQueries,
+        *,
+        grpc_proxy: KafkaProxy | None = None,
     ) -> None:
         self.id = broker_id
         """``node.id``, from 0 on."""
         self._process = process
         self._proxy = proxy
+        self._grpc_proxy = grpc_proxy
+        self._proxies = (proxy,) if grpc_proxy is None else (proxy, grpc_proxy)
         self._loop = loop
         self._questions = questions
         self._is_paused = False
@@ -42,7 +53,13 @@ class OttlaBroker:
 
     @property
     def grpc(self) -> str:
-        """``bootstrap_servers`` for :mod:`ottla.client`; faults of the way leave it alone."""
+        """``bootstrap_servers`` for :mod:`ottla.client`."""
+        proxy = self._grpc_proxy
+        return self.direct_grpc if proxy is None else f"127.0.0.1:{proxy.port}"
+
+    @property
+    def direct_grpc(self) -> str:
+        """Like :attr:`grpc`, but without the proxy's faults: for a test's own checks."""
         return self._process.grpc_address
 
     @property
@@ -72,27 +89,38 @@ class OttlaBroker:
         """
         return self._questions.new_topic(partitions, _dotted(configs), name)
 
+    def queue(self, name: str | None = None, *, partitions: int = 1, **configs: str) -> OttlaQueue:
+        """Create a queue whose jobs get three attempts, without back-off.
+
+        ``configs`` are settings of the queue with ``_`` for ``.``:
+        ``share_delivery_count_limit="5"``.
+        """
+        return new_queue([self], name, partitions, configs)
+
     # --- The process ---
 
     def kill(self) -> None:
         """``kill -9``. No error if it does not run."""
         self._is_paused = False
         self._process.kill()
-        self._loop.run(self._proxy.refuse_connections)
+        for proxy in self._proxies:
+            self._loop.run(proxy.refuse_connections)
 
     def stop(self) -> None:
         """Stop in good order, as for an upgrade; others lead what it led. No error if it did."""
         self.resume()
         if self._process.is_running:
             self._process.stop()
-        self._loop.run(self._proxy.refuse_connections)
+        for proxy in self._proxies:
+            self._loop.run(proxy.refuse_connections)
 
     def start(self) -> None:
         """Start again, with what it had; return when it is ready. No error if it runs."""
         if self._process.has_ended:
             self._process.kill()  # one that ended by itself is not reaped yet
             self._process.start()
-        self._loop.run(self._proxy.listen)
+        for proxy in self._proxies:
+            self._loop.run(proxy.listen)
 
     def pause(self) -> None:
         """Stop the process in its tracks: connections stay open, and nothing is answered."""
@@ -106,7 +134,7 @@ class OttlaBroker:
             self._is_paused = False
             self._process.resume()
 
-    # --- The way to its Kafka port ---
+    # --- The way from its clients ---
 
     def refuse(self, api: str | int, error: str | int, *, times: int | None = None) -> None:
         """Answer requests of one kind with an error, without asking the broker.
@@ -116,6 +144,7 @@ class OttlaBroker:
             error: Kafka's name of the error (``"NOT_LEADER_OR_FOLLOWER"``) or its number.
             times: so often; ``None``: until :meth:`heal`. 0 cancels an earlier call.
 
+        The gRPC calls of :mod:`ottla.client` count as Kafka's requests of the same purpose.
         One kind has one error: the last word counts. A Produce that wants no acknowledgement
         (``acks=0``) costs its connection, as at a real broker. Raises :exc:`ValueError` for a name
         or a number that is none.
@@ -135,7 +164,7 @@ class OttlaBroker:
         if milliseconds < 0:
             raise ValueError(f"a request cannot arrive {-milliseconds} ms before it is sent")
         self._proxy.faults.delay_s = milliseconds / 1000
-        self._loop.call(self._proxy.faults_changed)
+        self._loop.call(self._faults_changed)
 
     def cut(self, *, requests: bool = True, responses: bool = True) -> None:
         """Let requests, responses or both not pass, while connections seem to live.
@@ -145,17 +174,18 @@ class OttlaBroker:
         """
         self._proxy.faults.cuts_requests |= requests
         self._proxy.faults.cuts_responses |= responses
-        self._loop.call(self._proxy.faults_changed)
+        self._loop.call(self._faults_changed)
 
     def drop_connections(self) -> None:
         """Close every connection; clients may come again."""
-        self._loop.call(self._proxy.drop)
+        for proxy in self._proxies:
+            self._loop.call(proxy.drop)
 
     def heal(self) -> None:
         """End all faults: start it if it does not run, resume it, pass everything on."""
         self.resume()
         self._loop.call(self._proxy.faults.clear)
-        self._loop.call(self._proxy.faults_changed)
+        self._loop.call(self._faults_changed)
         self.start()
 
     # --- What clients did ---
@@ -187,6 +217,26 @@ class OttlaBroker:
         if order.times is not None and order.times < 0:
             raise ValueError(f"{api_name(api_key)} cannot fail {order.times} times")
         self._loop.call(lambda: self._proxy.faults.order(api_key, order))
+        self._loop.call(self._faults_changed)
+
+    def _faults_changed(self) -> None:
+        for proxy in self._proxies:
+            proxy.faults_changed()
+
+
+def new_queue(
+    brokers: Sequence[OttlaBroker], name: str | None, partitions: int, configs: dict[str, str]
+) -> OttlaQueue:
+    """See :meth:`OttlaBroker.queue`."""
+    from ottla.testing.sandbox_queue import OttlaQueue  # noqa: PLC0415 -- brings gRPC along
+
+    queue = OttlaQueue(
+        name or f"queue-{uuid4().hex[:12]}",
+        grpc=",".join(each.grpc for each in brokers),
+        direct_grpc=",".join(each.direct_grpc for each in brokers),
+    )
+    queue.create(partitions, _dotted(configs))
+    return queue
 
 
 def kafka_address(process: BrokerProcess) -> Address:
