@@ -130,6 +130,38 @@ groups:
         annotations:
           summary: "A group is stuck rebalancing."
           description: "Find the member that hangs or keeps restarting: `ottla group describe GROUP`."
+      - alert: OttlaQueueBehind
+        expr: 'max by (job, group) (ottla_share_oldest_age_seconds{job=~"ottla.*"}) > 900'
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A queue has an unfinished record that is more than 15 minutes old."
+          description: "See `ottla queue describe QUEUE`; add workers, or find the job that hangs."
+      - alert: OttlaDeadLetters
+        expr: 'sum by (job, group) (rate(ottla_share_dead_letters_total{job=~"ottla.*"}[5m])) > 0'
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Records of a queue were rejected or used up their attempts."
+          description: "See `ottla queue dead-letters QUEUE`; fix the cause, and resend them (docs/queues.md#operating)."
+      - alert: OttlaDeadLettersStuck
+        expr: 'sum by (job, group) (ottla_share_records{job=~"ottla.*", state="archiving"}) > 0'
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Dead letters cannot be written, which eventually pauses their queue."
+          description: "`ottla queue describe QUEUE` gives the reason; create or repair the dead-letter topic."
+      - alert: OttlaScheduledRecordsLate
+        expr: 'ottla_scheduled_overdue_seconds{job=~"ottla.*"} > 30'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A scheduled record has been due for more than 30 seconds."
+          description: "Its target topic (docs/queues.md#scheduled-records) is unavailable or rejects it; see `ottla doctor` and the broker's log."
       - alert: OttlaDiskAlmostFull
         expr: 'ottla_directory_usable_bytes{job=~"ottla.*"} / ottla_directory_total_bytes{job=~"ottla.*"} < 0.1'
         for: 5m

@@ -316,6 +316,75 @@ ROWS: Final = {
             "Age of the oldest transaction", "ottla_transactions_oldest_age_seconds{$job}", unit="s"
         ),
     ),
+    "Queues": (
+        Signal(
+            "Age of a queue's oldest record",
+            "max by (job, group) (ottla_share_oldest_age_seconds{$job})",
+            "{{group}}",
+            "s",
+            is_ranked=True,
+            alert=Alert(
+                "OttlaQueueBehind",
+                "> 900",
+                "10m",
+                WARNING,
+                "a queue has an unfinished record that is more than 15 minutes old",
+                "see `ottla queue describe QUEUE`; add workers, or find the job that hangs",
+            ),
+        ),
+        Signal(
+            "Unfinished records of queues",
+            "sum by (job, group, state) (ottla_share_records{$job})",
+            "{{group}} {{state}}",
+            is_ranked=True,
+        ),
+        Signal(
+            "Dead letters",
+            _rate("ottla_share_dead_letters_total{$job}", "group"),
+            "{{group}}",
+            "ops",
+            is_ranked=True,
+            alert=Alert(
+                "OttlaDeadLetters",
+                "> 0",
+                "1m",
+                WARNING,
+                "records of a queue were rejected or used up their attempts",
+                "see `ottla queue dead-letters QUEUE`; fix the cause, and "
+                "[resend them](queues.md#operating)",
+            ),
+        ),
+        Signal(
+            "Dead letters not yet written",
+            'sum by (job, group) (ottla_share_records{$job, state="archiving"})',
+            "{{group}}",
+            is_ranked=True,
+            alert=Alert(
+                "OttlaDeadLettersStuck",
+                "> 0",
+                "5m",
+                CRITICAL,
+                "dead letters cannot be written, which eventually pauses their queue",
+                "`ottla queue describe QUEUE` gives the reason; create or repair the dead-letter "
+                "topic",
+            ),
+        ),
+        Signal("Pending scheduled records", "ottla_scheduled_pending_records{$job}"),
+        Signal(
+            "Delay of scheduled records",
+            "ottla_scheduled_overdue_seconds{$job}",
+            unit="s",
+            alert=Alert(
+                "OttlaScheduledRecordsLate",
+                "> 30",
+                "5m",
+                WARNING,
+                "a scheduled record has been due for more than 30 seconds",
+                "its [target topic](queues.md#scheduled-records) is unavailable or rejects it; see "
+                "`ottla doctor` and the broker's log",
+            ),
+        ),
+    ),
     "Disks": (
         Signal(
             "Free space",

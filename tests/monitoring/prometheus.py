@@ -31,6 +31,7 @@ SIZES = {
     "hurt": 4,
     "lossy": 4,
     "alone": 1,
+    "queues": 1,
     "small": 1,
     "broken": 1,
     "closed": 1,

@@ -9,7 +9,7 @@ import confluent_kafka
 import pytest
 
 from ottla.cli.tools.certs_create import make_certificates
-from ottla.client.blocking import Admin, Producer
+from ottla.client.blocking import Admin, Producer, Worker
 from ottla.model.errors import GroupIdNotFoundError
 from tests.monitoring.brokers import cluster_of, fall_behind
 from tests.monitoring.prometheus import FILES, program, wait_until
@@ -53,6 +53,7 @@ def clients(cluster, job):
         Admin(cluster.bootstrap, **tls) as admin,
         Producer(cluster.bootstrap, **tls) as producer,
         closing(confluent_kafka.Consumer({**kafka, "group.id": "joining"})) as member,
+        Worker("jobs", lambda _: None, bootstrap_servers=cluster.bootstrap, **tls) as worker,
     ):
         producer.send_and_wait("web", b"x")
         member.subscribe(["web"])
@@ -64,6 +65,7 @@ def clients(cluster, job):
             admin.describe_group("unknown")
         yield producer
         transactional.abort_transaction(30)
+        worker.stop()
         cluster.kill()  # or the member would wait for its rebalance
 
 

@@ -1,0 +1,63 @@
+"""Alerts about queues and scheduled records fire when these are in trouble."""
+
+import time
+
+import pytest
+
+from ottla.client import ConfigChange, ConfigResource, NewTopic
+from ottla.client.blocking import Admin, Producer, Worker
+from tests.monitoring.brokers import broker_of
+
+pytestmark = [pytest.mark.monitoring, pytest.mark.timeout(120)]
+
+
+@pytest.fixture(scope="module")
+def job(jobs):
+    return jobs["queues"]
+
+
+@pytest.fixture(scope="module")
+def address(job, tmp_path_factory):
+    with broker_of(job, tmp_path_factory.mktemp("queues")) as started:
+        yield started.grpc_address
+
+
+@pytest.fixture
+def admin(address):
+    with Admin(address) as admin:
+        yield admin
+
+
+@pytest.fixture
+def producer(address):
+    with Producer(address) as producer:
+        yield producer
+
+
+def test_old_job_without_a_worker_is_reported(job, address, producer):
+    with Worker("old", lambda _: None, bootstrap_servers=address):
+        job.wait_for('ottla_share_records{job="$job", group="old"}')
+
+    with job.causing("OttlaQueueBehind", 'group="old"'):
+        producer.send_and_wait("old", b"x", timestamp_ms=int(time.time() - 3600) * 1000)
+
+
+def test_dead_letters_are_reported_when_written_and_when_stuck(job, address, admin, producer):
+    with Worker("bad", lambda _, attempt: attempt.reject(), bootstrap_servers=address):
+        job.wait_for('ottla_share_dead_letters_total{job="$job", group="bad"}')
+        with job.causing("OttlaDeadLetters", 'group="bad"'):
+            producer.send_and_wait("bad", b"x")
+
+        with job.causing("OttlaDeadLettersStuck", 'group="bad"'):
+            admin.delete_topics(["dlq.bad"])
+            producer.send_and_wait("bad", b"x")
+
+
+def test_scheduled_record_that_its_topic_rejects_is_late(job, admin, producer):
+    admin.create_topics([NewTopic("shrinking")])
+
+    with job.causing("OttlaScheduledRecordsLate"):
+        producer.send_and_wait("shrinking", bytes(5_000), delay=2)
+        limit = ConfigChange("max.message.bytes", "1000")
+        admin.alter_configs({ConfigResource.topic("shrinking"): [limit]})
+        job.wait_for('ottla_scheduled_overdue_seconds{job="$job"} > 10')
