@@ -91,7 +91,7 @@ class OttlaQueue:
         return f"<OttlaQueue {self.name}>"
 
     async def _wait(self, admin: Admin, timeout_s: float) -> list[DeadLetter]:
-        deadline_ms = monotonic_ms() + 1000 * timeout_s
+        deadline_ms = monotonic_ms() + timeout_s * 1000
         previous = None
         while True:
             queue = await admin.describe_queue(self.name)

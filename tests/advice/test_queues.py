@@ -166,3 +166,45 @@ def test_empty_console_page_is_filled_by_its_suggestion(user, ottla_broker):
 
 def page(broker):
     return Browser(broker.http).get("/queues").raw
+
+
+RIGHTS_TO_SEE = (
+    "describe --topic jobs",
+    "describe --group jobs",
+    "describe-configs --group jobs",
+    "read --topic dlq.jobs --prefix",
+)
+RIGHTS_TO_RESEND = (
+    "create --topic dlq.jobs --prefix",
+    "write --topic dlq.jobs --prefix",
+    "write --transactional-id dlq.jobs.resolved",
+    "write --topic jobs",
+)
+
+
+@pytest.mark.ottla(settings={"authorizer.enable": "true", "super.users": "User:ANONYMOUS"})
+def test_console_needs_the_documented_rights_of_its_user(user, ottla_broker):
+    def grant(rights):
+        for right in rights:
+            user.run("acl", "add", "ann", *right.split())
+
+    user.connect_to(ottla_broker.grpc)
+    with Admin(ottla_broker.grpc) as admin:
+        admin.set_password("ann", "secret")
+    queue = ottla_broker.queue("jobs")
+    queue.send("private")
+    queue.run(reject)
+    browser = Browser(ottla_broker.http, user="ann:secret")
+    form = {"queue": "jobs", "ids": "0", "action": "resend"}
+
+    assert "jobs" not in browser.get("/queues").text
+    grant(RIGHTS_TO_SEE[:-1])
+    assert "cannot be shown" in browser.get("/queues/jobs").text
+    grant(RIGHTS_TO_SEE[-1:])
+    assert "cannot take private" in browser.get("/queues/jobs").text
+    grant(RIGHTS_TO_RESEND[:-1])
+    assert browser.post("/dead-letters", **form).status == 400
+    assert queue.describe().dead == 1
+    grant(RIGHTS_TO_RESEND[-1:])
+    assert "Resent 1 dead letter" in browser.post("/dead-letters", **form).text
+    assert queue.describe().dead == 0

@@ -34,6 +34,7 @@ NAMES = [
     "produce",
     "consume",
     "group",
+    "queue",
     "transaction",
     "connect",
     "acl",
