@@ -48,13 +48,13 @@ MESSAGE_BYTES: Final = 1 * MIB
 @cache
 def _field_names() -> dict[str, str]:
     fields = pb.Relayed.DESCRIPTOR.oneofs_by_name["body"].fields
-    return {field.message_type.name: field.name for field in fields}
+    return {field.message_type.name: field.name for field in fields if field.message_type}
 
 
 def _encoded(number: int, value: object) -> pb.Relayed:
     if isinstance(value, OttlaError):
         return pb.Relayed(number=number, error=to_message(value))
-    kind = type(value)
+    kind: type = type(value)
     descriptor = pb.Relayed.DESCRIPTOR.nested_types_by_name[kind.__name__]
     body = {_field_names()[kind.__name__]: conversion_of(kind, descriptor).encode(value)}
     return pb.Relayed(number=number, **body)
@@ -93,7 +93,8 @@ class _Outbox:
             await self._woken.wait()
         if self.has_ended:
             return None
-        taken, size_bytes = [], 0
+        taken: list[pb.Relayed] = []
+        size_bytes = 0
         for number, relayed in list(self.unsent.items()):
             size_bytes += relayed.ByteSize()
             if taken and size_bytes > MESSAGE_BYTES:
@@ -112,8 +113,12 @@ class _RemoteLink:
         self._numbers = count(1)
         self._waiting: dict[int, asyncio.Future[object]] = {}
 
+    @property
+    def has_ended(self) -> bool:
+        return self.outbox.has_ended
+
     async def call(self, call: calls.Call[T]) -> T:
-        if self.outbox.has_ended:
+        if self.has_ended:
             raise type(self._failure)(str(self._failure))
         number = next(self._numbers)
         replied = self._waiting[number] = asyncio.get_running_loop().create_future()
@@ -138,7 +143,7 @@ class _RemoteLink:
 
     async def run(self, channels: BrokerChannels, address: Address) -> None:
         stub = pb_grpc.SubscriptionRelayStub(await channels.current(address))
-        stream = stub.Relay(None)  # type: ignore[arg-type]
+        stream = stub.Relay(None)
         try:
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(self._read(stream))

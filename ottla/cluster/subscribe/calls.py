@@ -37,6 +37,10 @@ class Call(Struct, Generic[Reply_co], frozen=True):
 class Link(Protocol):
     """A session with one broker. What calls have opened there lasts until it ends."""
 
+    @property
+    def has_ended(self) -> bool:
+        """Whether the session is over, and with it the locks that it held."""
+
     async def call(self, call: Call[T]) -> T:
         """Return the reply; raise the target's error, or a retriable one if the link has ended."""
 

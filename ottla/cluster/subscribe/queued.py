@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from typing import Final, NamedTuple
 
@@ -87,9 +87,12 @@ class QueueSubscription(GroupSubscription[_Lane]):
             self.topic_changed(self.topic)
 
     def topic_changed(self, topic: TopicImage) -> None:
-        self.topic = topic
+        before, self.topic = self.topic.partitions, topic
         if not self._has_joined:
             return
+        pairs = enumerate(zip(before, topic.partitions, strict=False))
+        moved = {number for number, (old, new) in pairs if old.leader_epoch != new.leader_epoch}
+        self._drop_ready(lambda lane: lane.partition in moved)
         led: dict[BrokerId, list[int]] = {leader: [] for leader in self._partitions}
         for number, partition in enumerate(topic.partitions):
             led.setdefault(partition.leader, []).append(number)
@@ -187,10 +190,17 @@ class QueueSubscription(GroupSubscription[_Lane]):
         self._send(absent)
         return ready
 
+    def _drop_ready(self, is_lost: Callable[[_Lane], bool]) -> None:
+        """Do not deliver records whose locks are gone: another member may have finished them."""
+        if lost := [each for each in self._ready if is_lost(each.lane)]:
+            self._ready = deque(each for each in self._ready if not is_lost(each.lane))
+            self._return(lost)
+
     def _room(self) -> int:
         return min(self._ledger.room, self._wanted) - len(self._ready)
 
     def _next_bytes(self) -> int:
+        self._drop_ready(lambda lane: lane.link.has_ended)
         for leader, count in self._demand.allot(self._room()):
             self._grants.pop(leader).set_result(count)
         return size_of(self._ready[0].record) if self._ready and self._ledger.room else 0

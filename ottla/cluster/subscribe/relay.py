@@ -82,6 +82,11 @@ class RelaySession:
             **for_clients,
         }
 
+    @property
+    def has_ended(self) -> bool:
+        """A broker's link to itself lasts as long as the broker."""
+        return False
+
     async def call(self, call: calls.Call[T]) -> T:
         """See :class:`~ottla.cluster.subscribe.calls.Link`."""
         if not isinstance(call, calls.CloseShare):
