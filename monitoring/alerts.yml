@@ -154,14 +154,14 @@ groups:
         annotations:
           summary: "Dead letters cannot be written, which eventually pauses their queue."
           description: "`ottla queue describe QUEUE` gives the reason; create or repair the dead-letter topic."
-      - alert: OttlaScheduledRecordsLate
-        expr: 'ottla_scheduled_overdue_seconds{job=~"ottla.*"} > 30'
-        for: 5m
+      - alert: OttlaScheduledRecordsFailing
+        expr: 'sum by (job, instance) (rate(ottla_scheduled_records_total{job=~"ottla.*", outcome="failed"}[5m])) > 0'
+        for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "A scheduled record has been due for more than 30 seconds."
-          description: "Its target topic (docs/queues.md#scheduled-records) is unavailable or rejects it; see `ottla doctor` and the broker's log."
+          summary: "Due scheduled records cannot be written to their topic, and are being retried."
+          description: "The log event `scheduled.delivery_failed` names the topic and the reason."
       - alert: OttlaDiskAlmostFull
         expr: 'ottla_directory_usable_bytes{job=~"ottla.*"} / ottla_directory_total_bytes{job=~"ottla.*"} < 0.1'
         for: 5m

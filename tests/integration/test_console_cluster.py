@@ -15,7 +15,16 @@ from tests.integration.test_console import Browser
 
 pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(120)]
 
-PAGES = ("/", "/access", "/quotas", "/transactions", "/connectors", "/brokers", "/brokers/0")
+PAGES = (
+    "/",
+    "/queues",
+    "/access",
+    "/quotas",
+    "/transactions",
+    "/connectors",
+    "/brokers",
+    "/brokers/0",
+)
 
 
 TRACE = "java.lang.IllegalStateException: the table <orders> is gone\n\tat a.B(C.java:1)"

@@ -53,11 +53,10 @@ def test_dead_letters_are_reported_when_written_and_when_stuck(job, address, adm
             producer.send_and_wait("bad", b"x")
 
 
-def test_scheduled_record_that_its_topic_rejects_is_late(job, admin, producer):
+def test_scheduled_record_that_its_topic_rejects_is_reported(job, admin, producer):
     admin.create_topics([NewTopic("shrinking")])
 
-    with job.causing("OttlaScheduledRecordsLate"):
+    with job.causing("OttlaScheduledRecordsFailing"):
         producer.send_and_wait("shrinking", bytes(5_000), delay=2)
         limit = ConfigChange("max.message.bytes", "1000")
         admin.alter_configs({ConfigResource.topic("shrinking"): [limit]})
-        job.wait_for('ottla_scheduled_overdue_seconds{job="$job"} > 10')
