@@ -12,7 +12,7 @@ try:
     from kombu.transport import TRANSPORT_ALIASES
 except ModuleNotFoundError as error:
     raise ModuleNotFoundError(
-        "ottla.celery needs Celery; install ottla with the extra 'celery'", name=error.name
+        "ottla.celery needs Celery; install Ottla with the extra 'celery'", name=error.name
     ) from error
 
 TRANSPORT_ALIASES["ottla"] = "ottla.celery.transport:Transport"

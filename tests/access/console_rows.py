@@ -14,6 +14,7 @@ from tests.access.secured_broker import (
     GROUP,
     MISSING_TOPIC,
     SECRET,
+    SHARE_GROUP,
     TOPIC,
     TRANSACTIONAL_ID,
     USER,
@@ -22,7 +23,7 @@ from tests.access.secured_broker import (
 from tests.console.browser import visit
 
 PLACES = {"topic": TOPIC, "group": GROUP, "partition": 0, "offset": 0, "broker": 0,
-          "connector": CONNECTOR, "name": "console.css"}  # fmt: skip
+          "connector": CONNECTOR, "queue": SHARE_GROUP, "name": "console.css"}  # fmt: skip
 
 
 def row(
@@ -80,6 +81,11 @@ CONSOLE_ROWS = [
     row("GET /reset-group", "describe group and describe topic",
         group=GROUP, topic=TOPIC, to="start"),
     row("POST /reset-group", "read group and read topic", group=GROUP, offsets=f"{TOPIC}:0:0"),
+    row("GET /queues", "describe group or describe cluster", shows=f"/queues/{SHARE_GROUP}"),
+    row("GET /queues/{queue:path}", "describe group"),
+    # This group has no dead letters; tests/advice/test_queues.py has the rights on their topics.
+    row("POST /dead-letters", "describe group and describe_configs group",
+        queue=SHARE_GROUP, ids="0", action="discard", confirmed="1"),
     row("GET /transactions", "describe transactional_id", shows=TRANSACTIONAL_ID, all="1"),
     row("POST /transactions", "alter cluster and describe transactional_id", id=TRANSACTIONAL_ID),
 
