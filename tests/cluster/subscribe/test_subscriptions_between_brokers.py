@@ -210,3 +210,21 @@ def test_a_batch_that_expands_beyond_a_chunk_is_delivered_whole_and_once(cluster
     subscriber = Subscriber(cluster, 1, ALL)
     cluster.wait(1_000)
     assert [value[0] for _, value in subscriber.records] == list(range(12))
+
+
+def test_a_queue_does_not_deliver_records_whose_locks_ended_with_their_leader(cluster):
+    leader = cluster.image.partition(TopicPartition("web", 0)).leader
+    other = (leader + 1) % 3
+    for _ in range(3):
+        publish(cluster, b"job", [0])
+    subscription = do(cluster, other, lambda each: each.subscribe.subscribe(QUEUE))
+
+    def next_offset():
+        delivery = do(cluster, other, lambda _: subscription.receive(max_bytes=1))
+        return delivery.parts[0].records[0].offset if delivery.parts else next_offset()
+
+    assert [next_offset(), next_offset()] == [0, 1]
+    cluster.machines[leader].stop()
+    cluster.wait(50)
+
+    assert next_offset() == 0
