@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from benchmarks.load.tool import BenchmarkError
-from benchmarks.peers import ordinary_rows, queues
+from benchmarks.peers import ordinary_rows, queue_rows
 from benchmarks.peers.bench import DISTURBED_SHARE
 from benchmarks.peers.curve import BUFFERED_RECORDS
 from benchmarks.peers.results import Round
@@ -82,7 +82,7 @@ one consumer reads all partitions. Latency counts from when a record was due.
 QUEUES: Final = Part(
     heading="Queues",
     command="make bench-peers ONLY=queues",
-    sections=queues.SECTIONS,
+    sections=queue_rows.SECTIONS,
     method="""\
 Three brokers and three replicas. Ottla syncs jobs and acknowledgements; Apache Kafka and NATS, by
 default, do not. A queue is a topic with one partition, or one stream with a pull consumer. Workers

@@ -14,7 +14,7 @@ from typing import Final
 
 from benchmarks.load import programs
 from benchmarks.peers.bench import Bench, say
-from benchmarks.peers.table import Row, Sections
+from benchmarks.peers.queue_rows import WORKERS
 from benchmarks.systems.apache_kafka import ApacheKafka
 from benchmarks.systems.jetstream import JetStream
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
@@ -22,47 +22,11 @@ from benchmarks.systems.ottla_brokers import Ottla
 from benchmarks.systems.redis_server import Redis
 from benchmarks.systems.system import System, addresses_of
 
-WORKERS: Final = (1, 16, 64)
-
 _SECONDS: Final = 1.5
 _KAFKA_JOINS_S: Final = 6
 """Its members get their assignments with their second heartbeat."""
 _WARM_UP_S: Final = 10
 _WARM_UP_PART: Final = 0.5
-
-
-def _rows(title: str, work: str, **goal: float) -> dict[str, list[Row]]:
-    names = {count: f"{count} worker{'s' * (count > 1)}" for count in WORKERS}
-    return {
-        f"{title}, jobs/s": [
-            Row(name, f"{work} {count}", "records/s", **goal) for count, name in names.items()
-        ],
-        f"{title}, ms from send to start": [
-            row
-            for count, name in names.items()
-            for row in (
-                Row(f"{name}, median", f"{work} {count}", "p50"),
-                Row("... p99", f"{work} {count}", "p99"),
-            )
-        ],
-    }
-
-
-SECTIONS: Final[Sections] = {
-    **_rows("confluent-kafka or nats-py", "jobs", ratio=1),
-    **_rows("`ottla.client.Worker`", "worker", goal=5_000),
-    "Scheduled records, ms from due to start": (
-        Row("earliest", "scheduled", "min"),
-        Row("median", "scheduled", "p50"),
-        Row("p99", "scheduled", "p99", goal=100),
-    ),
-    "Celery": (
-        Row("tasks/s published by 8 threads", "celery", "published/s"),
-        Row("tasks/s run by 4 processes", "celery", "records/s"),
-        Row("ms from send to start at 50 tasks/s, median", "celery", "p50"),
-        Row("... p99", "celery", "p99"),
-    ),
-}
 
 
 def measure(bench: Bench) -> None:

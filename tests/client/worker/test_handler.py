@@ -102,7 +102,9 @@ def bad_file_name(_):
         ),
     ],
 )
-def test_outcome(function, outcome):
+def test_outcome(function, outcome, caplog):
+    caplog.set_level("ERROR")  # xdist cannot report a captured log that has a lone surrogate
+
     assert handler(function).run(delivery()) == outcome
 
 
