@@ -28,6 +28,7 @@ IN_THE_BACKGROUND = {
     "controller": "it decides when this broker is elected",
     "disk watch": "a stalled disk is noticed",
     "flusher": "what is acknowledged is on the disk",
+    "forwarding": "appends follow a change of leader",
     "groups": "members of groups that are silent are missed",
     "history": "the console's charts have the last hour",
     "in-sync sets": "who does not keep up is not waited for",
@@ -42,7 +43,10 @@ IN_THE_BACKGROUND = {
     "readmission": "voters whose directories were copied vote again",
     "replica fetcher": "copies are copied",
     "replicas": "partitions are made and removed",
+    "scheduled records": "due records are delivered",
     "session": "the controller hears from this broker",
+    "share delivery": "locks expire, and dead letters are written",
+    "subscriptions": "idle subscriptions end",
     "transactions": "what a producer left open is aborted",
     "verification": "damage is found before it is read",
 }

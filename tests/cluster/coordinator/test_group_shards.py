@@ -290,10 +290,15 @@ async def test_topic_created_without_the_lease_is_known_once_the_lease_is_back(
     assert shard.is_leading, "the log is read again only once"
 
 
-async def test_a_shard_ignores_what_is_no_topic(groups: GroupWorld) -> None:
+async def test_a_shard_ignores_a_change_of_controller(groups: GroupWorld) -> None:
     heard = len(groups.machine.images)
-    await groups.publish(brokers={ME: broker(ME), OTHER: broker(OTHER, fenced=True)})
+    await groups.publish(controller_epoch=7)
     assert len(groups.machine.images) == heard
+
+
+async def test_a_shard_learns_of_a_fenced_broker(groups):
+    await groups.publish(brokers={ME: broker(ME), OTHER: broker(OTHER, fenced=True)})
+    assert groups.machine.images[-1].brokers[OTHER].fenced
 
 
 async def test_a_client_that_goes_while_it_joins_is_forgotten(groups: GroupWorld) -> None:
