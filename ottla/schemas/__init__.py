@@ -1,0 +1,1 @@
+"""Schemas in Avro, Protobuf and JSON Schema: parsing, identity, compatibility and encoding."""
