@@ -45,7 +45,7 @@ class SessionAnswer(_message.Message):
     def __init__(self, controller_epoch: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., fenced: _Optional[bool] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., controller_id: _Optional[int] = ..., positions: _Optional[_Iterable[_Union[SessionAnswer.Position, _Mapping]]] = ...) -> None: ...
 
 class ControllerRequest(_message.Message):
-    __slots__ = ("timeout_ms", "sender_id", "create_topics", "delete_topics", "create_partitions", "alter_topic_configs", "alter_broker_configs", "register_broker", "fence_broker", "unfence_broker", "begin_shutdown", "unregister_broker", "allocate_producer_ids", "set_feature_level", "alter_partitions", "reassign", "elect_leaders", "set_draining", "readmit_voter", "establish_cluster", "alter_client_quotas", "report_logs", "list_reported_logs", "alter_group_configs", "create_acls", "delete_acls", "alter_user_credentials")
+    __slots__ = ("timeout_ms", "sender_id", "create_topics", "delete_topics", "create_partitions", "alter_topic_configs", "alter_broker_configs", "register_broker", "fence_broker", "unfence_broker", "begin_shutdown", "unregister_broker", "allocate_producer_ids", "set_feature_level", "alter_partitions", "reassign", "elect_leaders", "set_draining", "readmit_voter", "establish_cluster", "alter_client_quotas", "report_logs", "list_reported_logs", "alter_group_configs", "create_acls", "delete_acls", "alter_user_credentials", "add_voter", "remove_voter")
     class CreateTopics(_message.Message):
         __slots__ = ("topics", "validate_only")
         class NewTopic(_message.Message):
@@ -332,6 +332,11 @@ class ControllerRequest(_message.Message):
         broker_id: int
         directory_id: bytes
         def __init__(self, broker_id: _Optional[int] = ..., directory_id: _Optional[bytes] = ...) -> None: ...
+    class ChangeVoter(_message.Message):
+        __slots__ = ("broker_id",)
+        BROKER_ID_FIELD_NUMBER: _ClassVar[int]
+        broker_id: int
+        def __init__(self, broker_id: _Optional[int] = ...) -> None: ...
     class EstablishCluster(_message.Message):
         __slots__ = ("cluster_id",)
         CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -409,6 +414,8 @@ class ControllerRequest(_message.Message):
     CREATE_ACLS_FIELD_NUMBER: _ClassVar[int]
     DELETE_ACLS_FIELD_NUMBER: _ClassVar[int]
     ALTER_USER_CREDENTIALS_FIELD_NUMBER: _ClassVar[int]
+    ADD_VOTER_FIELD_NUMBER: _ClassVar[int]
+    REMOVE_VOTER_FIELD_NUMBER: _ClassVar[int]
     timeout_ms: int
     sender_id: int
     create_topics: ControllerRequest.CreateTopics
@@ -436,7 +443,9 @@ class ControllerRequest(_message.Message):
     create_acls: ControllerRequest.CreateAcls
     delete_acls: ControllerRequest.DeleteAcls
     alter_user_credentials: ControllerRequest.AlterUserCredentials
-    def __init__(self, timeout_ms: _Optional[int] = ..., sender_id: _Optional[int] = ..., create_topics: _Optional[_Union[ControllerRequest.CreateTopics, _Mapping]] = ..., delete_topics: _Optional[_Union[ControllerRequest.DeleteTopics, _Mapping]] = ..., create_partitions: _Optional[_Union[ControllerRequest.CreatePartitions, _Mapping]] = ..., alter_topic_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., alter_broker_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., register_broker: _Optional[_Union[ControllerRequest.RegisterBroker, _Mapping]] = ..., fence_broker: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., unfence_broker: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., begin_shutdown: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., unregister_broker: _Optional[_Union[ControllerRequest.UnregisterBroker, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., set_feature_level: _Optional[_Union[ControllerRequest.SetFeatureLevel, _Mapping]] = ..., alter_partitions: _Optional[_Union[ControllerRequest.AlterPartitions, _Mapping]] = ..., reassign: _Optional[_Union[ControllerRequest.Reassign, _Mapping]] = ..., elect_leaders: _Optional[_Union[ControllerRequest.ElectLeaders, _Mapping]] = ..., set_draining: _Optional[_Union[ControllerRequest.SetDraining, _Mapping]] = ..., readmit_voter: _Optional[_Union[ControllerRequest.ReadmitVoter, _Mapping]] = ..., establish_cluster: _Optional[_Union[ControllerRequest.EstablishCluster, _Mapping]] = ..., alter_client_quotas: _Optional[_Union[ControllerRequest.AlterClientQuotas, _Mapping]] = ..., report_logs: _Optional[_Union[ControllerRequest.ReportLogs, _Mapping]] = ..., list_reported_logs: _Optional[_Union[ControllerRequest.ListReportedLogs, _Mapping]] = ..., alter_group_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., create_acls: _Optional[_Union[ControllerRequest.CreateAcls, _Mapping]] = ..., delete_acls: _Optional[_Union[ControllerRequest.DeleteAcls, _Mapping]] = ..., alter_user_credentials: _Optional[_Union[ControllerRequest.AlterUserCredentials, _Mapping]] = ...) -> None: ...
+    add_voter: ControllerRequest.ChangeVoter
+    remove_voter: ControllerRequest.ChangeVoter
+    def __init__(self, timeout_ms: _Optional[int] = ..., sender_id: _Optional[int] = ..., create_topics: _Optional[_Union[ControllerRequest.CreateTopics, _Mapping]] = ..., delete_topics: _Optional[_Union[ControllerRequest.DeleteTopics, _Mapping]] = ..., create_partitions: _Optional[_Union[ControllerRequest.CreatePartitions, _Mapping]] = ..., alter_topic_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., alter_broker_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., register_broker: _Optional[_Union[ControllerRequest.RegisterBroker, _Mapping]] = ..., fence_broker: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., unfence_broker: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., begin_shutdown: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., unregister_broker: _Optional[_Union[ControllerRequest.UnregisterBroker, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., set_feature_level: _Optional[_Union[ControllerRequest.SetFeatureLevel, _Mapping]] = ..., alter_partitions: _Optional[_Union[ControllerRequest.AlterPartitions, _Mapping]] = ..., reassign: _Optional[_Union[ControllerRequest.Reassign, _Mapping]] = ..., elect_leaders: _Optional[_Union[ControllerRequest.ElectLeaders, _Mapping]] = ..., set_draining: _Optional[_Union[ControllerRequest.SetDraining, _Mapping]] = ..., readmit_voter: _Optional[_Union[ControllerRequest.ReadmitVoter, _Mapping]] = ..., establish_cluster: _Optional[_Union[ControllerRequest.EstablishCluster, _Mapping]] = ..., alter_client_quotas: _Optional[_Union[ControllerRequest.AlterClientQuotas, _Mapping]] = ..., report_logs: _Optional[_Union[ControllerRequest.ReportLogs, _Mapping]] = ..., list_reported_logs: _Optional[_Union[ControllerRequest.ListReportedLogs, _Mapping]] = ..., alter_group_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., create_acls: _Optional[_Union[ControllerRequest.CreateAcls, _Mapping]] = ..., delete_acls: _Optional[_Union[ControllerRequest.DeleteAcls, _Mapping]] = ..., alter_user_credentials: _Optional[_Union[ControllerRequest.AlterUserCredentials, _Mapping]] = ..., add_voter: _Optional[_Union[ControllerRequest.ChangeVoter, _Mapping]] = ..., remove_voter: _Optional[_Union[ControllerRequest.ChangeVoter, _Mapping]] = ...) -> None: ...
 
 class QuotaEntity(_message.Message):
     __slots__ = ("user", "client_id", "ip", "topic_prefix")

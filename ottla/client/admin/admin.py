@@ -22,12 +22,12 @@ from types import TracebackType
 from typing import Self, Unpack
 
 from ottla.client.admin.access import AccessAdmin
-from ottla.client.admin.cluster import ClusterAdmin
 from ottla.client.admin.queues import QueueAdmin
 from ottla.client.admin.session import AdminSession
 from ottla.client.admin.transactions import (
     TransactionAdmin,
 )
+from ottla.client.admin.voters import VoterAdmin
 from ottla.client.settings import (
     BOOTSTRAP_DEFAULT,
     ConnectionOptions,
@@ -36,7 +36,7 @@ from ottla.client.settings import (
 )
 
 
-class Admin(ClusterAdmin, QueueAdmin, TransactionAdmin, AccessAdmin):
+class Admin(VoterAdmin, QueueAdmin, TransactionAdmin, AccessAdmin):
     """Administers a cluster; see the module for errors.
 
     Args:

@@ -34,6 +34,7 @@ from ottla.cluster.rpc.controller_messages import decode_answer, decode_refusal,
 from ottla.config.addresses import Address
 from ottla.controller.raft.consensus import Role, RoleChanged
 from ottla.controller.requests import (
+    AddVoter,
     AllocateProducerIds,
     BeginShutdown,
     ElectLeaders,
@@ -42,6 +43,7 @@ from ottla.controller.requests import (
     ListReportedLogs,
     ReadmitVoter,
     RegisterBroker,
+    RemoveVoter,
     ReportLogs,
     Request,
     SetDraining,
@@ -74,6 +76,8 @@ REPEATABLE: Final[frozenset[type]] = frozenset(
         SetDraining,
         EstablishCluster,
         ReadmitVoter,
+        AddVoter,
+        RemoveVoter,
         ReportLogs,
         ListReportedLogs,
         SetFeatureLevel,

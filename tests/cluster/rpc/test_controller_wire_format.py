@@ -13,6 +13,7 @@ import pytest
 
 from ottla.cluster.rpc.controller_messages import decode_request, encode_answer, encode_request
 from ottla.controller.requests import (
+    AddVoter,
     AllocateProducerIds,
     AlterBrokerConfigs,
     AlterClientQuotas,
@@ -47,6 +48,7 @@ from ottla.controller.requests import (
     Reassign,
     Reassignment,
     RegisterBroker,
+    RemoveVoter,
     ReportedLog,
     ReportLogs,
     Request,
@@ -227,6 +229,8 @@ REQUESTS: Final[list[tuple[Any, str]]] = [
     (ElectLeaders(partitions=()), "0807820100a00102"),
     (ElectLeaders(partitions=None), "08078201021801a00102"),
     (ReadmitVoter(broker_id=BrokerId(1), directory_id=b"d"), "08079201050801120164a00102"),
+    (AddVoter(broker_id=BrokerId(1)), "0807a001028205020801"),
+    (RemoveVoter(broker_id=BrokerId(1)), "0807a001028a05020801"),
     (EstablishCluster(cluster_id="c"), "08079a01030a0163a00102"),
     (
         AlterClientQuotas(
@@ -339,6 +343,8 @@ ANSWERS: Final[list[tuple[Any, Any, str]]] = [
     ),
     (EstablishCluster(cluster_id="c"), "id", "08093a026964"),
     (ReadmitVoter(broker_id=BrokerId(1), directory_id=b"d"), None, "0809"),
+    (AddVoter(broker_id=BrokerId(1)), None, "0809"),
+    (RemoveVoter(broker_id=BrokerId(1)), None, "0809"),
 ]
 
 
