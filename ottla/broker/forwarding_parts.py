@@ -16,7 +16,6 @@ from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.cluster.rpc.forwarding import ForwardingServicer, RemoteLeaders
 from ottla.cluster.services.produce import BrokerProduceService
 from ottla.config.addresses import Address
-from ottla.model.errors import BrokerNotAvailableError
 from ottla.model.ids import BrokerId
 from ottla.model.image import BrokerImage
 from ottla.runtime.memory import memory_budget
@@ -47,10 +46,7 @@ def wire_forwarding(
     """Make the parts. Internal topics and transactional batches cannot be forwarded."""
 
     def address_by_id(wanted: BrokerId) -> Address:
-        broker = control.metadata.image.brokers.get(wanted)
-        if broker is None:
-            raise BrokerNotAvailableError(f"broker {wanted} is not in this broker's metadata")
-        return address_of(broker)
+        return address_of(control.metadata.broker(wanted))
 
     produce = BrokerProduceService(
         replicas, commits=commits, clock=control.surroundings.clock, accepts_publishers=True

@@ -30,7 +30,6 @@ from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
 from ottla.coordinator.new_partitions import TopicGrowth
 from ottla.coordinator.shard import GroupShard
-from ottla.model.errors import BrokerNotAvailableError
 from ottla.model.ids import BrokerId
 from ottla.model.image import BrokerImage
 from ottla.model.limits import GROUP_LOGS_READ_AT_ONCE_MAX
@@ -106,10 +105,7 @@ def wire_share_state(
     metadata = control.metadata
 
     def address_by_id(wanted: BrokerId) -> Address:
-        broker = metadata.image.brokers.get(wanted)
-        if broker is None:
-            raise BrokerNotAvailableError(f"broker {wanted} is not in this broker's metadata")
-        return address_of(broker)
+        return address_of(metadata.broker(wanted))
 
     topic = offsets_topic(config, metadata=metadata, topics=topics)
     groups = BrokerGroupsService(shards, metadata, topic, control.lease)

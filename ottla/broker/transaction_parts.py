@@ -42,7 +42,6 @@ from ottla.cluster.transactions.shard import HostedTransactions
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
 from ottla.coordinator.transactions.shard import TransactionShard
-from ottla.model.errors import BrokerNotAvailableError
 from ottla.model.ids import BrokerId
 from ottla.model.image import BrokerImage
 from ottla.model.limits import GROUP_LOGS_READ_AT_ONCE_MAX
@@ -81,10 +80,7 @@ def wire_transactions(
     metadata, broker_id, clock = control.metadata, control.broker_id, log_context.clock
 
     def address_by_id(wanted: BrokerId) -> Address:
-        broker = metadata.image.brokers.get(wanted)
-        if broker is None:
-            raise BrokerNotAvailableError(f"broker {wanted} is not in this broker's metadata")
-        return address_of(broker)
+        return address_of(metadata.broker(wanted))
 
     coordinators = BrokerTransactionCoordinators(
         lambda: parts.service, control.channels, address_by_id, broker_id=broker_id

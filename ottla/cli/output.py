@@ -64,6 +64,13 @@ def print_facts(facts: Mapping[str, object]) -> None:
         print(f"{name:<{width}}  {_cell(value)}")
 
 
+def printable(text: str) -> str:
+    """Escape control characters, so that users' text cannot control the terminal."""
+    if text.isprintable():
+        return text
+    return "".join(each if each.isprintable() else repr(each)[1:-1] for each in text)
+
+
 def terminal_width() -> int:
     """Return how many characters a line of the terminal has."""
     return shutil.get_terminal_size().columns

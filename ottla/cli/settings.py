@@ -13,6 +13,7 @@ from typing import NamedTuple
 import click
 
 from ottla.cli.failure import CommandError
+from ottla.cli.options import json_option
 from ottla.cli.output import print_json, print_table, terminal_width
 from ottla.config.broker_setting import Section
 from ottla.config.settings import SETTINGS, UNIT_ROWS
@@ -52,7 +53,7 @@ def _of_brokers() -> Iterator[Row]:
 @click.argument("words", metavar="[WORD]...", nargs=-1)
 @click.option("--topics", "topics_only", is_flag=True, help="List only topic settings.")
 @click.option("--brokers", "brokers_only", is_flag=True, help="List only broker settings.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 def settings(words: Sequence[str], *, topics_only: bool, brokers_only: bool, as_json: bool) -> None:
     """List topic and broker settings with their defaults, valid values and effects.
 

@@ -9,8 +9,9 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
-from ottla.model.errors import RequestTimedOutError
-from ottla.model.image import ClusterImage
+from ottla.model.errors import BrokerNotAvailableError, RequestTimedOutError
+from ottla.model.ids import BrokerId
+from ottla.model.image import BrokerImage, ClusterImage
 
 ImageListener = Callable[[ClusterImage], None]
 Condition = Callable[[ClusterImage], bool]
@@ -28,6 +29,13 @@ class MetadataCache:
     def image(self) -> ClusterImage:
         """The latest image that was applied here."""
         return self._image
+
+    def broker(self, broker_id: BrokerId) -> BrokerImage:
+        """Return a registered broker; raises :exc:`BrokerNotAvailableError`."""
+        broker = self._image.brokers.get(broker_id)
+        if broker is None:
+            raise BrokerNotAvailableError(f"broker {broker_id} is not in this broker's metadata")
+        return broker
 
     def subscribe(self, listener: ImageListener) -> None:
         """Call ``listener`` with every image from now on, before those who wait for it go on."""

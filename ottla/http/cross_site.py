@@ -1,7 +1,7 @@
 """Keeps pages of other sites from using an API through their visitors' browsers.
 
 A browser reaches ports that the page's author cannot, and adds its user's password or certificate
-by itself. So these checks come before authentication, and apply to every method:
+automatically. So these checks come before authentication, and apply to every method:
 
 * ``Host`` must be a known name. Otherwise a site could point its own name at this machine (DNS
   rebinding), and would be the same origin.

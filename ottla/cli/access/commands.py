@@ -10,6 +10,7 @@ from typing import Any, Final, TypeVar
 import click
 
 from ottla.cli.connection import Connection, connection_options
+from ottla.cli.options import json_option
 from ottla.model.acls import CLUSTER_NAME, EVERY, Operation, ResourceType, word
 from ottla.model.unmatchable import operation_problem, principal_named, question_problem
 
@@ -19,7 +20,6 @@ NEW_PASSWORD: Final = "OTTLA_NEW_PASSWORD"  # noqa: S105 -- the name of a variab
 
 _WORDS: Final = {word(each): each for each in Operation if each is not Operation.ANY}
 
-_json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 _operation = click.Choice(list(_WORDS), case_sensitive=False)
 force_option = click.option(
     "--force", is_flag=True, help="Store it even if its names look like a mistake."
@@ -132,7 +132,7 @@ def add(
 @acl.command(name="list")
 @click.argument("principal", metavar="[USER]", required=False)
 @_resource_options
-@_json_option
+@json_option
 @connection_options
 def list_(
     principal: str | None,
@@ -221,7 +221,7 @@ def add_user(name: str, *, connection: Connection) -> None:
 
 
 @user.command(name="list")
-@_json_option
+@json_option
 @connection_options
 def list_users(*, as_json: bool, connection: Connection) -> None:
     """List the users that have passwords."""

@@ -10,6 +10,7 @@ import click
 
 from ottla.cli.access.commands import force_option
 from ottla.cli.connection import Connection, connection_options
+from ottla.cli.options import json_option
 from ottla.model.image import DEFAULT_ENTITY, QuotaEntity
 from ottla.model.quotas import ALL_KEYS
 
@@ -109,7 +110,7 @@ def remove(words: Sequence[str], *, entity: QuotaEntity, connection: Connection)
 
 
 @quota.command(name="list")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @connection_options
 def list_(*, as_json: bool, connection: Connection) -> None:
     """List all quotas."""

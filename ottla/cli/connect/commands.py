@@ -12,6 +12,7 @@ from typing import TextIO
 import click
 
 from ottla.cli.arguments import parse_configs
+from ottla.cli.options import json_option
 from ottla.config.addresses import PORT_MAX
 from ottla.connect.worker import HEAP_DEFAULT
 from ottla.connect.worker_client import PORT_DEFAULT, URL_DEFAULT
@@ -19,7 +20,6 @@ from ottla.connect.worker_client import PORT_DEFAULT, URL_DEFAULT
 KAFKA_DEFAULT = "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"
 """The Kafka ports of the brokers that ``ottla up`` starts: one that lives is enough."""
 
-_json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 _worker_option = click.option(
     "--worker",
     metavar="URL",
@@ -89,7 +89,7 @@ def connect() -> None:
     show_default=True,
     help="Log level of the worker.",
 )
-@_json_option
+@json_option
 def up(
     *,
     kafka: str,
@@ -207,7 +207,7 @@ def add(
 
 
 @connect.command(name="list")
-@_json_option
+@json_option
 @_worker_option
 def list_(*, as_json: bool, worker: str) -> None:
     """List connectors with their state, tasks and problems.
@@ -221,7 +221,7 @@ def list_(*, as_json: bool, worker: str) -> None:
 
 @connect.command
 @_name_argument
-@_json_option
+@json_option
 @_worker_option
 def describe(name: str, *, as_json: bool, worker: str) -> None:
     """Show a connector's tasks, failures and settings."""

@@ -10,7 +10,7 @@ from ottla.cli.client_loop import run_client
 from ottla.cli.connection import Connection
 from ottla.cli.doctor.bundle import write_bundle
 from ottla.cli.failure import CommandError
-from ottla.cli.output import print_json, say
+from ottla.cli.output import print_json, printable, say
 from ottla.client.admin.admin import Admin
 from ottla.health.checks import examine
 from ottla.health.collect import ANSWER_TIMEOUT_S, Collector
@@ -84,9 +84,4 @@ def report(facts: Facts, findings: Sequence[Finding]) -> list[str]:
             f"{'Nothing else' if findings or facts.unseen else 'Nothing'} is wrong with "
             f"{looked_at}, their machines, addresses and settings."
         )
-    return list(map(_printable, lines))
-
-
-def _printable(line: str) -> str:
-    """Clients choose the names of groups: none begins a line of its own, or steers the terminal."""
-    return "".join(each if each.isprintable() else repr(each)[1:-1] for each in line)
+    return list(map(printable, lines))

@@ -6,10 +6,14 @@ from collections.abc import Sequence
 
 import click
 
-from ottla.cli.arguments import AtTime, Beginning, End, time_option
+from ottla.cli.arguments import AtTime, Beginning, End
 from ottla.cli.connection import Connection, connection_options
-
-_json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+from ottla.cli.options import (
+    json_option,
+    to_offset_option,
+    to_timestamp_option,
+    yes_option,
+)
 
 
 @click.group
@@ -32,7 +36,7 @@ def group() -> None:
     type=click.Choice(("classic", "consumer", "share")),
     help="List only groups that use this protocol.",
 )
-@_json_option
+@json_option
 @connection_options
 def list_(
     *, states: Sequence[str], types: Sequence[str], as_json: bool, connection: Connection
@@ -45,7 +49,7 @@ def list_(
 
 @group.command
 @click.argument("names", metavar="NAME...", nargs=-1, required=True)
-@_json_option
+@json_option
 @connection_options
 def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> None:
     """Show the members of groups and their assigned partitions."""
@@ -56,7 +60,7 @@ def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> 
 
 @group.command
 @click.argument("names", metavar="[NAME]...", nargs=-1)
-@_json_option
+@json_option
 @connection_options
 def lag(names: Sequence[str], *, as_json: bool, connection: Connection) -> None:
     """Show the lag of groups.
@@ -84,20 +88,14 @@ def lag(names: Sequence[str], *, as_json: bool, connection: Connection) -> None:
 )
 @click.option("--to-earliest", is_flag=True, help="Reset to the earliest record.")
 @click.option("--to-latest", is_flag=True, help="Reset to the end of the log.")
-@click.option("--to-offset", type=click.IntRange(min=0), metavar="N", help="Reset to this offset.")
-@click.option(
-    "--to-timestamp",
-    metavar="TIME",
-    callback=time_option,
-    help="Reset to the first record at or after this time: 1h30m (that long ago), "
-    "2026-01-31T12:00:00Z, or milliseconds since 1970.",
-)
+@to_offset_option
+@to_timestamp_option
 @click.option(
     "--shift-by", type=int, metavar="N", help="Move forward by N offsets, or back if N is negative."
 )
 @click.option("--dry-run", is_flag=True, help="Show the new offsets without committing them.")
-@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
-@_json_option
+@yes_option
+@json_option
 @connection_options
 def reset_offsets(
     name: str,

@@ -6,8 +6,15 @@ from collections.abc import Mapping, Sequence
 
 import click
 
-from ottla.cli.arguments import AtTime, Beginning, End, parse_configs, time_option
+from ottla.cli.arguments import AtTime, Beginning, End, parse_configs
 from ottla.cli.connection import Connection, connection_options
+from ottla.cli.options import (
+    json_option,
+    replication_factor_option,
+    to_offset_option,
+    to_timestamp_option,
+    yes_option,
+)
 
 _config_option = click.option(
     "--config",
@@ -18,8 +25,6 @@ _config_option = click.option(
     help="Setting of the queue's group or topic, e.g. share.delivery.count.limit=3; can be "
     "repeated.",
 )
-_json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-_yes_option = click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 _ids_argument = click.argument("ids", metavar="[ID]...", nargs=-1)
 _all_option = click.option("--all", "wants_all", is_flag=True, help="Select all dead letters.")
 
@@ -42,14 +47,9 @@ def queue() -> None:
     help="Number of partitions, which does not limit the number of workers.  [default: the "
     "broker's num.partitions]",
 )
-@click.option(
-    "--replication-factor",
-    type=click.IntRange(min=1),
-    metavar="N",
-    help="Number of replicas per partition.  [default: the broker's default.replication.factor]",
-)
+@replication_factor_option
 @_config_option
-@_json_option
+@json_option
 @connection_options
 def create(
     names: Sequence[str],
@@ -78,7 +78,7 @@ def create(
 
 
 @queue.command(name="list")
-@_json_option
+@json_option
 @connection_options
 def list_(*, as_json: bool, connection: Connection) -> None:
     """List queues with their counts and the age of their oldest record."""
@@ -89,7 +89,7 @@ def list_(*, as_json: bool, connection: Connection) -> None:
 
 @queue.command
 @click.argument("names", metavar="NAME...", nargs=-1, required=True)
-@_json_option
+@json_option
 @connection_options
 def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> None:
     """Show the counts, settings, partitions and members of queues.
@@ -127,7 +127,7 @@ def alter(name: str, *, configs: Mapping[str, str], connection: Connection) -> N
     metavar="N",
     help="List at most this many.",
 )
-@_json_option
+@json_option
 @connection_options
 def dead_letters(
     name: str, ids: Sequence[str], *, limit: int, as_json: bool, connection: Connection
@@ -146,8 +146,8 @@ def dead_letters(
 @click.argument("name")
 @_ids_argument
 @_all_option
-@_yes_option
-@_json_option
+@yes_option
+@json_option
 @connection_options
 def resend(
     name: str,
@@ -173,8 +173,8 @@ def resend(
 @click.argument("name")
 @_ids_argument
 @_all_option
-@_yes_option
-@_json_option
+@yes_option
+@json_option
 @connection_options
 def discard(
     name: str,
@@ -209,17 +209,11 @@ def _selected(ids: Sequence[str], *, wants_all: bool) -> Sequence[str] | None:
 )
 @click.option("--to-earliest", is_flag=True, help="Deliver all records of the topic again.")
 @click.option("--to-latest", is_flag=True, help="Skip all unfinished records.")
-@click.option("--to-offset", type=click.IntRange(min=0), metavar="N", help="Reset to this offset.")
-@click.option(
-    "--to-timestamp",
-    metavar="TIME",
-    callback=time_option,
-    help="Reset to the first record at or after this time: 1h30m (that long ago), "
-    "2026-01-31T12:00:00Z, or milliseconds since 1970.",
-)
+@to_offset_option
+@to_timestamp_option
 @click.option("--dry-run", is_flag=True, help="Show the new offsets without applying them.")
-@_yes_option
-@_json_option
+@yes_option
+@json_option
 @connection_options
 def reset(
     name: str,
@@ -262,7 +256,7 @@ def reset(
 @click.argument("names", metavar="NAME...", nargs=-1, required=True)
 @click.option("--keep-topic", is_flag=True, help="Keep the topic NAME and its records.")
 @click.option("--if-exists", is_flag=True, help="Do not fail if a queue does not exist.")
-@_yes_option
+@yes_option
 @connection_options
 def delete(
     names: Sequence[str], *, keep_topic: bool, if_exists: bool, yes: bool, connection: Connection

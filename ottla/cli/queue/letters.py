@@ -11,7 +11,7 @@ from ottla.cli.admin_call import with_admin
 from ottla.cli.confirmation import confirm, warn
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
-from ottla.cli.output import print_json, print_table, say
+from ottla.cli.output import print_json, print_table, printable, say
 from ottla.cli.records.record_json import encode_fields
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.dead_letters import DeadLetter, Resolution, pending_letters
@@ -87,7 +87,7 @@ def _report(name: str, verb: str, done: Resolution, *, as_json: bool) -> None:
         print(f"{verb} {counted(done.count, 'dead letter')} of queue {name}")
     if done.skipped:
         reasons = list(done.skipped.items())[:REASONS_SHOWN]
-        lines = [f"dead letter {each}: {_printable(reason)}" for each, reason in reasons]
+        lines = [f"dead letter {each}: {printable(reason)}" for each, reason in reasons]
         total = counted(len(done.skipped), "dead letter")
         raise CommandError("\n".join([*lines, f"kept {total} that could not be resent"]))
 
@@ -102,14 +102,12 @@ def _row(letter: DeadLetter) -> tuple[object, ...]:
         letter.id,
         duration(1000 * int(time.time() - letter.timestamp_ms / 1000)),
         "-" if letter.attempts is None else letter.attempts,
-        *(_printable(text, CELL_CHARACTERS_MAX) for text in (letter.cause, source, key, value)),
+        *(_shortened(printable(text)) for text in (letter.cause, source, key, value)),
     )
 
 
-def _printable(text: str, characters_max: int | None = None) -> str:
-    """Escape control characters, so that a record cannot control the terminal."""
-    shown = "".join(each if each.isprintable() else repr(each)[1:-1] for each in text)
-    return shown if len(shown) <= (characters_max or len(shown)) else f"{shown[:characters_max]}…"
+def _shortened(text: str) -> str:
+    return text if len(text) <= CELL_CHARACTERS_MAX else f"{text[:CELL_CHARACTERS_MAX]}…"
 
 
 def _as_document(letter: DeadLetter) -> dict[str, object]:

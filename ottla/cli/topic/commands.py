@@ -8,6 +8,7 @@ import click
 
 from ottla.cli.arguments import AtTime, parse_broker_ids, parse_configs, time_option
 from ottla.cli.connection import Connection, connection_options
+from ottla.cli.options import json_option, replication_factor_option, yes_option
 
 
 def _parse_configs(
@@ -32,7 +33,6 @@ _config_option = click.option(
     callback=_parse_configs,
     help="Topic setting, e.g. retention.ms=604800000; can be repeated.",
 )
-_json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 
 
 @click.group
@@ -48,15 +48,10 @@ def topic() -> None:
     metavar="N",
     help="Number of partitions.  [default: the broker's num.partitions]",
 )
-@click.option(
-    "--replication-factor",
-    type=click.IntRange(min=1),
-    metavar="N",
-    help="Number of replicas per partition.  [default: the broker's default.replication.factor]",
-)
+@replication_factor_option
 @_config_option
 @click.option("--if-not-exists", is_flag=True, help="Do not fail if a topic already exists.")
-@_json_option
+@json_option
 @connection_options
 def create(
     names: Sequence[str],
@@ -87,7 +82,7 @@ def create(
 
 @topic.command(name="list")
 @click.option("--internal", is_flag=True, help="Include internal topics.")
-@_json_option
+@json_option
 @connection_options
 def list_(*, internal: bool, as_json: bool, connection: Connection) -> None:
     """List topics with their partitions, replicas, records and size.
@@ -101,7 +96,7 @@ def list_(*, internal: bool, as_json: bool, connection: Connection) -> None:
 
 @topic.command
 @click.argument("names", metavar="[NAME]...", nargs=-1)
-@_json_option
+@json_option
 @connection_options
 def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> None:
     """Show the partitions and non-default settings of topics.
@@ -132,7 +127,7 @@ def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> 
     multiple=True,
     help="Reset this setting to its default; can be repeated.",
 )
-@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+@yes_option
 @connection_options
 def alter(
     name: str,
@@ -192,7 +187,7 @@ def alter(
 @click.option(
     "--no-wait", is_flag=True, help="Exit without waiting for the reassignment to finish."
 )
-@_json_option
+@json_option
 @connection_options
 def reassign(
     name: str,
@@ -231,7 +226,7 @@ def reassign(
     help="Delete only records older than this: 7d (that long ago), 2026-01-31T12:00:00Z, or "
     "milliseconds since 1970.",
 )
-@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+@yes_option
 @connection_options
 def empty(
     names: Sequence[str], *, before: AtTime | None, yes: bool, connection: Connection

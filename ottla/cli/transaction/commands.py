@@ -7,13 +7,12 @@ from collections.abc import Sequence
 import click
 
 from ottla.cli.connection import Connection, connection_options
+from ottla.cli.options import json_option
 
 _STATES = (
     *("Ongoing", "PrepareCommit", "PrepareAbort"),  # open
     *("CompleteCommit", "CompleteAbort", "Empty"),
 )
-
-_json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 
 
 @click.group
@@ -33,7 +32,7 @@ def transaction() -> None:
 @click.option(
     "--hanging", is_flag=True, help="List only transactions that are open beyond their timeout."
 )
-@_json_option
+@json_option
 @connection_options
 def list_(*, states: Sequence[str], hanging: bool, as_json: bool, connection: Connection) -> None:
     """List transactional ids with their state and open time.
@@ -48,7 +47,7 @@ def list_(*, states: Sequence[str], hanging: bool, as_json: bool, connection: Co
 
 @transaction.command
 @click.argument("names", metavar="ID...", nargs=-1, required=True)
-@_json_option
+@json_option
 @connection_options
 def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> None:
     """Show the producer and the partitions of transactions."""
@@ -59,7 +58,7 @@ def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> 
 
 @transaction.command
 @click.argument("names", metavar="ID...", nargs=-1, required=True)
-@_json_option
+@json_option
 @connection_options
 def abort(names: Sequence[str], *, as_json: bool, connection: Connection) -> None:
     """Abort open transactions and fence their producers."""

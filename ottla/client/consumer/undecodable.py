@@ -2,7 +2,7 @@
 
 A partition waits at such a record until it is safe: the dead-letter topic has acknowledged its
 copy, and the application's callback has returned. Only then does the position, and so any commit,
-pass it. If either fails, the application gets the error, and the next call tries again. A crash in
+pass it. If either fails, the application gets the error, and the next call retries. A crash in
 between repeats the copy.
 """
 

@@ -1,7 +1,7 @@
 """One Consume stream to one leader: partitions, credit and acknowledgements out, records in.
 
 Everything that comes up while a message is being written travels in the next one. The stream renews
-its locks by itself. When it ends, its locks are lost, and the broker releases their records.
+its locks automatically. When it ends, its locks are lost, and the broker releases their records.
 """
 
 from __future__ import annotations
