@@ -257,6 +257,22 @@ async def test_limit_is_lifted_at_once(leading: Leading) -> None:
     await follower.has(5)
 
 
+@pytest.mark.parametrize("rate", [None, 1_000_000])
+async def test_throttle_of_the_leader_that_is_removed_or_raised_ends_the_wait(leading, rate):
+    leading.sending_rate = 1
+    await leading.publish()
+    await commit_alone(leading, 5)
+    follower = leading.follower()
+    follower.begin(0, catching_up=True)
+    await follower.has(1)
+    await turns()
+
+    leading.sending_rate = rate
+    await leading.publish()
+
+    await follower.has(5)
+
+
 async def test_leader_sends_all_who_catch_up_no_more_than_it_wants_in_a_second(
     leading: Leading,
 ) -> None:
