@@ -20,6 +20,7 @@ Check = Callable[[Facts], Iterator[Finding]]
 CHECKS: Final[tuple[Check, ...]] = (
     cluster_checks.check_brokers,
     cluster_checks.check_quorum,
+    cluster_checks.check_voter_racks,
     cluster_checks.check_partitions,
     cluster_checks.check_placement,
     cluster_checks.check_kept_records,

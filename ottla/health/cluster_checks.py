@@ -78,6 +78,34 @@ def check_quorum(facts: Facts) -> Iterator[Finding]:
             )
 
 
+def check_voter_racks(facts: Facts) -> Iterator[Finding]:
+    """Find a rack with several voters whose loss would leave no majority.
+
+    As in the placement of replicas, the host stands for the rack of a broker without one.
+    """
+    if facts.quorum is None:
+        return
+    voters = {node.broker_id for node in facts.quorum.nodes if node.is_voter}
+    places = {
+        broker.broker_id: f"Rack {broker.rack}" if broker.rack else f"Host {broker.address.host}"
+        for broker in facts.cluster.brokers
+    }
+    if len(set(places.values())) == 1 and not facts.cluster.brokers[0].rack:
+        return  # a cluster on one machine is not meant to survive its loss
+    for place in sorted(set(places.values())):
+        there = sorted(voter for voter in voters if places.get(voter) == place)
+        if len(there) > 1 and 2 * len(there) >= len(voters):
+            yield Finding(
+                severity=Severity.WARNING,
+                check="metadata quorum",
+                problem=f"{place} has {len(there)} of {len(voters)} voters (broker "
+                f"{named(there)}), so if it fails, there is no controller and no new leaders are "
+                "elected.",
+                remedy="Spread the voters over at least three racks (broker.rack), with fewer "
+                "than half of them in each.",
+            )
+
+
 def check_partitions(facts: Facts) -> Iterator[Finding]:
     """Find partitions without a leader, without all replicas, or with leaders elsewhere."""
     partitions = [(f"{t.name}-{p.partition}", p) for t in facts.topics for p in t.partitions]

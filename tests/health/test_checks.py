@@ -111,6 +111,51 @@ def test_dead_broker_is_a_finding() -> None:
     assert "Broker 0 at 10.0.0.1:7092 is not serving" in found.problem
 
 
+def in_racks(*racks, voters=3, hosts=()):
+    """Return the findings about the quorum for brokers in these racks; the first ones vote."""
+    brokers = tuple(
+        replace(BROKERS[0], broker_id=number, rack=rack, address=Address(host, 7092 + number))
+        for number, (rack, host) in enumerate(zip(racks, hosts or [HOST] * len(racks), strict=True))
+    )
+    nodes = tuple(QuorumNode(each, each < voters, True, None) for each in range(len(racks)))  # noqa: FBT003
+    facts = replace(
+        SOUND,
+        cluster=replace(SOUND.cluster, brokers=brokers),
+        quorum=replace(SOUND.quorum, nodes=nodes),
+    )
+    return [each for each in examine(facts) if each.check == "metadata quorum"]
+
+
+def test_rack_with_a_majority_of_the_voters_is_a_warning():
+    (found,) = in_racks("a", "b", "a", "c")
+
+    assert found.severity is Severity.WARNING
+    assert found.problem.startswith("Rack a has 2 of 3 voters (broker 0, 2)")
+
+
+def test_single_rack_is_a_warning():
+    assert "Rack a has 3 of 3 voters" in in_racks("a", "a", "a")[0].problem
+
+
+def test_rack_with_half_of_the_voters_is_a_warning():
+    assert "Rack b has 2 of 4 voters" in in_racks("a", "b", "b", "c", voters=4)[0].problem
+
+
+def test_host_stands_for_a_missing_rack():
+    (found,) = in_racks("", "", "", hosts=("a.example", "a.example", "b.example"))
+
+    assert found.problem.startswith("Host a.example has 2 of 3 voters")
+
+
+def test_voters_that_survive_the_loss_of_any_rack_are_not_reported():
+    assert in_racks("a", "b", "c", "a", "a") == []
+    assert in_racks("a", "b", "c", "a", "b", voters=5) == []
+
+
+def test_single_voter_is_not_reported_for_its_rack():
+    assert in_racks("a", "b", voters=1) == []
+
+
 def test_clock_that_differs() -> None:
     found = only(with_broker(1, now_ms=NOW_MS - 90_000))
 
