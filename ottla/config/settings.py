@@ -206,7 +206,7 @@ _OWN_ROWS: Final = (
         kind=HostPort(),
         default="127.0.0.1:8092",
         documentation="Listening address of the [HTTP API](http-api.md), the "
-        "[console](console.md), `/metrics`, `/healthz` and `/readyz`. It serves plaintext and, if "
+        "[console](console.md), `/metrics` and the probes. It serves plaintext and, if "
         "the broker has a certificate, also TLS. Port 0 picks a free port.",
     ),
     BrokerSetting(
@@ -215,7 +215,7 @@ _OWN_ROWS: Final = (
         kind=Flag(),
         default="false",
         documentation="Whether the HTTP API, the console and `/metrics` are served over TLS only. "
-        "`/healthz` and `/readyz` are always served in plaintext, too.",
+        "The probes `/healthz`, `/readyz` and `/syncedz` are always served in plaintext, too.",
     ),
     BrokerSetting(
         key="http.console.enable",

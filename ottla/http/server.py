@@ -1,4 +1,4 @@
-"""The HTTP port: ``/metrics``, ``/healthz`` and ``/readyz``, APIs, and the console's pages.
+"""The HTTP port: ``/metrics``, probes, APIs, and the console's pages.
 
 * ``/metrics``: everything in :mod:`ottla.metrics.registry`, in Prometheus' text format.
 * ``/healthz``: 200 while the broker does its work; 503 with the reason in one sentence when it
@@ -6,6 +6,8 @@
 * ``/readyz``: 200 while clients should be sent here; 503 with the reason while the broker starts
   or stops, and while it reaches no majority of the voters. A load balancer waits for what is not
   ready.
+* ``/syncedz``: like ``/readyz``, but after a start also 503 until the broker's replicas are in
+  sync. A rolling restart waits for it.
 * A path with the prefix of an API goes to that application, and all others go to the pages. Each
   application is created on its first request.
 
@@ -99,6 +101,7 @@ class HttpServer:
         metrics: BrokerMetrics,
         health: Probe,
         readiness: Probe,
+        synced: Probe,
         pages: Callable[[], Application] | None = None,
         apis: Mapping[bytes, Callable[[], Application]] | None = None,
         api_requests_max: int = HTTP_REQUESTS_MAX,
@@ -113,7 +116,7 @@ class HttpServer:
         self._metrics = metrics
         self._pages = None if pages is None else cache(pages)
         self._apis = {prefix: cache(create) for prefix, create in (apis or {}).items()}
-        self._probes = {b"/healthz": health, b"/readyz": readiness}
+        self._probes = {b"/healthz": health, b"/readyz": readiness, b"/syncedz": synced}
         self._tls = tls
         self._requires_tls = requires_tls
         self._admit_to_metrics = admit_to_metrics
@@ -220,7 +223,9 @@ class HttpServer:
                 await _send(connection, response)
             return
         elif self._pages is None:
-            response = _sentence(404, "Not found. This port serves /metrics, /healthz and /readyz.")
+            response = _sentence(
+                404, "Not found. This port serves /metrics, /healthz, /readyz and /syncedz."
+            )
         else:
             with self._connections.busy(_closer(), pool):
                 body = await _read_body(connection, body_max=HTTP_BODY_BYTES_MAX)

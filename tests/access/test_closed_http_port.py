@@ -70,7 +70,7 @@ async def test_metrics_need_a_user_who_may_describe_the_cluster(tmp_path):
 @pytest.mark.slow
 async def test_only_probes_are_served_in_plaintext_if_tls_is_required(tmp_path):
     async with closed(tmp_path, {**LOGIN, "http.tls.required": "true"}) as made:
-        for path in ("/healthz", "/readyz"):
+        for path in ("/healthz", "/readyz", "/syncedz"):
             assert [await status(made, path, tls=tls) for tls in (False, True)] == [200, 200]
         for path in ("/metrics", "/topics"):
             assert [await status(made, path, ANN, tls=tls) for tls in (False, True)] == [403, 200]

@@ -244,6 +244,7 @@ async def test_broker_is_not_ready_before_what_it_recovered_is_durable(
 async def test_probes_say_that_a_started_broker_is_ready(broker: RunningBroker) -> None:
     assert await get(broker, "/healthz") == (200, "ok\n")
     assert await get(broker, "/readyz") == (200, "ok\n")
+    assert await get(broker, "/syncedz") == (200, "ok\n")
 
 
 async def test_probes_say_why_a_directory_takes_no_more_writes(broker: RunningBroker) -> None:

@@ -30,6 +30,7 @@ class Port:
             metrics=BrokerMetrics(version="1", node_id=0),
             health=lambda: None,
             readiness=lambda: None,
+            synced=lambda: None,
             apis={b"/v1/": self._load},
             api_requests_max=REQUESTS_MAX,
         )

@@ -35,6 +35,7 @@ class Pages:
             metrics=BrokerMetrics(version="1", node_id=0),
             health=lambda: None,
             readiness=lambda: None,
+            synced=lambda: None,
             pages=self._make,
         )
         self.port = 0

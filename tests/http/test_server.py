@@ -22,8 +22,12 @@ class Port:
         self.metrics = BrokerMetrics(version="1", node_id=0)
         self.sick: str | None = None
         self.unready: str | None = None
+        self.lagging: str | None = None
         self.server = HttpServer(
-            metrics=self.metrics, health=lambda: self.sick, readiness=lambda: self.unready
+            metrics=self.metrics,
+            health=lambda: self.sick,
+            readiness=lambda: self.unready,
+            synced=lambda: self.lagging,
         )
         self.number = 0
 
@@ -113,6 +117,13 @@ async def test_starting_broker_is_healthy_but_not_ready(port: Port) -> None:
     assert status(await port.get("/readyz")) == 503
 
 
+async def test_lagging_broker_is_ready_but_not_synced(port):
+    port.lagging = "the broker is catching up"
+
+    assert status(await port.get("/readyz")) == 200
+    assert body(await port.get("/syncedz")) == "the broker is catching up\n"
+
+
 async def test_query_is_ignored(port: Port) -> None:
     assert status(await port.get("/healthz?verbose=1")) == 200
 
@@ -121,7 +132,7 @@ async def test_unknown_path_is_404_and_names_the_known_ones(port: Port) -> None:
     answer = await port.get("/")
 
     assert status(answer) == 404
-    assert "/metrics, /healthz and /readyz" in body(answer)
+    assert "/metrics, /healthz, /readyz and /syncedz" in body(answer)
 
 
 async def test_other_method_is_405_and_names_the_allowed_ones(port: Port) -> None:
@@ -186,7 +197,7 @@ def test_scraper_that_resets_its_connection_is_no_error_on_uvloop(caplog):
             asked.set()
 
         metrics = BrokerMetrics(version="1", node_id=0)
-        server = HttpServer(metrics=metrics, health=lambda: None, readiness=reset)
+        server = HttpServer(metrics=metrics, health=lambda: None, readiness=reset, synced=reset)
         scraper = socket.create_connection(("127.0.0.1", await server.start("127.0.0.1", 0)))
         scraper.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         scraper.sendall(b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n")

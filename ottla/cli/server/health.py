@@ -35,12 +35,19 @@ REASON_BYTES_MAX: Final = 1_000
     metavar="PID",
     help="Also read the settings on the command line of this 'ottla broker' process.",
 )
+@click.option(
+    "--synced",
+    is_flag=True,
+    help="Request /syncedz, which after a start also fails until the broker's replicas are in "
+    "sync. Wait for it before you restart the next broker.",
+)
 def health(
     *,
     config_file: Path | None,
     settings: Sequence[Found],
     as_json: bool,
     process: int | None,
+    synced: bool,
 ) -> None:
     """Check whether the local broker is ready.
 
@@ -57,7 +64,7 @@ def health(
         raise CommandError(
             "http.listen has port 0, so the broker's port is unknown; set a fixed port"
         )
-    status, reason = _read_health(_reached(http_address))
+    status, reason = _read_health(_reached(http_address), "/syncedz" if synced else "/readyz")
     if status != http.client.OK:
         raise CommandError(reason)
     print(reason)
@@ -78,14 +85,14 @@ def _sources_of(process: int) -> Sources:
     return Sources(values["config_file"], values["settings"] or (), values["data"])
 
 
-def _read_health(address: Address) -> tuple[int, str]:
+def _read_health(address: Address, path: str) -> tuple[int, str]:
     connection = http.client.HTTPConnection(*address, timeout=ANSWER_TIMEOUT_S)
     try:
-        connection.request("GET", "/readyz")
+        connection.request("GET", path)
         answer = connection.getresponse()
         return answer.status, answer.read(REASON_BYTES_MAX).decode(errors="replace").strip()
     except (OSError, http.client.HTTPException) as error:
-        raise CommandError(f"no broker responds at http://{address}/readyz: {error}") from error
+        raise CommandError(f"no broker responds at http://{address}{path}: {error}") from error
     finally:
         connection.close()
 

@@ -263,7 +263,7 @@ class _Serving:
             f"Ottla {__version__}: broker {self._config.node.node_id} {state}\n\n"
             f"  gRPC  {grpc}{', TLS' if self._config.tls.enabled else ''}\n"
             f"{self._kafka(addresses)}"
-            f"  HTTP  {scheme}://{http}  (/metrics, /healthz, /readyz)\n"
+            f"  HTTP  {scheme}://{http}  (/metrics, /healthz, /readyz, /syncedz)\n"
             f"  data  {directory}{kept}\n\n"
             f"{http_lines(self._config, http)}"
             f"Try   ottla topic create web{to_reach}\n"
