@@ -32,11 +32,11 @@ class ChildProcess:
         self.pid: Final = process.pid
 
     @classmethod
-    async def start(cls, command: Sequence[str]) -> Self:
+    async def start(cls, command: Sequence[str], *, line_bytes_max: int = 65_536) -> Self:
         """Run ``command``; raises :exc:`OSError` if it cannot be started."""
         ours, theirs = socket.socketpair()
         with theirs:
-            reader, writer = await asyncio.open_unix_connection(sock=ours)
+            reader, writer = await asyncio.open_unix_connection(sock=ours, limit=line_bytes_max)
             end = theirs.fileno()
             try:
                 process = subprocess.Popen(command, stdin=end, stdout=end)  # noqa: ASYNC220, S603
@@ -56,7 +56,10 @@ class ChildProcess:
             self._writer.write(line)
 
     async def read_line(self) -> bytes:
-        """Return the next line; it lacks its newline if the process is gone."""
+        """Return the next line; it lacks its newline if the process is gone.
+
+        Raises :exc:`ValueError` for a line that is longer than ``line_bytes_max``.
+        """
         with suppress(ConnectionError):
             return await self._reader.readline()
         return b""

@@ -2,7 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final
+
 from ottla.model.errors import RefusedError, RetriableError
+
+_QUOTED_CHARACTERS_MAX: Final = 300
+"""How much of a schema, or of a library's message about it, an error repeats."""
 
 
 class InvalidSchemaError(RefusedError):
@@ -21,3 +28,28 @@ class SchemaLibraryMissingError(RefusedError):
 
 class SchemaCheckerUnavailableError(RetriableError):
     """The process that checks schemas is overloaded, or could not be started."""
+
+
+def abbreviated(text: str) -> str:
+    """Return ``text``, truncated to fit into an error message."""
+    return text if len(text) <= _QUOTED_CHARACTERS_MAX else f"{text[:_QUOTED_CHARACTERS_MAX]}..."
+
+
+@contextmanager
+def refusing_deep_recursion() -> Iterator[None]:
+    """Reject schemas that are shallow as text, but whose types form too long a chain."""
+    try:
+        yield
+    except RecursionError:
+        raise SchemaLimitError(
+            "the schema's types are nested too deeply; use fewer levels of nested types"
+        ) from None
+
+
+@contextmanager
+def in_reference(name: str) -> Iterator[None]:
+    """Attribute an error to the referenced schema in which it occurs."""
+    try:
+        yield
+    except InvalidSchemaError as error:
+        raise type(error)(f"in the reference {name!r}: {error}") from None

@@ -27,6 +27,9 @@ SCHEMA_REFERENCES_MAX: Final = 200
 RESOLVED_SCHEMA_BYTES_MAX: Final = 4 * MIB
 """The size of a schema together with all schemas that it refers to."""
 
+INCOMPATIBILITIES_MAX: Final = 20
+"""The reasons that one rejection lists."""
+
 
 class SchemaType(StrEnum):
     """The format of a schema, as the REST API spells it."""

@@ -1,0 +1,135 @@
+"""The checks of a registry for all formats: validity, identity and compatibility.
+
+They may take long on hostile input, so a broker runs them in :mod:`ottla.schemas.worker`. A
+format's library is imported at its first use.
+"""
+
+# ruff: noqa: PLC0415
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Iterator, Sequence
+from functools import lru_cache
+from itertools import islice
+from typing import Any, Final, TypeAlias
+
+from msgspec.structs import replace
+
+from ottla.schemas.direction import Direction
+from ottla.schemas.errors import InvalidSchemaError, refusing_deep_recursion
+from ottla.schemas.json_text import compact
+from ottla.schemas.model import (
+    INCOMPATIBILITIES_MAX,
+    CompatibilityLevel,
+    Identity,
+    Incompatibility,
+    ResolvedSchema,
+    Schema,
+    SchemaType,
+    SchemaVersion,
+    check_size,
+)
+from ottla.schemas.parsing import requiring_libraries
+
+_PARSED_SCHEMAS_MAX: Final = 4
+"""A new schema is parsed once for its identity and all of its comparisons."""
+
+_Parsed: TypeAlias = Any
+"""An ``AvroSchema``, ``ProtobufSchema`` or ``JsonSchema``."""
+_Compare: TypeAlias = Callable[[_Parsed, _Parsed, Direction], Iterator[Incompatibility]]
+
+
+def identify(schema: ResolvedSchema, *, normalize: bool = False) -> Identity:
+    """Check that a schema is valid, and return its text and fingerprints."""
+    with requiring_libraries(), refusing_deep_recursion():
+        parsed, _ = _parse(schema)
+        text = parsed.text
+        normal_form = parsed.canonical_text(normalize=True)
+        canonical = normal_form if normalize else parsed.canonical_text(normalize=False)
+    stored = replace(schema.schema, text=normal_form if normalize else text)
+    check_size(stored)
+    return Identity(stored.text, _fingerprint(stored, canonical), _fingerprint(stored, normal_form))
+
+
+def compare(
+    schema: ResolvedSchema, earlier: Sequence[SchemaVersion], level: CompatibilityLevel
+) -> tuple[Incompatibility, ...]:
+    """Return why ``schema`` may not follow ``earlier`` (oldest first); empty if it may.
+
+    The reasons concern the latest version that it is incompatible with.
+    """
+    for version in reversed(level.versions_to_check(earlier)):
+        with requiring_libraries(), refusing_deep_recursion():
+            found = islice(_incompatibilities(schema, version, level), INCOMPATIBILITIES_MAX)
+            if problems := tuple(replace(one, version=version.version) for one in found):
+                return problems
+    return ()
+
+
+def serialize(schema: ResolvedSchema) -> str:
+    """Return the text for ``format=serialized``: for Protobuf, a descriptor in base64."""
+    if schema.schema.type != SchemaType.PROTOBUF:
+        return schema.schema.text
+    with requiring_libraries(), refusing_deep_recursion():
+        return str(_parse(schema)[0].serialized())
+
+
+class InProcessSchemaChecker:
+    """A ``SchemaChecker`` for tests and the simulation; it blocks, and has no time limit."""
+
+    async def identify(self, schema: ResolvedSchema, *, normalize: bool = False) -> Identity:
+        return identify(schema, normalize=normalize)
+
+    async def compare(
+        self, schema: ResolvedSchema, earlier: Sequence[SchemaVersion], level: CompatibilityLevel
+    ) -> tuple[Incompatibility, ...]:
+        return compare(schema, earlier, level)
+
+    async def serialize(self, schema: ResolvedSchema) -> str:
+        return serialize(schema)
+
+    async def stop(self) -> None:
+        """Do nothing, because it holds no resources."""
+
+
+def _fingerprint(schema: Schema, canonical_text: str) -> str:
+    references = [(one.name, one.subject, one.version) for one in sorted(set(schema.references))]
+    return hashlib.sha256(compact([schema.type, references, canonical_text]).encode()).hexdigest()
+
+
+def _incompatibilities(
+    schema: ResolvedSchema, earlier: SchemaVersion, level: CompatibilityLevel
+) -> Iterator[Incompatibility]:
+    directions = [Direction.BACKWARD] * level.is_backward + [Direction.FORWARD] * level.is_forward
+    new, incompatibilities = _parse(schema)
+    old_type, new_type = earlier.schema.schema.type, schema.schema.type
+    if old_type != new_type:
+        reason = f"the schema type changed from {old_type} to {new_type}"
+        yield directions[0].problem("schemaType", reason, f"keep {old_type}, or use a new subject")
+        return
+    try:
+        old, _ = _parse(earlier.schema)
+    except InvalidSchemaError as error:
+        raise type(error)(f"version {earlier.version} cannot be compared: {error}") from None
+    for direction in directions:
+        reader, writer = (new, old) if direction is Direction.BACKWARD else (old, new)
+        yield from incompatibilities(reader, writer, direction)
+
+
+@lru_cache(maxsize=_PARSED_SCHEMAS_MAX)
+def _parse(schema: ResolvedSchema) -> tuple[_Parsed, _Compare]:
+    """Return a parsed schema, and the comparison of its format."""
+    check_size(schema.schema)
+    if schema.schema.type == SchemaType.AVRO:
+        from ottla.schemas import avro_compatibility, avro_schema
+
+        return avro_schema.AvroSchema(schema), avro_compatibility.incompatibilities
+    if schema.schema.type == SchemaType.PROTOBUF:
+        from ottla.schemas import protobuf_compatibility, protobuf_schema, protoc
+
+        parsed = protobuf_schema.ProtobufSchema(schema, protoc.run_in_this_process)
+        return parsed, protobuf_compatibility.incompatibilities
+    from ottla.schemas import json_compatibility, json_schema
+
+    return json_schema.JsonSchema(schema), json_compatibility.incompatibilities

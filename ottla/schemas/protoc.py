@@ -1,0 +1,152 @@
+"""Compiles the text of one Protobuf file with ``protoc``.
+
+The compiler gets the text and the descriptors of its imports as open files without names, so no
+name from a schema becomes a path, and a killed process leaves nothing behind. Imports are checked
+before it runs, because it would also search the system's include directory.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import threading
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import ExitStack
+from importlib import import_module
+from typing import IO, Final, TypeAlias
+
+from google.protobuf.descriptor_pb2 import FileDescriptorProto, FileDescriptorSet
+
+from ottla.schemas.errors import (
+    InvalidSchemaError,
+    SchemaCheckerUnavailableError,
+    SchemaLimitError,
+    abbreviated,
+)
+
+FILE_NAME: Final = "default"
+"""The name of a schema's own file, as Confluent's clients call it."""
+
+PROTOBUF_DEPTH_MAX: Final = 30
+"""The nesting of braces in a file. The compiler recurses for each level."""
+
+PROTOC_TIMEOUT_S: Final = 30
+"""How long the compiler may run in a child process."""
+
+_REPORTED_ERRORS_MAX: Final = 5
+_LEXEME: Final = re.compile(
+    r"""//[^\n]*|/\*.*?(?:\*/|\Z)|"(?:[^"\\\n]|\\.)*+"?|'(?:[^'\\\n]|\\.)*+'?|\w+|\S""",
+    re.DOTALL | re.ASCII,
+)
+_PROGRAM: Final = "import sys; from grpc_tools import protoc; sys.exit(protoc.main(sys.argv))"
+_STANDARD_ERROR: Final = 2
+_STANDARD_ERROR_LOCK: Final = threading.Lock()
+
+Runner: TypeAlias = Callable[[Sequence[str], Sequence[int], int], int]
+"""Runs the compiler with arguments, open files and a file for errors; returns its exit status."""
+
+
+def run_in_this_process(arguments: Sequence[str], _files: Sequence[int], errors: int) -> int:
+    """A fast :data:`Runner` that redirects this process's standard error while it runs."""
+    protoc = import_module("grpc_tools.protoc")
+    with _STANDARD_ERROR_LOCK:
+        original = os.dup(_STANDARD_ERROR)
+        try:
+            os.dup2(errors, _STANDARD_ERROR)
+            return int(protoc.main(["protoc", *arguments]))
+        finally:
+            os.dup2(original, _STANDARD_ERROR)
+            os.close(original)
+
+
+def run_in_child_process(arguments: Sequence[str], files: Sequence[int], errors: int) -> int:
+    """A :data:`Runner` that cannot disturb the calling process."""
+    import_module("grpc_tools")  # Fails here, rather than in the child, if it is not installed.
+    try:
+        return subprocess.run(  # noqa: S603
+            [sys.executable, "-P", "-c", _PROGRAM, *arguments],
+            stdin=subprocess.DEVNULL,
+            stderr=errors,
+            pass_fds=files,
+            timeout=PROTOC_TIMEOUT_S,
+            check=False,
+        ).returncode
+    except subprocess.TimeoutExpired:
+        raise SchemaLimitError(
+            f"compiling the schema took more than {PROTOC_TIMEOUT_S} s; simplify it"
+        ) from None
+
+
+def imports_of(text: str) -> list[str]:
+    """Return the paths that a file imports, and check its nesting."""
+    paths: list[str] = []
+    depth = 0
+    is_in_import = False
+    for lexeme in _LEXEME.findall(text):
+        if lexeme.startswith(("//", "/*")):
+            continue
+        if is_in_import and lexeme[0] in "\"'":
+            paths[-1] += lexeme[1:-1]  # Adjacent strings are joined.
+        elif lexeme == "import":
+            is_in_import = True
+            paths.append("")
+        elif lexeme not in ("public", "weak", "option"):
+            is_in_import = False
+            depth = max(0, depth + (lexeme in "{<") - (lexeme in "}>"))
+            if depth > PROTOBUF_DEPTH_MAX:
+                raise SchemaLimitError(
+                    f"the schema has more than {PROTOBUF_DEPTH_MAX} levels of nesting; define "
+                    "nested messages at the top level"
+                )
+    return [path for path in paths if path]
+
+
+def compile_text(
+    text: str, imports: Iterable[FileDescriptorProto], run: Runner
+) -> FileDescriptorProto:
+    """Compile a file, given everything that it imports; raises :exc:`InvalidSchemaError`."""
+    try:
+        with ExitStack() as stack:
+            source, known, output, errors = (
+                stack.enter_context(_anonymous_file()) for _ in range(4)
+            )
+            source.write(text.encode())
+            known.write(FileDescriptorSet(file=imports).SerializeToString())
+            source.seek(0)
+            known.seek(0)
+            arguments = [
+                f"--proto_path={FILE_NAME}=/dev/fd/{source.fileno()}",
+                f"--descriptor_set_in=/dev/fd/{known.fileno()}",
+                f"--descriptor_set_out=/dev/fd/{output.fileno()}",
+                f"/dev/fd/{source.fileno()}",
+            ]
+            files = [source.fileno(), known.fileno(), output.fileno()]
+            status = run(arguments, files, errors.fileno())
+            output.seek(0)
+            errors.seek(0)
+            if status != 0:
+                raise InvalidSchemaError(_explained(errors.read().decode(errors="replace"), status))
+            return FileDescriptorSet.FromString(output.read()).file[0]
+    except OSError as error:
+        raise SchemaCheckerUnavailableError(
+            f"the Protobuf compiler could not be run: {error}; retry later"
+        ) from None
+
+
+def _anonymous_file() -> IO[bytes]:
+    if hasattr(os, "memfd_create"):  # Needs no writable directory.
+        return os.fdopen(os.memfd_create("schema"), "w+b")
+    return tempfile.TemporaryFile()
+
+
+def _explained(output: str, status: int) -> str:
+    errors = [
+        f"line {line}, column {column}: {message}" if line else message
+        for line, column, message in re.findall(r"(?m)^[^\s:]+:(?:(\d+):(\d+):)? (.*)$", output)
+        if not message.startswith(("warning:", "All log messages"))
+    ]
+    details = " ".join(map(abbreviated, errors[:_REPORTED_ERRORS_MAX]))
+    return f"the schema is not valid Protobuf: {details or f'protoc exited with status {status}'}"
