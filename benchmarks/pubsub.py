@@ -1,29 +1,26 @@
 """What ``Publish`` and ``Subscribe`` reach with three replicas, and what idle subscriptions cost.
 
-All clients run in this process, and share the cores with the brokers. The clients of Kafka's
-protocol send a ready-made request to the leader, which is the least that any client can do.
+Single records come from the Go load, by franz-go and by grpc-go. Streams and subscriptions run in
+this process. All clients share the cores with the brokers.
 """
 
 from __future__ import annotations
 
 import asyncio
-import struct
 import time
-from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
 import grpc
 import uvloop
 
-from benchmarks.load.tool import BenchmarkError
+from benchmarks.load import programs
 from benchmarks.processes import cpu_s, resident_mb
 from benchmarks.report import Figure
 from benchmarks.sizes import Sizes
-from ottla.client import Admin, NewTopic
-from ottla.record.builder import BatchBuilder
-from ottla.record.compression import Codec
+from ottla.client import Admin, NewTopic, blocking
 from ottla.testing.cluster_processes import ClusterProcesses
 from ottla.v1 import pubsub_pb2 as pb
 from ottla.v1 import pubsub_pb2_grpc
@@ -31,93 +28,68 @@ from ottla.v1 import pubsub_pb2_grpc
 # ruff: noqa: ANN401 -- gRPC's stubs and streams
 
 CLIENTS: Final = 64
+SINGLE_PARTITIONS: Final = 12
 PARTITIONS: Final = 3
 ROUNDS: Final = 3
 IDLE_SUBSCRIPTIONS: Final = 1_000
 VALUE: Final = bytes(100)
-_TOPIC: Final = b"single"
-_NOT_LEADER: Final = 6
 
 
 def measure(directory: Path, sizes: Sizes) -> list[Figure]:
     """Measure each figure for ``sizes.seconds`` per round."""
+    program = programs.build_applications(directory)
     with ClusterProcesses(data_directory=directory / "pubsub") as cluster:
-        return uvloop.run(_measure(cluster, sizes.seconds))
+        streams = uvloop.run(_streams(cluster, sizes.seconds))
+        return [*_single_records(cluster, program, sizes.seconds), *streams]
 
 
-async def _measure(cluster: ClusterProcesses, seconds: float) -> list[Figure]:
-    names = ["idle", "single", *(f"stream-{number}" for number in range(ROUNDS))]
-    async with Admin(cluster.bootstrap) as admin:
-        await admin.create_topics([NewTopic(name, partitions=PARTITIONS) for name in names])
-    async with AsyncExitStack() as stack:
+def _single_records(cluster: ClusterProcesses, program: Path, seconds: float) -> list[Figure]:
+    with blocking.Admin(cluster.bootstrap) as admin:
+        admin.create_topics([NewTopic("single", partitions=SINGLE_PARTITIONS)])
+    flags = {
+        "brokers": ",".join(broker.kafka_address for broker in cluster.running),
+        "grpc": ",".join(broker.grpc_address for broker in cluster.running),
+        "topic": "single",
+        "partitions": SINGLE_PARTITIONS,
+        "clients": CLIENTS,
+        "seconds": seconds,
+    }
+    brokers_s = partial(cpu_s, [broker.pid for broker in cluster.running])
 
-        async def stub(number: int) -> Any:
-            address = cluster.running[number % len(cluster.running)].grpc_address
-            channel = grpc.aio.insecure_channel(address, [("grpc.use_local_subchannel_pool", 1)])
-            return pubsub_pb2_grpc.PubSubStub(await stack.enter_async_context(channel))
+    def rate(action: str) -> float:
+        command = [str(program), *programs.flags(flags | {"action": action})]
+        return programs.run_windowed(command, brokers_s)["records/s"]
 
-        figures = await _idle(cluster, [await stub(0) for _ in range(10)], 4 * seconds)
-        request = pb.PublishRequest(topic="single", records=[{"value": VALUE}])
-        stubs = [await stub(number) for number in range(CLIENTS)]
-        publishers = [lambda each=each: each.Publish(request) for each in stubs]
-        producers = [await _producer(cluster, n % PARTITIONS, stack) for n in range(CLIENTS)]
-        pairs = [
-            (await _rate(publishers, seconds), await _rate(producers, seconds))
-            for _ in range(ROUNDS)
-        ]
-        streamed = [await _stream(stubs[0], stubs[1], name, seconds) for name in names[2:]]
-    published, subscribed = zip(*streamed, strict=True)
+    pairs = [(rate("publish"), rate("produce")) for _ in range(ROUNDS)]
     single = f"{CLIENTS} clients, one record at a time"
     shares = [100 * ours / kafka for ours, kafka in pairs]
     return [
         Figure(name=f"{single}, Publish", unit="records/s", rounds=[one for one, _ in pairs]),
         Figure(name="... Kafka's protocol", unit="records/s", rounds=[one for _, one in pairs]),
         Figure(name="... Publish", unit="% of Kafka's protocol", rounds=shares, goal=40),
-        Figure(name="PublishStream, 100 bytes", unit="records/s", rounds=published, goal=50_000),
-        Figure(name="Subscribe with a group", unit="records/s", rounds=subscribed, goal=50_000),
-        *figures,
     ]
 
 
-async def _rate(clients: list[Any], seconds: float) -> float:
-    began_s = time.perf_counter()
+async def _streams(cluster: ClusterProcesses, seconds: float) -> list[Figure]:
+    names = ["idle", *(f"stream-{number}" for number in range(ROUNDS))]
+    async with Admin(cluster.bootstrap) as admin:
+        await admin.create_topics([NewTopic(name, partitions=PARTITIONS) for name in names])
+    async with AsyncExitStack() as stack:
 
-    async def repeat(send: Callable[[], Awaitable[object]]) -> int:
-        count = 0
-        while time.perf_counter() < began_s + seconds:
-            await send()
-            count += 1
-        return count
+        async def stub(number: int) -> Any:
+            address = cluster.running[number].grpc_address
+            channel = grpc.aio.insecure_channel(address, [("grpc.use_local_subchannel_pool", 1)])
+            return pubsub_pb2_grpc.PubSubStub(await stack.enter_async_context(channel))
 
-    return sum(await asyncio.gather(*map(repeat, clients))) / (time.perf_counter() - began_s)
-
-
-async def _producer(
-    cluster: ClusterProcesses, partition: int, stack: AsyncExitStack
-) -> Callable[[], Awaitable[object]]:
-    """Connect to a partition's leader; return what produces one record with ``acks=all``."""
-    builder = BatchBuilder(Codec.NONE)
-    builder.try_append(key=None, value=VALUE, headers=(), timestamp_ms=time.time_ns() // 10**6)
-    batch = builder.build()
-    head = struct.pack(">hhihhhiih", 0, 3, 0, -1, -1, -1, 30_000, 1, len(_TOPIC))  # Produce v3
-    body = head + _TOPIC + struct.pack(">iii", 1, partition, len(batch)) + batch
-    frame = struct.pack(">i", len(body)) + body
-    for broker in cluster.running:
-        host, _, port = broker.kafka_address.rpartition(":")
-        reader, writer = await asyncio.open_connection(host, int(port))
-        stack.callback(writer.close)
-
-        async def send(reader: Any = reader, writer: Any = writer, allowed: int = 0) -> int:
-            writer.write(frame)
-            response = await reader.readexactly(int.from_bytes(await reader.readexactly(4)))
-            (code,) = struct.unpack_from(">h", response, 18 + len(_TOPIC))
-            if code not in {0, allowed}:
-                raise BenchmarkError(f"a produce request failed with error code {code}")
-            return int(code)
-
-        if not await send(allowed=_NOT_LEADER):
-            return send
-    raise BenchmarkError(f"partition {partition} has no leader")
+        idle = await _idle(cluster, [await stub(0) for _ in range(10)], 4 * seconds)
+        publisher, subscriber = await stub(0), await stub(1)
+        streamed = [await _stream(publisher, subscriber, name, seconds) for name in names[1:]]
+    published, subscribed = zip(*streamed, strict=True)
+    return [
+        Figure(name="PublishStream, 100 bytes", unit="records/s", rounds=published, goal=50_000),
+        Figure(name="Subscribe with a group", unit="records/s", rounds=subscribed, goal=50_000),
+        *idle,
+    ]
 
 
 async def _stream(publisher: Any, subscriber: Any, topic: str, seconds: float) -> tuple[float, ...]:

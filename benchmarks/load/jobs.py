@@ -237,24 +237,25 @@ class Rounds:
         self._seconds = options.seconds
         self._tallies = tallies
         self._backlog = _BACKLOG_JOBS[0]
+        self._sent = 0
 
     def drain(self) -> dict[str, float]:
         """Time a backlog, and size the next one so that it takes the wanted time."""
-        jobs, before = self._backlog, self._done()
+        jobs = self._backlog
         self._hold(is_open=False)
         for _ in range(jobs):
             self._sender.send(0)
         self._sender.flush()
-        self._hold(is_open=True)
         began_s = time.monotonic()
-        wait_until(lambda: self._done() >= before + jobs, "the backlog is drained")
+        self._hold(is_open=True)
+        self._wait_for(jobs, "the backlog is drained")
         rate = jobs / (time.monotonic() - began_s)
         self._backlog = int(min(max(rate * self._seconds, _BACKLOG_JOBS[0]), _BACKLOG_JOBS[1]))
         return {"records/s": rate}
 
     def paced(self) -> dict[str, float]:
         """Return the percentiles of the time from when a job was due until it started."""
-        jobs, before = max(1, int(RATE * self._seconds)), self._done()
+        jobs = max(1, int(RATE * self._seconds))
         for tally in self._tallies:
             tally.samples.value = 0
         began_s = time.time()
@@ -263,11 +264,20 @@ class Rounds:
             time.sleep(max(0.0, due_s - time.time()))
             self._sender.send(due_s)
         self._sender.flush()
-        wait_until(lambda: self._done() >= before + jobs, "all jobs have run")
+        self._wait_for(jobs, "all jobs have run")
         found = sorted(
             ms for each in self._tallies for ms in each.latencies_ms[: each.samples.value]
         )
         return {"min": found[0], "p50": percentile(found, 50), "p99": percentile(found, 99)}
+
+    def check_count(self) -> None:
+        """Exit with a message if jobs ran twice, which would have inflated the rates."""
+        if self._done() != self._sent:
+            raise SystemExit(f"{self._sent} jobs were sent, but {self._done()} ran")
+
+    def _wait_for(self, jobs: int, what: str) -> None:
+        self._sent += jobs
+        wait_until(lambda: self._done() >= self._sent, what)
 
     def _done(self) -> int:
         return sum(tally.jobs.value for tally in self._tallies)
@@ -310,6 +320,7 @@ def main() -> None:
         tally.is_over.value = True
     for process in processes:
         process.join(5)
+    rounds.check_count()
 
 
 def _work(options: argparse.Namespace, count: int, tally: Tally) -> None:

@@ -37,6 +37,8 @@ func connect(ctx context.Context, number int) *client {
 	switch *action {
 	case "produce":
 		c.kafka, c.perform = newKafkaClient(options...), c.produce
+	case "publish":
+		c.kafka, c.perform = newKafkaClient(), newPublisher(number) // the Kafka client never connects
 	case "transaction":
 		// Apache Kafka may reject a write while it completes the previous transaction. franz-go
 		// retries after a metadata refresh, which by default it delays for up to five seconds.
@@ -49,7 +51,7 @@ func connect(ctx context.Context, number int) *client {
 		c.kafka = newKafkaClient(options...)
 		c.perform = c.joinGroup(ctx)
 	default:
-		log.Fatalf("unknown -action %q; use produce, transaction or commit", *action)
+		log.Fatalf("unknown -action %q; use produce, publish, transaction or commit", *action)
 	}
 	c.perform(ctx)
 	return c
