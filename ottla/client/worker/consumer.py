@@ -31,7 +31,14 @@ from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
 
 LINGER_MS: Final = 5
-"""How long acknowledgements may be gathered while the application has enough other records."""
+"""How long acknowledgements may be gathered while the application has other records."""
+
+BUSY_LINGER_MS: Final = 50
+"""The same while more records wait in the application than were settled since the last message.
+
+A partition's locks are divided among its members. If they were freed a few at a time, they would
+be delivered a few at a time, and many members would spend their time on messages.
+"""
 
 FINISH_TIMEOUT_MS: Final = 3_000
 """How long ``stop`` waits for the last acknowledgements to be replicated."""
@@ -50,6 +57,7 @@ class ShareConsumer:
         received: called with new deliveries, each of which must be settled once. It may get a few
             more than the capacity; see :mod:`ottla.client.worker.credit`.
         crashed: called with the error if a task of the consumer crashes.
+        waiting: returns how many deliveries the application has not begun to process.
     """
 
     def __init__(
@@ -60,8 +68,11 @@ class ShareConsumer:
         *,
         received: Callable[[list[Delivery]], None],
         crashed: Callable[[OttlaError], None],
+        waiting: Callable[[], int] = lambda: 0,
     ) -> None:
         self.unsettled = 0
+        self._unsent = 0
+        self._waiting = waiting
         self._topic = topic
         self._group_id = group_id
         self._settings = settings
@@ -89,6 +100,7 @@ class ShareConsumer:
         self._retry: asyncio.TimerHandle | None = None
         self._is_send_scheduled = False
         self._linger: asyncio.TimerHandle | None = None
+        self._linger_ms = 0
         self._head_start: asyncio.TimerHandle | None = None
 
     async def start(self) -> None:
@@ -108,6 +120,7 @@ class ShareConsumer:
     def settle(self, delivery: Delivery, outcome: Outcome) -> bool:
         """Acknowledge a delivery; return whether it was still locked."""
         self.unsettled -= 1
+        self._unsent += 1
         for stream in self._streams:
             if stream.locks.holds(delivery):
                 stream.locks.settle(delivery, outcome)
@@ -121,8 +134,14 @@ class ShareConsumer:
         if not may_linger:
             self._is_send_scheduled = True
             self._loop.call_soon(self._send)
-        elif self._linger is None:
-            self._linger = self._loop.call_later(LINGER_MS / 1000, self._send)
+            return
+        linger_ms = BUSY_LINGER_MS if self._waiting() > self._unsent else LINGER_MS
+        if self._linger is not None and linger_ms < self._linger_ms:
+            self._linger.cancel()
+            self._linger = None
+        if self._linger is None:
+            self._linger_ms = linger_ms
+            self._linger = self._loop.call_later(linger_ms / 1000, self._send)
 
     async def stop(self) -> None:
         """Send the last acknowledgements, leave, and disconnect. Unsettled records are returned."""
@@ -148,7 +167,7 @@ class ShareConsumer:
     # --- Credit ---------------------------------------------------------------------------------
 
     def _send(self) -> None:
-        self._is_send_scheduled = False
+        self._is_send_scheduled, self._unsent = False, 0
         if self._linger is not None:
             self._linger.cancel()
             self._linger = None

@@ -33,7 +33,12 @@ class Dispatcher:
         self.slots = kind(settings.slots, handler, self._collect)
         self._settings = settings
         self._consumer = ShareConsumer(
-            queue, settings.group_id or queue, settings, received=self._received, crashed=crashed
+            queue,
+            settings.group_id or queue,
+            settings,
+            received=self._received,
+            crashed=crashed,
+            waiting=lambda: len(self.slots.waiting),
         )
         self._prefetch = Prefetch(settings.slots)
         self._unsettled: set[Delivery] = set()
