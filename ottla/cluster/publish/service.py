@@ -19,6 +19,7 @@ from ottla.cluster.api.forwarding import Forwarder
 from ottla.cluster.api.publish import Publication, Published, RecordToPublish
 from ottla.cluster.api.services import PartitionAppended, QuotasService
 from ottla.cluster.deadline import Deadline
+from ottla.cluster.publish.gathering import QUIET_MS, Gathering
 from ottla.cluster.publish.memory import PublishMemory
 from ottla.cluster.publish.pacer import Pacer
 from ottla.cluster.publish.pending import PendingPublication
@@ -50,6 +51,12 @@ SLICE_UNITS: Final = 250
 LARGE_REQUESTS_MAX: Final = 4
 """Requests of several slices that are decoded at a time; their memory is not counted yet."""
 
+UNGATHERED_MAX: Final = 3
+"""While at most this many requests are under way, none waits for others to join it."""
+
+GATHER_BYTES_MAX: Final = 16 * KIB
+"""Larger requests never wait for others, because their memory is not counted yet."""
+
 INLINE_KEY_BYTES_MAX: Final = 4 * KIB
 """Longer keys are hashed on a thread; this many bytes take a third of a millisecond."""
 
@@ -74,6 +81,7 @@ class BrokerPublishService:
         wall_ms: Callable[[], int],
         incarnation_id: bytes,
         bytes_max: int,
+        quiet_ms: int = QUIET_MS,
     ) -> None:
         """``incarnation_id`` names this run of the broker as the publisher of shared batches."""
         self._targets = targets
@@ -81,6 +89,8 @@ class BrokerPublishService:
         self._quotas = quotas
         self._wall_ms = wall_ms
         self._pacer = Pacer()
+        self._gathering = Gathering(quiet_ms)
+        self._under_way = 0
         self._large = asyncio.Semaphore(LARGE_REQUESTS_MAX)
         self.memory: Final = PublishMemory(bytes_max)
         self._shared = SharedBatches(
@@ -91,12 +101,17 @@ class BrokerPublishService:
         )
 
     async def publish(self, publication: Publication) -> Published:
-        return await (await self._prepare(publication))().future
+        self._under_way += 1
+        try:
+            send = await self._prepare(publication, gathers=self._under_way > UNGATHERED_MAX)
+            return await send().future
+        finally:
+            self._under_way -= 1
 
     def open_stream(self) -> BrokerPublishStream:
         return BrokerPublishStream(self._prepare)
 
-    async def _prepare(self, publication: Publication) -> Prepared:
+    async def _prepare(self, publication: Publication, *, gathers: bool = False) -> Prepared:
         """Do everything that can reject a request; the result sends it, without waiting."""
         check_fields(publication)
         timeout_ms = publication.timeout_ms or PRODUCE_TIMEOUT_DEFAULT_MS
@@ -104,6 +119,12 @@ class BrokerPublishService:
         planning = self._plan(publication, deadline)
         time_rate = self._quotas.time_rate(*caller_names()) if self._quotas.has_quotas else None
         plan, batches = await (measured(planning, time_rate.spend) if time_rate else planning)
+        if (
+            gathers
+            and plan.record_count < FIRST_SLICE_UNITS
+            and plan.size_bytes <= GATHER_BYTES_MAX
+        ):
+            await self._gathering.hold()
         return partial(self._send, plan, batches, timeout_ms, deadline.left_ms)
 
     async def _plan(self, publication: Publication, deadline: Deadline) -> tuple[Plan, list[bytes]]:

@@ -12,8 +12,9 @@ from ottla.cluster.api.publish import Publication, RecordToPublish
 from ottla.cluster.api.services import PartitionAppended
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.partitions.settings import PartitionSettings
+from ottla.cluster.publish.gathering import PAUSES_MAX, QUIET_ITERATIONS
 from ottla.cluster.publish.pacer import UNITS_PER_ITERATION
-from ottla.cluster.publish.service import SLICE_UNITS, BrokerPublishService
+from ottla.cluster.publish.service import SLICE_UNITS, UNGATHERED_MAX, BrokerPublishService
 from ottla.cluster.publish.stream import STREAM_BYTES_MAX
 from ottla.cluster.publish.targets import Targets
 from ottla.cluster.services.client_rates import QuotaWindows
@@ -111,6 +112,7 @@ def new_service(*, level=3, bytes_max=256 * MIB, wall_ms=NOW_MS, **quotas):
         wall_ms=lambda: wall_ms,
         incarnation_id=b"one run",
         bytes_max=bytes_max,
+        quiet_ms=0,
     )
     return service, sent
 
@@ -120,7 +122,7 @@ def of(*values, to="one", **fields):
 
 
 async def settled():
-    for _ in range(40):
+    for _ in range(80):
         await asyncio.sleep(0)
 
 
@@ -140,6 +142,44 @@ async def test_concurrent_requests_share_a_batch_and_get_their_own_offsets():
     assert (await first).positions == [(0, 7), (0, 8)]
     assert (await second).positions == [(0, 9)]
     assert service.memory.used_bytes == 0
+
+
+async def trickle(service, count):
+    """Begin requests one at a time, as gRPC accepts them, while earlier ones are under way."""
+    tasks = await begin(service, *[of(b"earlier", to="three")] * UNGATHERED_MAX)
+    for _ in range(count):
+        tasks.append(asyncio.create_task(service.publish(of(b"x"))))
+        for _ in range(QUIET_ITERATIONS // 2):
+            await asyncio.sleep(0)
+    return tasks
+
+
+async def test_requests_that_keep_arriving_share_a_batch():
+    service, sent = new_service()
+
+    _tasks = await trickle(service, 10)
+    await settled()
+
+    assert [len(each.values) for each in sent] == [UNGATHERED_MAX, 10]
+
+
+async def test_requests_that_never_stop_arriving_are_sent_all_the_same():
+    service, sent = new_service()
+
+    _tasks = await trickle(service, 4 * PAUSES_MAX)
+
+    assert len(sent) == 2
+
+
+async def test_lone_request_waits_for_no_others():
+    service, sent = new_service()
+
+    task = asyncio.create_task(service.publish(of(b"x")))
+    for _ in range(QUIET_ITERATIONS // 2):
+        await asyncio.sleep(0)
+
+    assert len(sent) == 1
+    assert not task.done()
 
 
 async def test_positions_are_in_the_order_of_the_request():
