@@ -38,6 +38,8 @@ _BRING_RECORDS: Final = (
 class AdmittedContext:
     """The context of a call with a stream of requests, each of which is admitted."""
 
+    __slots__ = ("_context", "_deserialize", "reception", "write")
+
     def __init__(
         self, context: Context, reception: Reception, deserialize: Callable[[bytes], object]
     ) -> None:
@@ -82,7 +84,10 @@ class AdmittedCalls(ServerInterceptor):
 
         async def admitted(requests: object, context: Context) -> object:
             try:
-                return await _with_status(serve(handler, context, reception), context)
+                try:
+                    return await serve(handler, context, reception)
+                except OttlaError as error:
+                    await abort(context, error)
             except grpc.aio.AbortError as ended:
                 # gRPC keeps this exception with the call. Its traceback would close a cycle, and
                 # keep the call's messages in memory until the next full garbage collection.
@@ -95,13 +100,6 @@ class AdmittedCalls(ServerInterceptor):
         return make(admitted, response_serializer=partial(_serialized, handler))
 
 
-async def _with_status(serving: Awaitable[object], context: Context) -> object:
-    try:
-        return await serving
-    except OttlaError as error:
-        await abort(context, error)
-
-
 async def _serve_one(handler: Any, context: Context, reception: Reception) -> object:  # noqa: ANN401
     message = await reception.receive(context.read)
     if not isinstance(message, bytes):
@@ -111,13 +109,15 @@ async def _serve_one(handler: Any, context: Context, reception: Reception) -> ob
     if not handler.response_streaming:
         return await handler.unary_unary(request, context)
     reception.release()
-    return await _respond(handler.unary_stream(request, context), context)
+    outcome = handler.unary_stream(request, context)
+    return await (_write_all(outcome, context) if inspect.isasyncgen(outcome) else outcome)
 
 
 async def _serve_stream(handler: Any, context: Context, reception: Reception) -> object:  # noqa: ANN401
     admitted: Any = AdmittedContext(context, reception, handler.request_deserializer)
     method = handler.stream_stream or handler.stream_unary
-    return await _respond(method(_requests(admitted), admitted), context)
+    outcome = method(_requests(admitted), admitted)
+    return await (_write_all(outcome, context) if inspect.isasyncgen(outcome) else outcome)
 
 
 async def _requests(context: Context) -> AsyncIterator[object]:
@@ -125,13 +125,9 @@ async def _requests(context: Context) -> AsyncIterator[object]:
         yield request
 
 
-async def _respond(outcome: Any, context: Context) -> object:  # noqa: ANN401
-    """Run a method that yields its responses, or one that writes them itself."""
-    if not inspect.isasyncgen(outcome):
-        return await outcome
-    async for response in outcome:
+async def _write_all(responses: AsyncIterator[object], context: Context) -> None:
+    async for response in responses:
         await context.write(response)
-    return None
 
 
 def _serialized(handler: Any, response: object) -> bytes:  # noqa: ANN401

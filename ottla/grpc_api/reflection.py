@@ -7,7 +7,8 @@ from typing import cast
 
 import grpc
 from google.protobuf import descriptor_pool
-from grpc_reflection.v1alpha import reflection
+from grpc_reflection.v1alpha import _async as aio_reflection
+from grpc_reflection.v1alpha import reflection_pb2_grpc
 
 
 class _PoolWithMethods:
@@ -34,4 +35,5 @@ class _PoolWithMethods:
 def enable_reflection(services: Sequence[str], server: grpc.aio.Server) -> None:
     """Describe ``services``, which are full names, to tools such as ``grpcurl``."""
     pool = cast("descriptor_pool.DescriptorPool", _PoolWithMethods())
-    reflection.enable_server_reflection(services, server, pool=pool)
+    servicer = aio_reflection.ReflectionServicer(services, pool=pool)
+    reflection_pb2_grpc.add_ServerReflectionServicer_to_server(servicer, server)

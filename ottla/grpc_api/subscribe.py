@@ -42,13 +42,12 @@ async def serve_subscribe(
     tasks = [
         asyncio.create_task(_read(subscription, context, first)),
         asyncio.create_task(_write(subscription, context, reservation)),
-        asyncio.create_task(_refuse_when_closing(end)),
     ]
     try:
-        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        done = await _first_to_end(tasks, end)
         for task in tasks:
             task.cancel()
-        next(task for task in tasks if task in done).result()
+        done.result()
         await subscription.finish()
     finally:
         subscription.close()
@@ -131,6 +130,24 @@ def _response(delivery: Delivery) -> bytes:
     return response.SerializeToString()
 
 
-async def _refuse_when_closing(end: StreamEnd) -> None:
-    await end.wait_closing()
+async def _first_to_end(tasks: list[asyncio.Task[None]], end: StreamEnd) -> asyncio.Task[None]:
+    """Wait for one of the tasks, or raise why the stream must end.
+
+    A third task for ``asyncio.wait`` would add a twentieth to the memory of an idle subscription.
+    """
+
+    def interrupt(_: object) -> None:
+        if is_waiting and not waiting.expired():
+            waiting.reschedule(0)
+
+    is_waiting = True
+    try:
+        async with asyncio.timeout(None) as waiting:
+            for task in tasks:
+                task.add_done_callback(interrupt)
+            await end.wait_closing()
+    except TimeoutError:
+        return next(task for task in tasks if task.done())
+    finally:
+        is_waiting = False
     raise end.refusal()

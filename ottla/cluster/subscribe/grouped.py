@@ -99,9 +99,8 @@ class GroupSubscription(BaseSubscription, Generic[Lane]):
     async def open(self) -> None:
         self._spawn(self._be_member())
         while not self._has_joined:
-            self._woken.clear()
             self.check()
-            await self._woken.wait()
+            await self._next_wake()
 
     def joined(self) -> None:
         """Note that the coordinator has accepted the member."""

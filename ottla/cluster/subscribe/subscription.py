@@ -97,7 +97,7 @@ class BaseSubscription(ABC):
         self.is_receiving = False
         self._shared = shared
         self._throttle = Throttle(shared.quotas, request)
-        self._woken = asyncio.Event()
+        self._woken: asyncio.Future[None] | None = None
         self._tasks: dict[asyncio.Task[None], None] = {}
         self._is_confirmed = False
         self._wanted = 0
@@ -139,7 +139,13 @@ class BaseSubscription(ABC):
 
     def wake(self) -> None:
         """Have a waiting :meth:`receive` look again."""
-        self._woken.set()
+        if self._woken is not None and not self._woken.done():
+            self._woken.set_result(None)
+
+    def _next_wake(self) -> asyncio.Future[None]:
+        """Return a future for the next :meth:`wake`; it is far smaller than an ``Event``."""
+        self._woken = asyncio.get_running_loop().create_future()
+        return self._woken
 
     async def receive(
         self, *, max_bytes: int = DELIVERY_BYTES_MAX, reservation: Reservation | None = None
@@ -161,7 +167,7 @@ class BaseSubscription(ABC):
         self.is_receiving, self._wanted = True, max_records
         try:
             while True:
-                self._woken.clear()
+                woken = self._next_wake()
                 self.check()
                 if self._next_bytes():
                     max_bytes = min(max_bytes, DELIVERY_BYTES_MAX)
@@ -170,7 +176,7 @@ class BaseSubscription(ABC):
                 elif self._has_news():
                     return self.delivery()
                 else:
-                    await self._woken.wait()
+                    await woken
         finally:
             self.is_receiving, self._wanted = False, 0
             self._let_go()
