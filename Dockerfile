@@ -6,7 +6,7 @@ WORKDIR /build
 RUN python -m venv --without-pip /opt/ottla
 # What it depends on changes less often than it does itself: a layer of its own.
 COPY pyproject.toml constraints.txt ./
-RUN python -c "import tomllib; print(*tomllib.load(open('pyproject.toml', 'rb'))['project']['dependencies'], sep='\n')" > requirements.txt \
+RUN python -c "import tomllib; project = tomllib.load(open('pyproject.toml', 'rb'))['project']; print(*project['dependencies'], *project['optional-dependencies']['schemas'], sep='\n')" > requirements.txt \
  && pip --python /opt/ottla/bin/python install --no-cache-dir --no-compile -c constraints.txt -r requirements.txt
 COPY README.md LICENSE ./
 COPY ottla ottla
@@ -24,7 +24,7 @@ ENV PATH=/opt/ottla/bin:$PATH \
     OTTLA_LOG_DIR=/var/lib/ottla \
     OTTLA_LISTEN_HOST=0.0.0.0
 VOLUME /var/lib/ottla
-EXPOSE 7092 8092 9092
+EXPOSE 7092 8081 8092 9092
 HEALTHCHECK --interval=10s --timeout=10s --start-period=60s --retries=3 \
   CMD ["ottla", "health", "--of-process", "1"]
 ENTRYPOINT ["container-entrypoint"]

@@ -17,10 +17,10 @@ from ottla.config.settings import SETTINGS, UNIT_ROWS
 from ottla.config.share_settings import SHARE_GROUP_ONLY_ROWS
 from ottla.config.sources import environment_variable
 from ottla.config.topic_settings import (
-    DEAD_LETTERS_ALLOWED,
     INERT_SETTINGS,
     INT32_MAX,
     INT64_MAX,
+    OPT_IN_SETTINGS,
     TOPIC_SETTINGS,
 )
 
@@ -80,7 +80,7 @@ def _generated() -> Iterator[str]:
         ("setting", "type", "default", "takes", "what it does"),
         (
             (_code(r.key), r.type.value, _code(r.default), _takes(r.takes), r.documentation)
-            for r in (*TOPIC_SETTINGS.values(), DEAD_LETTERS_ALLOWED)
+            for r in (*TOPIC_SETTINGS.values(), *OPT_IN_SETTINGS.values())
         ),
     )
     yield ""

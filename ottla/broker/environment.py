@@ -13,6 +13,7 @@ import grpc
 from msgspec import Struct, field
 
 from ottla.cluster.compaction.process import CompactionProcess, CompactionRunner
+from ottla.cluster.controller.catch_up import MetadataCatchUp
 from ottla.cluster.controller.log_reporter import DueReports
 from ottla.cluster.partitions.log_syncs import SYNC_THREADS
 from ottla.cluster.partitions.maintenance import PRODUCER_EXPIRY_INTERVAL_MS
@@ -27,6 +28,7 @@ from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.runtime.clock import Clock
 from ottla.runtime.files import FileSystem
 from ottla.runtime.worker import Worker, WorkerThread
+from ottla.schemas.model import SchemaChecker
 from ottla.security.certificate_files import CertificateFiles, Current
 
 READER_THREADS: Final = 4
@@ -41,6 +43,12 @@ def _worker(name: str) -> Worker[Any]:
 
 def _threads(name: str, count: int) -> Executor:
     return ThreadPoolExecutor(count, thread_name_prefix=name)
+
+
+def _schema_checker() -> SchemaChecker:
+    from ottla.cluster.schemas.checker import ProcessSchemaChecker  # noqa: PLC0415
+
+    return ProcessSchemaChecker()
 
 
 class BrokerEnvironment(Struct, frozen=True, kw_only=True):
@@ -66,8 +74,10 @@ class BrokerEnvironment(Struct, frozen=True, kw_only=True):
     producer_expiry_interval_ms: int = PRODUCER_EXPIRY_INTERVAL_MS
     compactions: Callable[[], CompactionRunner] = CompactionProcess
     """Makes what compacts logs."""
+    schema_checker: Callable[[], SchemaChecker] = _schema_checker
     engine: Callable[..., RaftEngine] = RaftEngine
     partition: type[Partition] = Partition
+    catch_up: type[MetadataCatchUp] = MetadataCatchUp
     due_reports: type[DueReports] = DueReports
     delivery: type[DeliveryMachine] = DeliveryMachine
     groups: type[GroupShard] = GroupShard

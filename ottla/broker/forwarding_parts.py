@@ -49,7 +49,11 @@ def wire_forwarding(
         return address_of(control.metadata.broker(wanted))
 
     produce = BrokerProduceService(
-        replicas, commits=commits, clock=control.surroundings.clock, accepts_publishers=True
+        replicas,
+        commits=commits,
+        clock=control.surroundings.clock,
+        accepts_publishers=True,
+        catch_up=control.catch_up,
     )
     local = LocalLeader(replicas, produce, readers)
     remote = RemoteLeaders(control.channels, address_by_id, broker_id=control.broker_id)

@@ -1,28 +1,33 @@
-"""Wires the APIs of a broker's HTTP port. Each is imported at its first request.
+"""Wires the APIs of a broker's HTTP port and its registry's. Each is imported at its first request.
 
-All share one cross-site guard and one login. Another API needs its routes, and a prefix here.
+All share one cross-site guard, and log in alike. Another API needs its routes, and a prefix here.
 """
 
 from __future__ import annotations
 
 import socket
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from functools import cached_property
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from ottla.broker.http_login import HttpLogin
 from ottla.cluster.api.services import Services
 from ottla.cluster.metadata_cache import MetadataCache
+from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
 from ottla.grpc_api.calls import Calls
 from ottla.http.asgi import Application
 from ottla.http.cross_site import CrossSiteGuard
+from ottla.http.errors import headers_of
+from ottla.http.server import Response
 from ottla.metrics.instruments import Instruments
+from ottla.model.errors import OttlaError
 from ottla.model.limits import GRPC_CALLS_MAX, KIB
 from ottla.runtime.posix import open_files_limit
 
 if TYPE_CHECKING:
-    from ottla.http.api import Api, Route
+    from ottla.cluster.api.schemas import SchemaService
+    from ottla.http.api import Api
     from ottla.security.tokens import TokenVerifier
 
 T = TypeVar("T")
@@ -66,6 +71,7 @@ class HttpApis:
 
     def pubsub(self) -> Api:
         """Create the API that writes and reads records."""
+        from ottla.http.api import Api  # noqa: PLC0415
         from ottla.http_api.publishing import Publishing  # noqa: PLC0415
         from ottla.http_api.routes import routes_of  # noqa: PLC0415
         from ottla.http_api.subscribing import Subscribing  # noqa: PLC0415
@@ -78,20 +84,31 @@ class HttpApis:
         subscribing = Subscribing(
             lambda: _wired(self._served()[0].subscribe), guard=self._guard, memory=memory.responses
         )
-        return self._api(routes_of(publishing, subscribing))
+        config = self._config
+        login = self._login(config.listeners.http, is_enabled=config.http_api.is_enabled)
+        routes = routes_of(publishing, subscribing)
+        return Api(routes, guard=self._guard, login=login, memory=memory.requests)
 
-    def _api(self, routes: Sequence[Route]) -> Api:
-        from ottla.http.api import Api  # noqa: PLC0415
+    def registry(self, service: Callable[[], SchemaService], listen: Address) -> Api:
+        """Create the API of the schema registry."""
+        from ottla.http_api.registry.routes import RegistryApi, routes_of  # noqa: PLC0415
 
-        return Api(routes, guard=self._guard, login=self._login, memory=self._calls.memory.requests)
+        login, memory = self._login(listen, is_enabled=True), self._calls.memory.requests
+        return RegistryApi(routes_of(service), guard=self._guard, login=login, memory=memory)
 
     def _served(self) -> tuple[Services, MetadataCache, TokenVerifier | None]:
         assert self._opened is not None, "no request is admitted before the gate opens"
         return self._opened
 
-    @cached_property
-    def _login(self) -> HttpLogin:
-        return HttpLogin(self._config, self._calls, self._instruments, lambda: self._served()[1:])
+    def _login(self, listen: Address, *, is_enabled: bool) -> HttpLogin:
+        return HttpLogin(
+            self._config,
+            self._calls,
+            self._instruments,
+            lambda: self._served()[1:],
+            listen=listen,
+            is_enabled=is_enabled,
+        )
 
     @cached_property
     def _guard(self) -> CrossSiteGuard:
@@ -103,10 +120,19 @@ class HttpApis:
             *(listener.advertised for listener in listeners.kafka),
         )
         hosts = [str(address) for address in addresses if address is not None]
+        urls = config.registry.advertised.values()
+        hosts += [url.rpartition("://")[2].partition("/")[0] for url in urls]
         return CrossSiteGuard(
             hosts=[socket.gethostname(), *hosts, *listeners.console_hosts, *config.http_api.hosts],
             allowed_origins=config.http_api.allowed_origins,
         )
+
+
+def registry_error(error: OttlaError) -> Response:
+    """Return the registry's response to a request that its server rejects."""
+    from ottla.http_api.registry.messages import CONTENT_TYPE, error_json  # noqa: PLC0415
+
+    return Response(*error_json(error), CONTENT_TYPE, tuple(headers_of(error)))
 
 
 def _wired(service: T | None) -> T:

@@ -1,6 +1,6 @@
-"""Admits requests to the APIs of the HTTP port, with the users and limits of the other ports.
+"""Admits requests to the HTTP API and the schema registry, with the other ports' users and limits.
 
-This port must never be the weakest way into a cluster, so it requires the most that any listener
+Such a port must never be the weakest way into a cluster, so it requires the most that any listener
 requires:
 
 * a certificate, if gRPC clients need one;
@@ -24,6 +24,7 @@ from ottla.broker.metrics_login import AsCall
 from ottla.cluster.api.access import CALLER, CLIENT_ID
 from ottla.cluster.api.gate import SessionGate, StreamEnd
 from ottla.cluster.metadata_cache import MetadataCache
+from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
 from ottla.config.http_api_settings import ENABLE
 from ottla.grpc_api.callers import Callers, Identified
@@ -43,17 +44,19 @@ if TYPE_CHECKING:
 AUTHENTICATION_FAILED: Final = Event("http.authentication_failed", Severity.WARNING)
 
 
-def requires_user(config: BrokerConfig) -> bool:
-    """Return whether an API rejects clients without credentials."""
+def requires_user(config: BrokerConfig, listen: Address | None = None) -> bool:
+    """Return whether an API at ``listen``, by default the HTTP port, needs credentials."""
     return (
         config.access.grpc_requires_user
         or config.tls.client_certificate_required
         or any(listener.has_sasl for listener in config.listeners.kafka)
-        or (config.access.is_enforced and not config.listeners.http.is_loopback)
+        or (config.access.is_enforced and not (listen or config.listeners.http).is_loopback)
     )
 
 
-def check_transport(config: BrokerConfig, client: Client, *, has_login: bool) -> None:
+def check_transport(
+    config: BrokerConfig, client: Client, *, has_login: bool, listen: Address | None = None
+) -> None:
     """Raise :exc:`HttpRequestError` if no login on this connection would be accepted."""
     tls = config.tls
     if tls.client_certificate_required and not tls.login_suffices and client.certificate is None:
@@ -62,7 +65,7 @@ def check_transport(config: BrokerConfig, client: Client, *, has_login: bool) ->
             "this broker requires a client certificate (ssl.client.auth); use https with a "
             "certificate signed by ssl.ca.location",
         )
-    needs_privacy = config.restricts_clients and (has_login or requires_user(config))
+    needs_privacy = config.restricts_clients and (has_login or requires_user(config, listen))
     if needs_privacy and not client.is_private and not _takes_plaintext_passwords(config):
         needs = "" if tls.enabled else ", for which the broker needs ssl.certificate.location"
         raise HttpRequestError(403, f"a login would be sent in plaintext; use https{needs}")
@@ -84,8 +87,13 @@ class HttpLogin:
         calls: Calls,
         instruments: Instruments,
         users: Callable[[], tuple[MetadataCache, TokenVerifier | None]],
+        *,
+        listen: Address,
+        is_enabled: bool = True,
     ) -> None:
-        """``users`` is called once, when the gate is open."""
+        """``users`` is called once, when the gate is open; ``listen`` is the port's address."""
+        self._listen = listen
+        self._is_enabled = is_enabled
         self._config = config
         self._calls = calls
         self._instruments = instruments
@@ -97,11 +105,11 @@ class HttpLogin:
             self._config,
             *self._users(),
             checks_users=self._config.restricts_clients,
-            requires_user=requires_user(self._config),
+            requires_user=requires_user(self._config, self._listen),
         )
 
     def check_enabled(self) -> None:
-        if not self._config.http_api.is_enabled:
+        if not self._is_enabled:
             raise HttpRequestError(
                 403, f"the HTTP API is disabled; start the broker with {ENABLE}=true"
             )
@@ -142,7 +150,9 @@ class HttpLogin:
     async def _identify(self, name: str, call: AsCall) -> Identified:
         if (refusal := self._calls.refusal(name)) is not None:
             raise refusal
-        check_transport(self._config, call.client, has_login=bool(call.authorization))
+        check_transport(
+            self._config, call.client, has_login=bool(call.authorization), listen=self._listen
+        )
         try:
             return await self._callers.caller_of(cast("Context", call))
         except (AuthenticationError, AuthenticationUnavailableError) as error:

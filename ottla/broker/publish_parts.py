@@ -29,5 +29,6 @@ def with_publish(
         wall_ms=control.surroundings.clock.wall_ms,
         incarnation_id=control.incarnation_id,
         bytes_max=memory_budget().publish_bytes,
+        catch_up=control.catch_up,
     )
     return replace(services, publish=publish)

@@ -14,7 +14,6 @@ from ottla.cluster.coordinator.coordinator_topic import (
     TopicCreator,
 )
 from ottla.cluster.coordinator.log import GroupLogContext
-from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.cluster.partitions.settings import SettingsOf
 from ottla.cluster.scheduling.intake import Intake
@@ -73,7 +72,7 @@ def wire_scheduler(
 def schedule_intake(
     config: BrokerConfig,
     scheduler: Scheduler,
-    metadata: MetadataCache,
+    control: ControlParts,
     authorizer: Authorizer | None,
 ) -> Intake:
     """Make the intake, which checks each record's target with ``authorizer``."""
@@ -84,5 +83,9 @@ def schedule_intake(
         return authorizer.refusal_of_topic(Operation.WRITE, topic)
 
     return Intake(
-        scheduler, metadata, pending_max=config.scheduled_records_max, write_denial=write_denial
+        scheduler,
+        control.metadata,
+        control.catch_up,
+        pending_max=config.scheduled_records_max,
+        write_denial=write_denial,
     )

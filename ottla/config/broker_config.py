@@ -39,6 +39,7 @@ from ottla.config.listeners import (
     parse_listeners,
     parse_protocol_map,
 )
+from ottla.config.registry_settings import REGISTRY_LISTEN, RegistryConfig, registry_config
 from ottla.config.settings import SETTINGS, canonical_pair
 from ottla.config.topic_settings import INT64_MAX
 from ottla.config.transaction_settings import TransactionsConfig, transactions_config
@@ -185,6 +186,7 @@ class BrokerConfig(Struct, frozen=True, kw_only=True):
     replication: ReplicationConfig
     listeners: ListenerConfig
     http_api: HttpApiConfig
+    registry: RegistryConfig
     connections: ConnectionLimits
     quotas: QuotaConfig
     tls: TlsConfig
@@ -351,11 +353,27 @@ class _Reader:
         return parse_address(text) if text else None
 
 
-def _assemble(reader: _Reader, default_log_dir: Path) -> BrokerConfig:
+def _listeners(reader: _Reader) -> ListenerConfig:
     http = reader.address("http.listen")
     assert http is not None
-    node_id = reader.number("node.id")
     between_brokers = _names(reader.text("grpc.inter.broker.listener").upper()) or ("",)
+    return ListenerConfig(
+        grpc_listeners=grpc_listeners(reader.text),
+        inter_broker=between_brokers[0],
+        inter_broker_others=between_brokers[1:],
+        http=http,
+        kafka=_kafka_listeners(reader),
+        http_requires_tls=reader.flag("http.tls.required"),
+        console_enabled=reader.flag("http.console.enable"),
+        console_hosts=_names(reader.text("http.console.hosts")),
+        console_cluster_name=reader.text("http.console.cluster.name"),
+        connect_worker=reader.text("http.console.connect.worker"),
+    )
+
+
+def _assemble(reader: _Reader, default_log_dir: Path) -> BrokerConfig:
+    listeners = _listeners(reader)
+    node_id = reader.number("node.id")
     return BrokerConfig(
         node=NodeConfig(node_id=BrokerId(node_id), rack=reader.text("broker.rack")),
         quorum=QuorumConfig(
@@ -370,19 +388,9 @@ def _assemble(reader: _Reader, default_log_dir: Path) -> BrokerConfig:
             balance_check_interval_ms=1_000
             * reader.number("leader.imbalance.check.interval.seconds"),
         ),
-        listeners=ListenerConfig(
-            grpc_listeners=grpc_listeners(reader.text),
-            inter_broker=between_brokers[0],
-            inter_broker_others=between_brokers[1:],
-            http=http,
-            kafka=_kafka_listeners(reader),
-            http_requires_tls=reader.flag("http.tls.required"),
-            console_enabled=reader.flag("http.console.enable"),
-            console_hosts=_names(reader.text("http.console.hosts")),
-            console_cluster_name=reader.text("http.console.cluster.name"),
-            connect_worker=reader.text("http.console.connect.worker"),
-        ),
-        http_api=http_api_config(reader.text, http),
+        listeners=listeners,
+        registry=registry_config(reader.text, listeners),
+        http_api=http_api_config(reader.text, listeners.http),
         connections=ConnectionLimits(
             idle_max_ms=reader.limit("connections.max.idle.ms"),
             connections_max=reader.number("max.connections"),
@@ -544,6 +552,14 @@ def _listener_contradictions(config: BrokerConfig, reader: _Reader) -> Iterator[
     listeners, protocols = config.listeners.kafka, _protocols(reader)
     taken = {listener.listen: "grpc.listen" for listener in config.listeners.grpc_listeners}
     taken[config.listeners.http] = "http.listen"
+    if (registry := config.registry.listen) is not None and registry.port:
+        if registry in taken:
+            yield Problem(
+                REGISTRY_LISTEN,
+                f"{REGISTRY_LISTEN} and {taken[registry]} cannot both be '{registry}': give one of "
+                "them another port",
+            )
+        taken[registry] = REGISTRY_LISTEN
     for listener in listeners:
         if listener.name not in protocols:
             yield Problem(

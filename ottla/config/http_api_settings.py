@@ -62,9 +62,10 @@ HTTP_API_ROWS: Final = (
         section=Section.LISTENERS,
         kind=Text(),
         default="",
-        documentation="Comma-separated host names under which clients reach the HTTP API, such as "
-        "that of a load balancer. IP addresses, `localhost`, the machine's host name, the broker's "
-        "advertised hosts and `http.console.hosts` need no entry.",
+        documentation="Comma-separated host names under which clients reach the HTTP API or the "
+        "schema registry, such as that of a load balancer. IP addresses, `localhost`, the "
+        "machine's host name, the broker's advertised hosts and `http.console.hosts` need no "
+        "entry.",
     ),
 )
 

@@ -29,6 +29,7 @@ from ottla.config.group_settings import GROUP_ROWS
 from ottla.config.http_api_settings import HTTP_API_ROWS
 from ottla.config.inert_settings import INERT_ROWS, RENAMED
 from ottla.config.inter_broker_settings import INTER_BROKER_ROWS
+from ottla.config.registry_settings import REGISTRY_ROWS
 from ottla.config.schedule_settings import SCHEDULE_ROWS
 from ottla.config.share_settings import SHARE_ROWS
 from ottla.config.topic_settings import (
@@ -214,8 +215,9 @@ _OWN_ROWS: Final = (
         section=Section.LISTENERS,
         kind=Flag(),
         default="false",
-        documentation="Whether the HTTP API, the console and `/metrics` are served over TLS only. "
-        "The probes `/healthz`, `/readyz` and `/syncedz` are always served in plaintext, too.",
+        documentation="Whether the HTTP API, the schema registry, the console and `/metrics` are "
+        "served over TLS only. The probes `/healthz`, `/readyz` and `/syncedz` are always served "
+        "in plaintext, too.",
     ),
     BrokerSetting(
         key="http.console.enable",
@@ -527,6 +529,7 @@ SETTINGS: Final[Mapping[str, BrokerSetting]] = {
     for row in (
         *_OWN_ROWS,
         *HTTP_API_ROWS,
+        *REGISTRY_ROWS,
         *COMPACTION_ROWS,
         *GROUP_ROWS,
         *SHARE_ROWS,

@@ -37,6 +37,7 @@ from ottla.model.image import (
     GrpcEndpoint,
     PartitionImage,
     QuotaEntity,
+    RegistryUrl,
 )
 from ottla.model.metadata_levels import FIRST_LEVEL, METADATA_FEATURE, VERSIONS, WRITTEN_FROM
 from ottla.model.users import ScramCredential, ScramMechanism, UserMechanism
@@ -99,6 +100,10 @@ def broker_registered(broker: BrokerImage, *, clean_shutdown: bool) -> pb.Metada
                 for name, host, port in broker.grpc_listeners
             ),
             certificate_ends_at_ms=broker.certificate_ends_at_ms,
+            registry_urls=(
+                pb.BrokerRegistered.RegistryUrl(listener=listener, url=url)
+                for listener, url in broker.registry_urls
+            ),
         )
     )
 
@@ -292,6 +297,7 @@ def broker_in(record: pb.BrokerRegistered) -> BrokerImage:
             for listener in record.grpc_listeners
         ),
         certificate_ends_at_ms=record.certificate_ends_at_ms,
+        registry_urls=tuple(RegistryUrl(one.listener, one.url) for one in record.registry_urls),
         directory_id=record.directory_id,
         metadata_level=record.metadata_level or FIRST_LEVEL,
         version=record.version,

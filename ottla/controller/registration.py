@@ -71,6 +71,9 @@ BROKER_VERSION_CHARACTERS_MAX: Final = 100
 a build.
 """
 
+REGISTRY_URL_CHARACTERS_MAX: Final = 1_000
+"""The URL of a broker's schema registry, with the name of its listener."""
+
 INCARNATION_ID_BYTES: Final = 16
 DIRECTORY_ID_BYTES: Final = 16
 BROKER_ID_MAX: Final = 2**31 - 1
@@ -112,6 +115,7 @@ def register_broker(
         reports_logs=request.reports_logs,
         grpc_listeners=request.grpc_listeners,
         certificate_ends_at_ms=request.certificate_ends_at_ms,
+        registry_urls=request.registry_urls,
     )
     if known is not None:
         broker = replace(broker, draining=known.draining)
@@ -211,6 +215,12 @@ def _check_registration(state: MetadataState, request: RegisterBroker) -> None:
         ),
         "listeners are invalid": not (
             _are_listeners(request.listeners) and _are_endpoints(request.grpc_listeners)
+        ),
+        "schema registry URLs are too many or too long": (
+            len(request.registry_urls) > BROKER_LISTENERS_MAX
+            or any(
+                len(name + url) > REGISTRY_URL_CHARACTERS_MAX for name, url in request.registry_urls
+            )
         ),
         "directory has changed since this process last registered": moved,
         f"cluster has reached the limit of {BROKERS_MAX} brokers": (

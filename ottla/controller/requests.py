@@ -28,9 +28,10 @@ from ottla.model.ids import (
     TopicId,
     TopicPartition,
 )
-from ottla.model.image import BrokerListener, GrpcEndpoint, QuotaEntity
+from ottla.model.image import BrokerListener, GrpcEndpoint, QuotaEntity, RegistryUrl
 from ottla.model.log_condition import LogCondition
 from ottla.model.metadata_levels import LATEST_LEVEL
+from ottla.model.registry import SchemaContent
 from ottla.model.users import ScramCredential, ScramMechanism
 
 Answer_co = TypeVar("Answer_co", covariant=True)
@@ -187,6 +188,8 @@ class RegisterBroker(TypedRequest[BrokerEpoch], frozen=True, kw_only=True):
     """Where it serves gRPC by a name."""
     certificate_ends_at_ms: int = 0
     """0: it has no certificate."""
+    registry_urls: tuple[RegistryUrl, ...] = ()
+    """Where it serves the schema registry."""
     copied_from: bytes = b""
     """The directory that its own is a copy of: it has what that one had, but perhaps not all."""
     replaces_epoch: BrokerEpoch | None = None
@@ -529,6 +532,67 @@ class SetFeatureLevel(TypedRequest[None], frozen=True, kw_only=True):
     validate_only: bool = False
 
 
+class CatchUp(TypedRequest[None], frozen=True):
+    """Change nothing. The response has an offset that includes every acknowledged change."""
+
+
+# --- Schemas ----------------------------------------------------------------------
+
+
+class RegistryResult(Struct, frozen=True, kw_only=True):
+    """The outcome of a request to change the schema registry."""
+
+    schema_id: int = 0
+    versions: tuple[int, ...] = ()
+    """The version that has the schema, or those that were deleted."""
+    is_stale: bool = False
+    """Nothing was done, because the subject has changed since the schema was checked."""
+    error_code: int = 0
+    """The :class:`~ottla.model.registry.Code` of a rejection, or 0."""
+    message: str = ""
+
+
+class RegisterSchema(TypedRequest[RegistryResult], frozen=True, kw_only=True):
+    """Add a version to a subject, unless it has this schema. The sender has checked the schema."""
+
+    subject: str
+    schema: SchemaContent
+    reference_ids: tuple[int, ...] = ()
+    """The schemas that its references meant."""
+    compatibility: str = ""
+    """The level at which it is compatible with ``compared_ids``."""
+    compared_ids: tuple[int, ...] = ()
+    schema_id: int | None = None
+    """For an import."""
+    version: int | None = None
+    """``None``: the next one."""
+
+
+class DeleteSchemaVersions(TypedRequest[RegistryResult], frozen=True, kw_only=True):
+    """Delete a version, or a subject with its compatibility level."""
+
+    subject: str
+    version: int | None = None
+    permanent: bool = False
+
+
+class ConfigureRegistry(TypedRequest[RegistryResult], frozen=True, kw_only=True):
+    """Change settings of a subject or the registry. ``None`` keeps one, and ``""`` removes it."""
+
+    subject: str | None = None
+    compatibility: str | None = None
+    mode: str | None = None
+    force: bool = False
+
+
+class ReserveSchemaIds(TypedRequest[RegistryResult], frozen=True, kw_only=True):
+    """Give out no id below ``next_id``."""
+
+    next_id: int
+
+
+RegistryRequest = RegisterSchema | DeleteSchemaVersions | ConfigureRegistry | ReserveSchemaIds
+
 Request = (
     CreateTopics
     | DeleteTopics
@@ -557,4 +621,6 @@ Request = (
     | CreateAcls
     | DeleteAcls
     | AlterUserCredentials
+    | CatchUp
+    | RegistryRequest
 )

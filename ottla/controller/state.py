@@ -27,6 +27,7 @@ from ottla.controller.records import (
     quota_entity_in,
     topic_id_in,
 )
+from ottla.controller.schema_records import REGISTRY_KINDS, RegistryReplay
 from ottla.model.errors import UnsupportedVersionError
 from ottla.model.ids import (
     NO_BROKER,
@@ -101,6 +102,7 @@ class Replay:
         self._acls = state.image.acls
         self._user_credentials = state.image.user_credentials
         self._client_quotas: dict[QuotaEntity, Mapping[str, float]] | None = None
+        self._registry: RegistryReplay | None = None
         self._replay_by_kind: dict[str, Callable[[pb.MetadataRecord], None]] = {
             "cluster_created": self._cluster_created,
             "controller_elected": self._controller_elected,
@@ -135,7 +137,11 @@ class Replay:
                 "has a record type that this version of Ottla does not know; start this broker "
                 "with the same version as the other brokers"
             )
-        self._replay_by_kind[kind](record)
+        if kind in REGISTRY_KINDS:
+            self._registry = self._registry or RegistryReplay(self._image.registry)
+            self._registry.record(kind, record)
+        else:
+            self._replay_by_kind[kind](record)
 
     def state(self, *, metadata_offset: MetadataOffset, version: int) -> MetadataState:
         """Return the state after the records."""
@@ -158,6 +164,7 @@ class Replay:
             ),
             acls=self._acls,
             user_credentials=self._user_credentials,
+            registry=self._image.registry if self._registry is None else self._registry.registry(),
             metadata_level=self._features.get(METADATA_FEATURE, FIRST_LEVEL),
         )
         return MetadataState(

@@ -33,6 +33,8 @@ _HARMLESS: Final = frozenset(
         "log.dir",
         "log.message.timestamp.type",
         "sasl.enabled.mechanisms",
+        "schema.registry.advertised",
+        "schema.registry.listen",
         "ssl.client.auth",
     )
 )

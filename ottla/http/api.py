@@ -90,14 +90,27 @@ class Api:
         except OttlaError as error:
             request.release_body()
             if not request.has_responded:
-                await _report(request, error)
+                await self.report(request, error)
         finally:
             request.release_body()
+
+    async def report(self, request: Request, error: OttlaError) -> None:
+        """Respond with an error."""
+        if is_transient(error) and "last-event-id" in request.headers:
+            # After any status but 200, an EventSource never reconnects.
+            await request.start_stream(events.HEADERS)
+            await request.write(events.RETRY + events.failure_event(error), is_last=True)
+        else:
+            await request.respond(status_of(error), body_of(error), headers_of(error))
+
+    def path_of(self, request: Request) -> bytes:
+        """Return the path that selects the route."""
+        return request.raw_path
 
     async def _serve(self, request: Request) -> None:
         self._login.check_enabled()
         self._guard.check(request.headers)
-        routes, parameters = self._match(request.raw_path)
+        routes, parameters = self._match(self.path_of(request))
         methods = [*routes, "OPTIONS"]
         if request.method == "OPTIONS":
             await request.respond(204, b"", self._guard.preflight_headers(request.headers, methods))
@@ -129,12 +142,3 @@ class Api:
                     raise HttpRequestError(400, "the path is not valid UTF-8") from None
         known = ", ".join(dict.fromkeys(route.path for route in self.routes))
         raise HttpRequestError(404, f"there is no such path; use one of {known}")
-
-
-async def _report(request: Request, error: OttlaError) -> None:
-    if is_transient(error) and "last-event-id" in request.headers:
-        # After any status but 200, an EventSource never reconnects.
-        await request.start_stream(events.HEADERS)
-        await request.write(events.RETRY + events.failure_event(error), is_last=True)
-    else:
-        await request.respond(status_of(error), body_of(error), headers_of(error))

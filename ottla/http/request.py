@@ -106,10 +106,12 @@ class Request:
         message = await self._receive()
         assert message["type"] == "http.disconnect", "the body was not read"
 
-    async def respond(self, status: int, body: bytes = b"", headers: Headers = ()) -> None:
-        """Send a whole response; its body is JSON."""
+    async def respond(
+        self, status: int, body: bytes = b"", headers: Headers = (), *, content_type: str = JSON
+    ) -> None:
+        """Send a whole response."""
         if body:
-            headers = (("Content-Type", JSON), ("Content-Length", str(len(body))), *headers)
+            headers = (("Content-Type", content_type), ("Content-Length", str(len(body))), *headers)
         await self._start(status, headers)
         await self._send({"type": "http.response.body", "body": body})
 

@@ -105,6 +105,7 @@ class HttpServer:
         pages: Callable[[], Application] | None = None,
         apis: Mapping[bytes, Callable[[], Application]] | None = None,
         api_requests_max: int = HTTP_REQUESTS_MAX,
+        api_error: Callable[[OttlaError], Response] = _json,
         tls: Callable[[], ssl.SSLContext] | None = None,
         requires_tls: bool = False,
         admit_to_metrics: Admit | None = None,
@@ -117,6 +118,7 @@ class HttpServer:
         self._pages = None if pages is None else cache(pages)
         self._apis = {prefix: cache(create) for prefix, create in (apis or {}).items()}
         self._probes = {b"/healthz": health, b"/readyz": readiness, b"/syncedz": synced}
+        self._api_error = api_error
         self._tls = tls
         self._requires_tls = requires_tls
         self._admit_to_metrics = admit_to_metrics
@@ -198,7 +200,7 @@ class HttpServer:
                 if await Exchange(connection, request, None).run(api):
                     return
             error = OttlaError("internal error in the broker; search its log for http.page_failed")
-        await _send(connection, _json(error))
+        await _send(connection, self._api_error(error))
 
     async def _serve_other(self, connection: Connection, request: h11.Request, path: bytes) -> None:
         pool = self._metrics_requests if path == _METRICS else self._page_requests

@@ -31,6 +31,7 @@ from ottla.model.ids import (
     TopicPartition,
 )
 from ottla.model.metadata_levels import FIRST_LEVEL
+from ottla.model.registry import EMPTY_REGISTRY, Registry
 from ottla.model.users import ScramCredential, UserMechanism
 
 
@@ -54,6 +55,13 @@ class GrpcEndpoint(NamedTuple):
     name: str
     host: str
     port: int
+
+
+class RegistryUrl(NamedTuple):
+    """Where clients of a gRPC listener find a broker's schema registry."""
+
+    listener: str
+    url: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -89,6 +97,13 @@ class BrokerImage:
 
     certificate_ends_at_ms: int = 0
     """When the first of its certificates ends; 0: it has none."""
+    registry_urls: tuple[RegistryUrl, ...] = ()
+    """Empty if it does not serve the schema registry."""
+
+    def registry_url(self, listener: str) -> str:
+        """Return the registry's URL for a client of a gRPC listener; empty if there is none."""
+        first = self.registry_urls[0].url if self.registry_urls else ""
+        return dict(self.registry_urls).get(listener, first)
 
     def listener(self, name: str) -> BrokerListener | None:
         """Return the listener of that name, if there is one."""
@@ -203,6 +218,8 @@ class ClusterImage:
     """The rules of access control."""
     user_credentials: Mapping[UserMechanism, ScramCredential] = field(default_factory=dict)
     """How users prove their passwords."""
+    registry: Registry = field(default_factory=lambda: EMPTY_REGISTRY)
+    """Schemas and their subjects."""
     metadata_level: int = FIRST_LEVEL
     """What the log may hold, and brokers say to each other: :mod:`ottla.model.metadata_levels`."""
 

@@ -4,7 +4,8 @@
 its cost is that of one pass over the bytes at memory speed. :func:`checked_records` decodes every
 record, at about a microsecond each, so it is for those that need it:
 
-* all batches of compacted topics, because every record must have a key;
+* all batches of compacted topics, because every record must have a key, and of topics that require
+  schema ids;
 * batches for which :func:`need_records` says that the header cannot show whether the timestamps are
   allowed. That is the case if the header contradicts itself (some clients send -1 as the largest
   timestamp); if the first or largest timestamp is out of range, because Kafka reports the offending
@@ -26,6 +27,7 @@ These rules are for clients. What a follower fetches was checked by its leader.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from msgspec import Struct
@@ -48,6 +50,7 @@ from ottla.record.batch import (
     RecordBatch,
     TimestampType,
 )
+from ottla.record.builder import Headers
 from ottla.record.checksum import crc32c
 from ottla.record.compression import Codec
 from ottla.record.records import iterate_records
@@ -66,6 +69,9 @@ _FIRST_BYTES: Final = {
     Codec.ZSTD: b"\x28\xb5\x2f\xfd",
 }
 """What the output of a codec begins with; snappy's may begin with anything."""
+
+RecordCheck = Callable[[bytes | None, bytes | None, Headers], InvalidRecordError | None]
+"""Returns why a record with this key, value and headers is rejected."""
 
 
 class AppendRules(Struct, frozen=True, kw_only=True):
@@ -167,7 +173,12 @@ def need_records(header: BatchHeader, rules: AppendRules, *, now_ms: int) -> boo
 
 
 def checked_records(
-    batch: RecordBatch, rules: AppendRules, *, key_required: bool, now_ms: int
+    batch: RecordBatch,
+    rules: AppendRules,
+    *,
+    key_required: bool,
+    now_ms: int,
+    check: RecordCheck | None = None,
 ) -> RecordBatch:
     """Check every record of a batch; return it with the largest of their timestamps in its header.
 
@@ -176,6 +187,7 @@ def checked_records(
         rules: the settings of the topic.
         key_required: whether the topic is compacted, so that a record without key has no meaning.
         now_ms: the broker's wall clock.
+        check: a further check of each record. The batch's error has the class of its first one.
 
     Raises:
         CorruptMessageError: the records do not decompress.
@@ -190,6 +202,7 @@ def checked_records(
     largest_ms = NO_TIMESTAMP_MS
     blamed: dict[int, str] = {}
     badly_stamped = False
+    rejection: InvalidRecordError | None = None
     for index, record in enumerate(iterate_records(batch)):
         timestamp_ms = record.timestamp_ms
         largest_ms = max(largest_ms, timestamp_ms)
@@ -204,26 +217,27 @@ def checked_records(
             badly_stamped = True
             if len(blamed) < RECORDS_BLAMED_MAX:
                 blamed[index] = f"its timestamp {timestamp_ms} is out of range"
-    if blamed:
-        raise _refusal(
-            blamed, badly_stamped=badly_stamped, earliest_ms=earliest_ms, latest_ms=latest_ms
+        elif check is not None and (error := check(record.key, record.value, record.headers)):
+            rejection = rejection or error
+            if len(blamed) < RECORDS_BLAMED_MAX:
+                blamed[index] = str(error)
+    if badly_stamped:
+        raise InvalidTimestampError(
+            f"{_summary(blamed)}; the broker's clock and the topic's "
+            "message.timestamp.before.max.ms and message.timestamp.after.max.ms allow "
+            f"{max(0, earliest_ms)} to {latest_ms}",
+            records=blamed,
         )
+    if blamed:
+        kind = InvalidRecordError if rejection is None else type(rejection)
+        raise kind(_summary(blamed), records=blamed)
     return with_max_timestamp(batch, largest_ms) if stamped_by_client else batch
 
 
-def _refusal(
-    blamed: dict[int, str], *, badly_stamped: bool, earliest_ms: int, latest_ms: int
-) -> InvalidRecordError | InvalidTimestampError:
+def _summary(blamed: dict[int, str]) -> str:
     index, reason = next(iter(blamed.items()))
     others = f" and {len(blamed) - 1} more" if len(blamed) > 1 else ""
-    message = f"record {index}{others} of the batch: {reason}"
-    if not badly_stamped:
-        return InvalidRecordError(message, records=blamed)
-    return InvalidTimestampError(
-        f"{message}; the broker's clock and the topic's message.timestamp.before.max.ms and "
-        f"message.timestamp.after.max.ms allow {max(0, earliest_ms)} to {latest_ms}",
-        records=blamed,
-    )
+    return f"record {index}{others} of the batch: {reason}"
 
 
 def _too_large(size_bytes: int, rules: AppendRules) -> OttlaError:

@@ -36,6 +36,7 @@ from ottla.simulation.disk import SimulatedCrash
 from ottla.simulation.machine import Machine
 from ottla.simulation.process import Process
 from ottla.simulation.rpc import SimulatedChannels, SimulatedServer, address_of
+from ottla.simulation.schema_checker import SimulatedChecker
 from ottla.simulation.threads import DiskHang, SimulatedExecutor, SimulatedWorker
 from ottla.simulation.watched import WatchedLogs, watched
 from ottla.simulation.world import Violation
@@ -100,6 +101,8 @@ class SimulatedBroker(Broker):
             sync_threads=1,
             restart_point_bytes=machine.settings.restart_point_bytes,
             stopwatch=lambda: process.clock.now_ms() / 1000,
+            schema_checker=lambda: SimulatedChecker(machine.world),
+            catch_up=machine.machinery.catch_up,
             engine=self._engine,
             partition=watched(machine),
             due_reports=machine.machinery.due_reports,
@@ -206,6 +209,7 @@ def _config(machine: Machine) -> BrokerConfig:
             "node.id": str(machine.id),
             "controller.quorum.voters": voters,
             "log.dir": "/data",
+            "schema.registry.listen": "off",
             "log.disk.reserve.bytes": "0",
             "offsets.topic.num.partitions": "2",
             "offsets.topic.replication.factor": "3",

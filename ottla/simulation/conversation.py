@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 
+from ottla.cluster.api.schemas import SchemaService
 from ottla.cluster.api.services import Services, WritingTransaction
 from ottla.coordinator.requests import GroupRequest
 from ottla.model.ids import Offset, TopicPartition
@@ -70,6 +71,13 @@ class Ask:
     """A request to one of the services that both servers call; answered as that answers."""
 
     of: Callable[[Services], Awaitable[object]]
+
+
+@dataclass(frozen=True, slots=True)
+class AskRegistry:
+    """A request to the schema registry."""
+
+    of: Callable[[SchemaService], Awaitable[object]]
 
 
 @dataclass(frozen=True, slots=True)

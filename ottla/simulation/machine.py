@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from ottla.broker.wiring import BrokerParts
+from ottla.cluster.controller.catch_up import MetadataCatchUp
 from ottla.cluster.controller.log_reporter import DueReports
 from ottla.cluster.partitions.disk_watch import DiskWatch
 from ottla.cluster.partitions.partition import Partition
@@ -60,6 +61,7 @@ class Machinery:
     follower: type[PartitionFollower] = PartitionFollower
     engine: type[RaftEngine] = RaftEngine
     partition: type[Partition] | None = None
+    catch_up: type[MetadataCatchUp] = MetadataCatchUp
     due_reports: type[DueReports] = DueReports
     disk: type[SimulatedDisk] = SimulatedDisk
     groups: type[GroupShard] = GroupShard

@@ -39,6 +39,7 @@ from ottla.simulation.conversation import (
     AskCoordinator,
     AskGroup,
     AskMetadata,
+    AskRegistry,
     Deleted,
     Fetch,
     Fetched,
@@ -258,6 +259,8 @@ class BrokerProcess(Process):
                     respond(await self.broker.services.groups.submit(request.request))
                 case Ask():
                     respond(await request.of(self.broker.services))
+                case AskRegistry():
+                    respond(await request.of(self.broker.schemas))
                 case _:
                     raise AssertionError(request)
         except OttlaError as error:

@@ -55,6 +55,7 @@ from ottla.simulation.publishers import PublishWorkload
 from ottla.simulation.queue_workload import QueueWorkload
 from ottla.simulation.scenario import Profile
 from ottla.simulation.schedules import ScheduleWorkload
+from ottla.simulation.schemas import NeverCatchesUp, SchemaWorkload
 from ottla.simulation.subscribers import SubscribeWorkload, commit_what_is_delivered
 from ottla.simulation.watched import WatchedPartition
 from ottla.storage.log.log import PartitionLog
@@ -605,6 +606,16 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             pause_max_ms=(500, 900),
         ),
         found_by=frozenset({"PublishedOnce"}),
+    ),
+    "unknown-schema": PlantedFault(
+        what="a broker reports a schema as missing without catching up with the controller",
+        profile=replace(
+            _SMALL,
+            services=((1.0, SchemaWorkload),),
+            machinery=Machinery(catch_up=NeverCatchesUp),
+            pause_max_ms=(500, 900),
+        ),
+        found_by=frozenset({"SchemaIsKnownEverywhere"}),
     ),
     "two-owners": PlantedFault(
         what="a partition is given to a member before another has given it up",

@@ -59,6 +59,7 @@ from ottla.simulation.recovery import (
     who_does_not_serve,
 )
 from ottla.simulation.schedules import ScheduleWorkload
+from ottla.simulation.schemas import SchemaWorkload
 from ottla.simulation.service_workload import Plan, ServiceWorkload, partitions_of
 from ottla.simulation.subscribers import SubscribeWorkload
 from ottla.simulation.values import Updates
@@ -565,12 +566,18 @@ QUEUES: Final = replace(
 )
 """Share groups and the other services that brokers run on behalf of clients."""
 
+SCHEMAS: Final = replace(
+    QUEUES, transactions=0.0, compaction=0.0, services=((1.0, SchemaWorkload),)
+)
+"""Clients of the schema registry."""
+
 PROFILES: Final = {
     "usual": USUAL,
     "transactions": TRANSACTIONS,
     "compaction": COMPACTION,
     "wrong-files": WRONG_FILES,
     "queues": QUEUES,
+    "schemas": SCHEMAS,
 }
 """By their names in ``ottla simulate --profile``."""
 

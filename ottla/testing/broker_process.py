@@ -122,6 +122,11 @@ class BrokerProcess:
         return f"http://127.0.0.1:{self.http_port}"
 
     @property
+    def schema_registry_url(self) -> str:
+        """The URL of its schema registry, once it is ready."""
+        return str(self._ready["schema_registry"])
+
+    @property
     def pid(self) -> int:
         """Process id of the running broker."""
         return self._running().pid

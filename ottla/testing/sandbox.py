@@ -27,6 +27,7 @@ from typing import TYPE_CHECKING, Final, Self
 
 from ottla.config.addresses import Address
 from ottla.config.inter_broker_settings import SECRET, SECRET_LOCATION
+from ottla.config.registry_settings import REGISTRY_LISTEN
 from ottla.security.broker_secret import create_secret_file
 from ottla.testing import forked_brokers
 from ottla.testing.broker_process import BrokerDidNotStartError, BrokerProcess
@@ -122,6 +123,12 @@ class OttlaCluster:
     def direct_grpc(self) -> str:
         """Like :attr:`grpc`, but without the proxies' faults: for a test's own checks."""
         return ",".join(broker.direct_grpc for broker in self.brokers)
+
+    @property
+    def schema_registry_url(self) -> str:
+        """The URL of the schema registry at the first broker that runs."""
+        running = (broker for broker in self.brokers if broker.is_running)
+        return next(running, self._any_broker()).schema_registry_url
 
     def start(self) -> Self:
         """Start every broker; return when all are ready. No error if they are.
@@ -255,7 +262,10 @@ class OttlaCluster:
     ) -> tuple[OttlaBroker, BrokerProcess, KafkaProxy]:
         proxy = KafkaProxy(lambda: kafka_address(process))
         self._undo.callback(self._loop.run, proxy.close)
+        registry = HeldPort()
+        self._undo.callback(registry.release)
         settings = {
+            REGISTRY_LISTEN: f"{HOST}:{registry.port}",
             **(DEFAULTS if self._size >= VOTERS_MAX else {}),
             **self._settings,
             "node.id": str(broker_id),

@@ -68,6 +68,11 @@ class OttlaBroker:
         return f"http://{self._process.ready_line['http']}"
 
     @property
+    def schema_registry_url(self) -> str:
+        """The URL of its schema registry; the same after a restart."""
+        return self._process.schema_registry_url
+
+    @property
     def pid(self) -> int:
         """The id of its process; it has none while it is stopped or killed."""
         return self._process.pid

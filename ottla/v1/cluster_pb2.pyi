@@ -10,7 +10,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Broker(_message.Message):
-    __slots__ = ("id", "host", "port", "rack", "fenced", "shutting_down", "draining", "version", "certificate_ends_at_ms")
+    __slots__ = ("id", "host", "port", "rack", "fenced", "shutting_down", "draining", "version", "certificate_ends_at_ms", "schema_registry_url")
     ID_FIELD_NUMBER: _ClassVar[int]
     HOST_FIELD_NUMBER: _ClassVar[int]
     PORT_FIELD_NUMBER: _ClassVar[int]
@@ -20,6 +20,7 @@ class Broker(_message.Message):
     DRAINING_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATE_ENDS_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_REGISTRY_URL_FIELD_NUMBER: _ClassVar[int]
     id: int
     host: str
     port: int
@@ -29,7 +30,8 @@ class Broker(_message.Message):
     draining: bool
     version: str
     certificate_ends_at_ms: int
-    def __init__(self, id: _Optional[int] = ..., host: _Optional[str] = ..., port: _Optional[int] = ..., rack: _Optional[str] = ..., fenced: _Optional[bool] = ..., shutting_down: _Optional[bool] = ..., draining: _Optional[bool] = ..., version: _Optional[str] = ..., certificate_ends_at_ms: _Optional[int] = ...) -> None: ...
+    schema_registry_url: str
+    def __init__(self, id: _Optional[int] = ..., host: _Optional[str] = ..., port: _Optional[int] = ..., rack: _Optional[str] = ..., fenced: _Optional[bool] = ..., shutting_down: _Optional[bool] = ..., draining: _Optional[bool] = ..., version: _Optional[str] = ..., certificate_ends_at_ms: _Optional[int] = ..., schema_registry_url: _Optional[str] = ...) -> None: ...
 
 class GetMetadataRequest(_message.Message):
     __slots__ = ("topics", "allow_auto_creation")

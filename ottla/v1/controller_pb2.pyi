@@ -1,3 +1,4 @@
+from ottla.v1 import metadata_record_pb2 as _metadata_record_pb2
 from ottla.v1 import types_pb2 as _types_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
@@ -45,7 +46,7 @@ class SessionAnswer(_message.Message):
     def __init__(self, controller_epoch: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., fenced: _Optional[bool] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., controller_id: _Optional[int] = ..., positions: _Optional[_Iterable[_Union[SessionAnswer.Position, _Mapping]]] = ...) -> None: ...
 
 class ControllerRequest(_message.Message):
-    __slots__ = ("timeout_ms", "sender_id", "create_topics", "delete_topics", "create_partitions", "alter_topic_configs", "alter_broker_configs", "register_broker", "fence_broker", "unfence_broker", "begin_shutdown", "unregister_broker", "allocate_producer_ids", "set_feature_level", "alter_partitions", "reassign", "elect_leaders", "set_draining", "readmit_voter", "establish_cluster", "alter_client_quotas", "report_logs", "list_reported_logs", "alter_group_configs", "create_acls", "delete_acls", "alter_user_credentials", "add_voter", "remove_voter")
+    __slots__ = ("timeout_ms", "sender_id", "create_topics", "delete_topics", "create_partitions", "alter_topic_configs", "alter_broker_configs", "register_broker", "fence_broker", "unfence_broker", "begin_shutdown", "unregister_broker", "allocate_producer_ids", "set_feature_level", "alter_partitions", "reassign", "elect_leaders", "set_draining", "readmit_voter", "establish_cluster", "alter_client_quotas", "report_logs", "list_reported_logs", "alter_group_configs", "create_acls", "delete_acls", "alter_user_credentials", "add_voter", "remove_voter", "register_schema", "delete_schema_versions", "configure_registry", "reserve_schema_ids", "catch_up")
     class CreateTopics(_message.Message):
         __slots__ = ("topics", "validate_only")
         class NewTopic(_message.Message):
@@ -139,7 +140,7 @@ class ControllerRequest(_message.Message):
         validate_only: bool
         def __init__(self, resources: _Optional[_Iterable[_Union[ControllerRequest.AlterConfigs.Resource, _Mapping]]] = ..., validate_only: _Optional[bool] = ...) -> None: ...
     class RegisterBroker(_message.Message):
-        __slots__ = ("cluster_id", "broker_id", "incarnation_id", "host", "grpc_port", "rack", "clean_shutdown", "directory_id", "voter", "listeners", "metadata_level", "version", "reports_logs", "grpc_listeners", "certificate_ends_at_ms", "copied_from", "replaces_epoch")
+        __slots__ = ("cluster_id", "broker_id", "incarnation_id", "host", "grpc_port", "rack", "clean_shutdown", "directory_id", "voter", "listeners", "metadata_level", "version", "reports_logs", "grpc_listeners", "certificate_ends_at_ms", "copied_from", "replaces_epoch", "registry_urls")
         class GrpcListener(_message.Message):
             __slots__ = ("name", "host", "port")
             NAME_FIELD_NUMBER: _ClassVar[int]
@@ -179,6 +180,7 @@ class ControllerRequest(_message.Message):
         CERTIFICATE_ENDS_AT_MS_FIELD_NUMBER: _ClassVar[int]
         COPIED_FROM_FIELD_NUMBER: _ClassVar[int]
         REPLACES_EPOCH_FIELD_NUMBER: _ClassVar[int]
+        REGISTRY_URLS_FIELD_NUMBER: _ClassVar[int]
         cluster_id: str
         broker_id: int
         incarnation_id: bytes
@@ -196,7 +198,8 @@ class ControllerRequest(_message.Message):
         certificate_ends_at_ms: int
         copied_from: bytes
         replaces_epoch: int
-        def __init__(self, cluster_id: _Optional[str] = ..., broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., host: _Optional[str] = ..., grpc_port: _Optional[int] = ..., rack: _Optional[str] = ..., clean_shutdown: _Optional[bool] = ..., directory_id: _Optional[bytes] = ..., voter: _Optional[bool] = ..., listeners: _Optional[_Iterable[_Union[ControllerRequest.RegisterBroker.Listener, _Mapping]]] = ..., metadata_level: _Optional[int] = ..., version: _Optional[str] = ..., reports_logs: _Optional[bool] = ..., grpc_listeners: _Optional[_Iterable[_Union[ControllerRequest.RegisterBroker.GrpcListener, _Mapping]]] = ..., certificate_ends_at_ms: _Optional[int] = ..., copied_from: _Optional[bytes] = ..., replaces_epoch: _Optional[int] = ...) -> None: ...
+        registry_urls: _containers.RepeatedCompositeFieldContainer[_metadata_record_pb2.BrokerRegistered.RegistryUrl]
+        def __init__(self, cluster_id: _Optional[str] = ..., broker_id: _Optional[int] = ..., incarnation_id: _Optional[bytes] = ..., host: _Optional[str] = ..., grpc_port: _Optional[int] = ..., rack: _Optional[str] = ..., clean_shutdown: _Optional[bool] = ..., directory_id: _Optional[bytes] = ..., voter: _Optional[bool] = ..., listeners: _Optional[_Iterable[_Union[ControllerRequest.RegisterBroker.Listener, _Mapping]]] = ..., metadata_level: _Optional[int] = ..., version: _Optional[str] = ..., reports_logs: _Optional[bool] = ..., grpc_listeners: _Optional[_Iterable[_Union[ControllerRequest.RegisterBroker.GrpcListener, _Mapping]]] = ..., certificate_ends_at_ms: _Optional[int] = ..., copied_from: _Optional[bytes] = ..., replaces_epoch: _Optional[int] = ..., registry_urls: _Optional[_Iterable[_Union[_metadata_record_pb2.BrokerRegistered.RegistryUrl, _Mapping]]] = ...) -> None: ...
     class BrokerLife(_message.Message):
         __slots__ = ("broker_id", "broker_epoch")
         BROKER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -363,6 +366,51 @@ class ControllerRequest(_message.Message):
         entities: _containers.RepeatedCompositeFieldContainer[ControllerRequest.AlterClientQuotas.Entity]
         validate_only: bool
         def __init__(self, entities: _Optional[_Iterable[_Union[ControllerRequest.AlterClientQuotas.Entity, _Mapping]]] = ..., validate_only: _Optional[bool] = ...) -> None: ...
+    class RegisterSchema(_message.Message):
+        __slots__ = ("subject", "schema", "reference_ids", "compatibility", "compared_ids", "schema_id", "version")
+        SUBJECT_FIELD_NUMBER: _ClassVar[int]
+        SCHEMA_FIELD_NUMBER: _ClassVar[int]
+        REFERENCE_IDS_FIELD_NUMBER: _ClassVar[int]
+        COMPATIBILITY_FIELD_NUMBER: _ClassVar[int]
+        COMPARED_IDS_FIELD_NUMBER: _ClassVar[int]
+        SCHEMA_ID_FIELD_NUMBER: _ClassVar[int]
+        VERSION_FIELD_NUMBER: _ClassVar[int]
+        subject: str
+        schema: _metadata_record_pb2.SchemaAdded
+        reference_ids: _containers.RepeatedScalarFieldContainer[int]
+        compatibility: str
+        compared_ids: _containers.RepeatedScalarFieldContainer[int]
+        schema_id: int
+        version: int
+        def __init__(self, subject: _Optional[str] = ..., schema: _Optional[_Union[_metadata_record_pb2.SchemaAdded, _Mapping]] = ..., reference_ids: _Optional[_Iterable[int]] = ..., compatibility: _Optional[str] = ..., compared_ids: _Optional[_Iterable[int]] = ..., schema_id: _Optional[int] = ..., version: _Optional[int] = ...) -> None: ...
+    class DeleteSchemaVersions(_message.Message):
+        __slots__ = ("subject", "version", "permanent")
+        SUBJECT_FIELD_NUMBER: _ClassVar[int]
+        VERSION_FIELD_NUMBER: _ClassVar[int]
+        PERMANENT_FIELD_NUMBER: _ClassVar[int]
+        subject: str
+        version: int
+        permanent: bool
+        def __init__(self, subject: _Optional[str] = ..., version: _Optional[int] = ..., permanent: _Optional[bool] = ...) -> None: ...
+    class ConfigureRegistry(_message.Message):
+        __slots__ = ("subject", "compatibility", "mode", "force")
+        SUBJECT_FIELD_NUMBER: _ClassVar[int]
+        COMPATIBILITY_FIELD_NUMBER: _ClassVar[int]
+        MODE_FIELD_NUMBER: _ClassVar[int]
+        FORCE_FIELD_NUMBER: _ClassVar[int]
+        subject: str
+        compatibility: str
+        mode: str
+        force: bool
+        def __init__(self, subject: _Optional[str] = ..., compatibility: _Optional[str] = ..., mode: _Optional[str] = ..., force: _Optional[bool] = ...) -> None: ...
+    class ReserveSchemaIds(_message.Message):
+        __slots__ = ("next_id",)
+        NEXT_ID_FIELD_NUMBER: _ClassVar[int]
+        next_id: int
+        def __init__(self, next_id: _Optional[int] = ...) -> None: ...
+    class CatchUp(_message.Message):
+        __slots__ = ()
+        def __init__(self) -> None: ...
     class CreateAcls(_message.Message):
         __slots__ = ("acls",)
         ACLS_FIELD_NUMBER: _ClassVar[int]
@@ -416,6 +464,11 @@ class ControllerRequest(_message.Message):
     ALTER_USER_CREDENTIALS_FIELD_NUMBER: _ClassVar[int]
     ADD_VOTER_FIELD_NUMBER: _ClassVar[int]
     REMOVE_VOTER_FIELD_NUMBER: _ClassVar[int]
+    REGISTER_SCHEMA_FIELD_NUMBER: _ClassVar[int]
+    DELETE_SCHEMA_VERSIONS_FIELD_NUMBER: _ClassVar[int]
+    CONFIGURE_REGISTRY_FIELD_NUMBER: _ClassVar[int]
+    RESERVE_SCHEMA_IDS_FIELD_NUMBER: _ClassVar[int]
+    CATCH_UP_FIELD_NUMBER: _ClassVar[int]
     timeout_ms: int
     sender_id: int
     create_topics: ControllerRequest.CreateTopics
@@ -445,7 +498,12 @@ class ControllerRequest(_message.Message):
     alter_user_credentials: ControllerRequest.AlterUserCredentials
     add_voter: ControllerRequest.ChangeVoter
     remove_voter: ControllerRequest.ChangeVoter
-    def __init__(self, timeout_ms: _Optional[int] = ..., sender_id: _Optional[int] = ..., create_topics: _Optional[_Union[ControllerRequest.CreateTopics, _Mapping]] = ..., delete_topics: _Optional[_Union[ControllerRequest.DeleteTopics, _Mapping]] = ..., create_partitions: _Optional[_Union[ControllerRequest.CreatePartitions, _Mapping]] = ..., alter_topic_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., alter_broker_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., register_broker: _Optional[_Union[ControllerRequest.RegisterBroker, _Mapping]] = ..., fence_broker: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., unfence_broker: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., begin_shutdown: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., unregister_broker: _Optional[_Union[ControllerRequest.UnregisterBroker, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., set_feature_level: _Optional[_Union[ControllerRequest.SetFeatureLevel, _Mapping]] = ..., alter_partitions: _Optional[_Union[ControllerRequest.AlterPartitions, _Mapping]] = ..., reassign: _Optional[_Union[ControllerRequest.Reassign, _Mapping]] = ..., elect_leaders: _Optional[_Union[ControllerRequest.ElectLeaders, _Mapping]] = ..., set_draining: _Optional[_Union[ControllerRequest.SetDraining, _Mapping]] = ..., readmit_voter: _Optional[_Union[ControllerRequest.ReadmitVoter, _Mapping]] = ..., establish_cluster: _Optional[_Union[ControllerRequest.EstablishCluster, _Mapping]] = ..., alter_client_quotas: _Optional[_Union[ControllerRequest.AlterClientQuotas, _Mapping]] = ..., report_logs: _Optional[_Union[ControllerRequest.ReportLogs, _Mapping]] = ..., list_reported_logs: _Optional[_Union[ControllerRequest.ListReportedLogs, _Mapping]] = ..., alter_group_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., create_acls: _Optional[_Union[ControllerRequest.CreateAcls, _Mapping]] = ..., delete_acls: _Optional[_Union[ControllerRequest.DeleteAcls, _Mapping]] = ..., alter_user_credentials: _Optional[_Union[ControllerRequest.AlterUserCredentials, _Mapping]] = ..., add_voter: _Optional[_Union[ControllerRequest.ChangeVoter, _Mapping]] = ..., remove_voter: _Optional[_Union[ControllerRequest.ChangeVoter, _Mapping]] = ...) -> None: ...
+    register_schema: ControllerRequest.RegisterSchema
+    delete_schema_versions: ControllerRequest.DeleteSchemaVersions
+    configure_registry: ControllerRequest.ConfigureRegistry
+    reserve_schema_ids: ControllerRequest.ReserveSchemaIds
+    catch_up: ControllerRequest.CatchUp
+    def __init__(self, timeout_ms: _Optional[int] = ..., sender_id: _Optional[int] = ..., create_topics: _Optional[_Union[ControllerRequest.CreateTopics, _Mapping]] = ..., delete_topics: _Optional[_Union[ControllerRequest.DeleteTopics, _Mapping]] = ..., create_partitions: _Optional[_Union[ControllerRequest.CreatePartitions, _Mapping]] = ..., alter_topic_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., alter_broker_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., register_broker: _Optional[_Union[ControllerRequest.RegisterBroker, _Mapping]] = ..., fence_broker: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., unfence_broker: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., begin_shutdown: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., unregister_broker: _Optional[_Union[ControllerRequest.UnregisterBroker, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., set_feature_level: _Optional[_Union[ControllerRequest.SetFeatureLevel, _Mapping]] = ..., alter_partitions: _Optional[_Union[ControllerRequest.AlterPartitions, _Mapping]] = ..., reassign: _Optional[_Union[ControllerRequest.Reassign, _Mapping]] = ..., elect_leaders: _Optional[_Union[ControllerRequest.ElectLeaders, _Mapping]] = ..., set_draining: _Optional[_Union[ControllerRequest.SetDraining, _Mapping]] = ..., readmit_voter: _Optional[_Union[ControllerRequest.ReadmitVoter, _Mapping]] = ..., establish_cluster: _Optional[_Union[ControllerRequest.EstablishCluster, _Mapping]] = ..., alter_client_quotas: _Optional[_Union[ControllerRequest.AlterClientQuotas, _Mapping]] = ..., report_logs: _Optional[_Union[ControllerRequest.ReportLogs, _Mapping]] = ..., list_reported_logs: _Optional[_Union[ControllerRequest.ListReportedLogs, _Mapping]] = ..., alter_group_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., create_acls: _Optional[_Union[ControllerRequest.CreateAcls, _Mapping]] = ..., delete_acls: _Optional[_Union[ControllerRequest.DeleteAcls, _Mapping]] = ..., alter_user_credentials: _Optional[_Union[ControllerRequest.AlterUserCredentials, _Mapping]] = ..., add_voter: _Optional[_Union[ControllerRequest.ChangeVoter, _Mapping]] = ..., remove_voter: _Optional[_Union[ControllerRequest.ChangeVoter, _Mapping]] = ..., register_schema: _Optional[_Union[ControllerRequest.RegisterSchema, _Mapping]] = ..., delete_schema_versions: _Optional[_Union[ControllerRequest.DeleteSchemaVersions, _Mapping]] = ..., configure_registry: _Optional[_Union[ControllerRequest.ConfigureRegistry, _Mapping]] = ..., reserve_schema_ids: _Optional[_Union[ControllerRequest.ReserveSchemaIds, _Mapping]] = ..., catch_up: _Optional[_Union[ControllerRequest.CatchUp, _Mapping]] = ...) -> None: ...
 
 class QuotaEntity(_message.Message):
     __slots__ = ("user", "client_id", "ip", "topic_prefix")
@@ -460,7 +518,20 @@ class QuotaEntity(_message.Message):
     def __init__(self, user: _Optional[str] = ..., client_id: _Optional[str] = ..., ip: _Optional[str] = ..., topic_prefix: _Optional[str] = ...) -> None: ...
 
 class ControllerResponse(_message.Message):
-    __slots__ = ("metadata_offset", "results", "broker_epoch", "first_producer_id", "producer_id_count", "partitions_led", "cluster_id", "error", "controller_id", "logs")
+    __slots__ = ("metadata_offset", "results", "broker_epoch", "first_producer_id", "producer_id_count", "partitions_led", "cluster_id", "error", "controller_id", "logs", "registry")
+    class RegistryResult(_message.Message):
+        __slots__ = ("schema_id", "versions", "is_stale", "error_code", "message")
+        SCHEMA_ID_FIELD_NUMBER: _ClassVar[int]
+        VERSIONS_FIELD_NUMBER: _ClassVar[int]
+        IS_STALE_FIELD_NUMBER: _ClassVar[int]
+        ERROR_CODE_FIELD_NUMBER: _ClassVar[int]
+        MESSAGE_FIELD_NUMBER: _ClassVar[int]
+        schema_id: int
+        versions: _containers.RepeatedScalarFieldContainer[int]
+        is_stale: bool
+        error_code: int
+        message: str
+        def __init__(self, schema_id: _Optional[int] = ..., versions: _Optional[_Iterable[int]] = ..., is_stale: _Optional[bool] = ..., error_code: _Optional[int] = ..., message: _Optional[str] = ...) -> None: ...
     class ReportedLog(_message.Message):
         __slots__ = ("topic", "partition", "broker_id", "end_offset", "high_watermark", "condition")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -514,6 +585,7 @@ class ControllerResponse(_message.Message):
     ERROR_FIELD_NUMBER: _ClassVar[int]
     CONTROLLER_ID_FIELD_NUMBER: _ClassVar[int]
     LOGS_FIELD_NUMBER: _ClassVar[int]
+    REGISTRY_FIELD_NUMBER: _ClassVar[int]
     metadata_offset: int
     results: _containers.RepeatedCompositeFieldContainer[ControllerResponse.Result]
     broker_epoch: int
@@ -524,4 +596,5 @@ class ControllerResponse(_message.Message):
     error: _types_pb2.Error
     controller_id: int
     logs: _containers.RepeatedCompositeFieldContainer[ControllerResponse.ReportedLog]
-    def __init__(self, metadata_offset: _Optional[int] = ..., results: _Optional[_Iterable[_Union[ControllerResponse.Result, _Mapping]]] = ..., broker_epoch: _Optional[int] = ..., first_producer_id: _Optional[int] = ..., producer_id_count: _Optional[int] = ..., partitions_led: _Optional[int] = ..., cluster_id: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., controller_id: _Optional[int] = ..., logs: _Optional[_Iterable[_Union[ControllerResponse.ReportedLog, _Mapping]]] = ...) -> None: ...
+    registry: ControllerResponse.RegistryResult
+    def __init__(self, metadata_offset: _Optional[int] = ..., results: _Optional[_Iterable[_Union[ControllerResponse.Result, _Mapping]]] = ..., broker_epoch: _Optional[int] = ..., first_producer_id: _Optional[int] = ..., producer_id_count: _Optional[int] = ..., partitions_led: _Optional[int] = ..., cluster_id: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., controller_id: _Optional[int] = ..., logs: _Optional[_Iterable[_Union[ControllerResponse.ReportedLog, _Mapping]]] = ..., registry: _Optional[_Union[ControllerResponse.RegistryResult, _Mapping]] = ...) -> None: ...

@@ -43,7 +43,7 @@ class MetadataAnswer(_message.Message):
     def __init__(self, outcome: _Optional[_Union[MetadataAnswer.Outcome, str]] = ..., version: _Optional[int] = ..., metadata_offset: _Optional[int] = ...) -> None: ...
 
 class MetadataRecord(_message.Message):
-    __slots__ = ("controller_elected", "broker_registered", "broker_fencing_changed", "topic_created", "partition_changed", "topic_deleted", "topic_config_changed", "producer_ids_allocated", "feature_level", "cluster_created", "voter_admitted", "broker_shutting_down", "broker_draining_changed", "broker_unregistered", "broker_config_changed", "client_quota_changed", "group_config_changed", "acl_changed", "scram_credential_changed")
+    __slots__ = ("controller_elected", "broker_registered", "broker_fencing_changed", "topic_created", "partition_changed", "topic_deleted", "topic_config_changed", "producer_ids_allocated", "feature_level", "cluster_created", "voter_admitted", "broker_shutting_down", "broker_draining_changed", "broker_unregistered", "broker_config_changed", "client_quota_changed", "group_config_changed", "acl_changed", "scram_credential_changed", "schema_added", "schema_retired", "schema_version_changed", "schema_settings_changed", "schema_ids_changed")
     CONTROLLER_ELECTED_FIELD_NUMBER: _ClassVar[int]
     BROKER_REGISTERED_FIELD_NUMBER: _ClassVar[int]
     BROKER_FENCING_CHANGED_FIELD_NUMBER: _ClassVar[int]
@@ -63,6 +63,11 @@ class MetadataRecord(_message.Message):
     GROUP_CONFIG_CHANGED_FIELD_NUMBER: _ClassVar[int]
     ACL_CHANGED_FIELD_NUMBER: _ClassVar[int]
     SCRAM_CREDENTIAL_CHANGED_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_ADDED_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_RETIRED_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_VERSION_CHANGED_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_SETTINGS_CHANGED_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_IDS_CHANGED_FIELD_NUMBER: _ClassVar[int]
     controller_elected: ControllerElected
     broker_registered: BrokerRegistered
     broker_fencing_changed: BrokerFencingChanged
@@ -82,7 +87,12 @@ class MetadataRecord(_message.Message):
     group_config_changed: GroupConfigChanged
     acl_changed: AclChanged
     scram_credential_changed: ScramCredentialChanged
-    def __init__(self, controller_elected: _Optional[_Union[ControllerElected, _Mapping]] = ..., broker_registered: _Optional[_Union[BrokerRegistered, _Mapping]] = ..., broker_fencing_changed: _Optional[_Union[BrokerFencingChanged, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., topic_config_changed: _Optional[_Union[TopicConfigChanged, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., feature_level: _Optional[_Union[FeatureLevel, _Mapping]] = ..., cluster_created: _Optional[_Union[ClusterCreated, _Mapping]] = ..., voter_admitted: _Optional[_Union[VoterAdmitted, _Mapping]] = ..., broker_shutting_down: _Optional[_Union[BrokerShuttingDown, _Mapping]] = ..., broker_draining_changed: _Optional[_Union[BrokerDrainingChanged, _Mapping]] = ..., broker_unregistered: _Optional[_Union[BrokerUnregistered, _Mapping]] = ..., broker_config_changed: _Optional[_Union[BrokerConfigChanged, _Mapping]] = ..., client_quota_changed: _Optional[_Union[ClientQuotaChanged, _Mapping]] = ..., group_config_changed: _Optional[_Union[GroupConfigChanged, _Mapping]] = ..., acl_changed: _Optional[_Union[AclChanged, _Mapping]] = ..., scram_credential_changed: _Optional[_Union[ScramCredentialChanged, _Mapping]] = ...) -> None: ...
+    schema_added: SchemaAdded
+    schema_retired: SchemaRetired
+    schema_version_changed: SchemaVersionChanged
+    schema_settings_changed: SchemaSettingsChanged
+    schema_ids_changed: SchemaIdsChanged
+    def __init__(self, controller_elected: _Optional[_Union[ControllerElected, _Mapping]] = ..., broker_registered: _Optional[_Union[BrokerRegistered, _Mapping]] = ..., broker_fencing_changed: _Optional[_Union[BrokerFencingChanged, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., topic_config_changed: _Optional[_Union[TopicConfigChanged, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., feature_level: _Optional[_Union[FeatureLevel, _Mapping]] = ..., cluster_created: _Optional[_Union[ClusterCreated, _Mapping]] = ..., voter_admitted: _Optional[_Union[VoterAdmitted, _Mapping]] = ..., broker_shutting_down: _Optional[_Union[BrokerShuttingDown, _Mapping]] = ..., broker_draining_changed: _Optional[_Union[BrokerDrainingChanged, _Mapping]] = ..., broker_unregistered: _Optional[_Union[BrokerUnregistered, _Mapping]] = ..., broker_config_changed: _Optional[_Union[BrokerConfigChanged, _Mapping]] = ..., client_quota_changed: _Optional[_Union[ClientQuotaChanged, _Mapping]] = ..., group_config_changed: _Optional[_Union[GroupConfigChanged, _Mapping]] = ..., acl_changed: _Optional[_Union[AclChanged, _Mapping]] = ..., scram_credential_changed: _Optional[_Union[ScramCredentialChanged, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_retired: _Optional[_Union[SchemaRetired, _Mapping]] = ..., schema_version_changed: _Optional[_Union[SchemaVersionChanged, _Mapping]] = ..., schema_settings_changed: _Optional[_Union[SchemaSettingsChanged, _Mapping]] = ..., schema_ids_changed: _Optional[_Union[SchemaIdsChanged, _Mapping]] = ...) -> None: ...
 
 class ControllerElected(_message.Message):
     __slots__ = ("broker_id", "controller_epoch")
@@ -93,7 +103,14 @@ class ControllerElected(_message.Message):
     def __init__(self, broker_id: _Optional[int] = ..., controller_epoch: _Optional[int] = ...) -> None: ...
 
 class BrokerRegistered(_message.Message):
-    __slots__ = ("broker_id", "broker_epoch", "host", "grpc_port", "rack", "incarnation_id", "clean_shutdown", "directory_id", "listeners", "metadata_level", "version", "previous_epoch", "reports_logs", "grpc_listeners", "certificate_ends_at_ms")
+    __slots__ = ("broker_id", "broker_epoch", "host", "grpc_port", "rack", "incarnation_id", "clean_shutdown", "directory_id", "listeners", "metadata_level", "version", "previous_epoch", "reports_logs", "grpc_listeners", "certificate_ends_at_ms", "registry_urls")
+    class RegistryUrl(_message.Message):
+        __slots__ = ("listener", "url")
+        LISTENER_FIELD_NUMBER: _ClassVar[int]
+        URL_FIELD_NUMBER: _ClassVar[int]
+        listener: str
+        url: str
+        def __init__(self, listener: _Optional[str] = ..., url: _Optional[str] = ...) -> None: ...
     class GrpcListener(_message.Message):
         __slots__ = ("name", "host", "port")
         NAME_FIELD_NUMBER: _ClassVar[int]
@@ -131,6 +148,7 @@ class BrokerRegistered(_message.Message):
     REPORTS_LOGS_FIELD_NUMBER: _ClassVar[int]
     GRPC_LISTENERS_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATE_ENDS_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    REGISTRY_URLS_FIELD_NUMBER: _ClassVar[int]
     broker_id: int
     broker_epoch: int
     host: str
@@ -146,7 +164,8 @@ class BrokerRegistered(_message.Message):
     reports_logs: bool
     grpc_listeners: _containers.RepeatedCompositeFieldContainer[BrokerRegistered.GrpcListener]
     certificate_ends_at_ms: int
-    def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., host: _Optional[str] = ..., grpc_port: _Optional[int] = ..., rack: _Optional[str] = ..., incarnation_id: _Optional[bytes] = ..., clean_shutdown: _Optional[bool] = ..., directory_id: _Optional[bytes] = ..., listeners: _Optional[_Iterable[_Union[BrokerRegistered.Listener, _Mapping]]] = ..., metadata_level: _Optional[int] = ..., version: _Optional[str] = ..., previous_epoch: _Optional[int] = ..., reports_logs: _Optional[bool] = ..., grpc_listeners: _Optional[_Iterable[_Union[BrokerRegistered.GrpcListener, _Mapping]]] = ..., certificate_ends_at_ms: _Optional[int] = ...) -> None: ...
+    registry_urls: _containers.RepeatedCompositeFieldContainer[BrokerRegistered.RegistryUrl]
+    def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., host: _Optional[str] = ..., grpc_port: _Optional[int] = ..., rack: _Optional[str] = ..., incarnation_id: _Optional[bytes] = ..., clean_shutdown: _Optional[bool] = ..., directory_id: _Optional[bytes] = ..., listeners: _Optional[_Iterable[_Union[BrokerRegistered.Listener, _Mapping]]] = ..., metadata_level: _Optional[int] = ..., version: _Optional[str] = ..., previous_epoch: _Optional[int] = ..., reports_logs: _Optional[bool] = ..., grpc_listeners: _Optional[_Iterable[_Union[BrokerRegistered.GrpcListener, _Mapping]]] = ..., certificate_ends_at_ms: _Optional[int] = ..., registry_urls: _Optional[_Iterable[_Union[BrokerRegistered.RegistryUrl, _Mapping]]] = ...) -> None: ...
 
 class BrokerFencingChanged(_message.Message):
     __slots__ = ("broker_id", "broker_epoch", "fenced")
@@ -311,6 +330,73 @@ class ScramCredentialChanged(_message.Message):
     mechanism: int
     credential: _types_pb2.ScramCredential
     def __init__(self, user: _Optional[str] = ..., mechanism: _Optional[int] = ..., credential: _Optional[_Union[_types_pb2.ScramCredential, _Mapping]] = ...) -> None: ...
+
+class SchemaAdded(_message.Message):
+    __slots__ = ("schema_id", "schema_type", "compressed_text", "size_bytes", "fingerprint", "normal_fingerprint", "references", "imported_guid")
+    class Reference(_message.Message):
+        __slots__ = ("name", "subject", "version")
+        NAME_FIELD_NUMBER: _ClassVar[int]
+        SUBJECT_FIELD_NUMBER: _ClassVar[int]
+        VERSION_FIELD_NUMBER: _ClassVar[int]
+        name: str
+        subject: str
+        version: int
+        def __init__(self, name: _Optional[str] = ..., subject: _Optional[str] = ..., version: _Optional[int] = ...) -> None: ...
+    SCHEMA_ID_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_TYPE_FIELD_NUMBER: _ClassVar[int]
+    COMPRESSED_TEXT_FIELD_NUMBER: _ClassVar[int]
+    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    FINGERPRINT_FIELD_NUMBER: _ClassVar[int]
+    NORMAL_FINGERPRINT_FIELD_NUMBER: _ClassVar[int]
+    REFERENCES_FIELD_NUMBER: _ClassVar[int]
+    IMPORTED_GUID_FIELD_NUMBER: _ClassVar[int]
+    schema_id: int
+    schema_type: str
+    compressed_text: bytes
+    size_bytes: int
+    fingerprint: bytes
+    normal_fingerprint: bytes
+    references: _containers.RepeatedCompositeFieldContainer[SchemaAdded.Reference]
+    imported_guid: bytes
+    def __init__(self, schema_id: _Optional[int] = ..., schema_type: _Optional[str] = ..., compressed_text: _Optional[bytes] = ..., size_bytes: _Optional[int] = ..., fingerprint: _Optional[bytes] = ..., normal_fingerprint: _Optional[bytes] = ..., references: _Optional[_Iterable[_Union[SchemaAdded.Reference, _Mapping]]] = ..., imported_guid: _Optional[bytes] = ...) -> None: ...
+
+class SchemaRetired(_message.Message):
+    __slots__ = ("schema_id", "fingerprint")
+    SCHEMA_ID_FIELD_NUMBER: _ClassVar[int]
+    FINGERPRINT_FIELD_NUMBER: _ClassVar[int]
+    schema_id: int
+    fingerprint: bytes
+    def __init__(self, schema_id: _Optional[int] = ..., fingerprint: _Optional[bytes] = ...) -> None: ...
+
+class SchemaVersionChanged(_message.Message):
+    __slots__ = ("subject", "version", "schema_id", "deleted")
+    SUBJECT_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_ID_FIELD_NUMBER: _ClassVar[int]
+    DELETED_FIELD_NUMBER: _ClassVar[int]
+    subject: str
+    version: int
+    schema_id: int
+    deleted: bool
+    def __init__(self, subject: _Optional[str] = ..., version: _Optional[int] = ..., schema_id: _Optional[int] = ..., deleted: _Optional[bool] = ...) -> None: ...
+
+class SchemaSettingsChanged(_message.Message):
+    __slots__ = ("subject", "compatibility", "mode")
+    SUBJECT_FIELD_NUMBER: _ClassVar[int]
+    COMPATIBILITY_FIELD_NUMBER: _ClassVar[int]
+    MODE_FIELD_NUMBER: _ClassVar[int]
+    subject: str
+    compatibility: str
+    mode: str
+    def __init__(self, subject: _Optional[str] = ..., compatibility: _Optional[str] = ..., mode: _Optional[str] = ...) -> None: ...
+
+class SchemaIdsChanged(_message.Message):
+    __slots__ = ("next_id", "retired_below")
+    NEXT_ID_FIELD_NUMBER: _ClassVar[int]
+    RETIRED_BELOW_FIELD_NUMBER: _ClassVar[int]
+    next_id: int
+    retired_below: int
+    def __init__(self, next_id: _Optional[int] = ..., retired_below: _Optional[int] = ...) -> None: ...
 
 class FeatureLevel(_message.Message):
     __slots__ = ("name", "level", "needs_version")

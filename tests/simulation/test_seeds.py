@@ -11,6 +11,7 @@ import pytest
 from ottla.simulation.scenario import (
     COMPACTION,
     QUEUES,
+    SCHEMAS,
     TRANSACTIONS,
     WRONG_FILES,
     Profile,
@@ -62,6 +63,15 @@ def test_no_promise_of_share_groups_is_broken():
 
     assert [outcome.violation for outcome in outcomes] == [None] * 3
     assert all(outcome.counts["dead letters"] for outcome in outcomes)
+
+
+@pytest.mark.slow
+def test_no_promise_of_the_schema_registry_is_broken():
+    outcomes = [run_seed(seed, SCHEMAS) for seed in range(1, 4)]
+
+    assert [outcome.violation for outcome in outcomes] == [None] * 3
+    for counted in ("schema versions", "incompatible schemas", "retired schema ids"):
+        assert sum(outcome.counts[counted] for outcome in outcomes)
 
 
 def test_idle_followers_stay_in_sync_however_their_clocks_run() -> None:

@@ -10,6 +10,7 @@ from ottla.model.metadata_levels import FIRST_LEVEL, LATEST_LEVEL
 from ottla.v1.share_groups_pb2 import ShareHeartbeatRequest
 from ottla.v1.share_groups_pb2_grpc import ShareGroupsStub
 from tests.advice.conftest import user  # noqa: F401 -- a fixture
+from tests.registry.served import call
 from tests.upgrade.release import RELEASES
 from tests.upgrade.versions import NEW, Version, cluster_of
 
@@ -133,3 +134,24 @@ def test_finishing_the_upgrade_unblocks_share_groups(release, user, tmp_path):  
 
             assert heartbeat(join, timeout=10).member_epoch > 0
         set_group_setting(cluster.bootstrap, "share.session.timeout.ms")
+
+
+@pytest.mark.parametrize("release", SECOND, indirect=True, ids=str)
+def test_finishing_the_upgrade_unblocks_schemas(release, user, tmp_path):  # noqa: F811
+    with cluster_of(Version.of(release), release, 1, tmp_path) as cluster:
+        (broker,) = cluster.brokers
+        upgrade(broker)
+        user.connect_to(cluster.bootstrap)
+        register = (broker, "/subjects/orders-value/versions", {"schema": '"int"'})
+        create = ("topic", "create", "orders", "--config", "schema.id.required=value")
+        assert call(broker, "/subjects") == (200, [])
+        blocked = call(*register)[1]["message"]
+        command = user.copy("controller/schemas.py", "cluster finish-upgrade", blocked)
+        assert command == user.copy(
+            "controller/topics.py", "cluster finish-upgrade", user.run(*create, status=1)
+        )
+
+        user.run(*command, "--yes")
+
+        assert call(*register)[1]["id"] == 1
+        user.run(*create)

@@ -64,13 +64,13 @@ def _console_of(config: BrokerConfig, broker: Broker) -> Application:
     )
 
 
-def http_lines(config: BrokerConfig, listen: Address) -> str:
-    """Return the start-up summary's lines with the URLs of the console and the API, if enabled."""
+def http_lines(config: BrokerConfig, listen: Address, registry: str | None = None) -> str:
+    """Return the start-up summary's lines with the URLs of console, API and schema registry."""
     address = Address("127.0.0.1", listen.port) if listen.is_wildcard else listen
     url = f"{config.listeners.http_scheme}://{address}"
     console = f"Open  {url}  (console)\n" if config.listeners.console_enabled else ""
     api = f"POST  {url}/v1/topics/web/records  (HTTP API)\n" if config.http_api.is_enabled else ""
-    return console + api
+    return console + api + (f"Use   {registry}  (schema registry)\n" if registry else "")
 
 
 def _tls_options(config: BrokerConfig) -> ConnectionOptions:

@@ -12,7 +12,7 @@ import signal
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, cast
 
 from ottla import __version__
 from ottla.cli.connection import options_to_reach
@@ -34,6 +34,7 @@ if TYPE_CHECKING:
 _FORKS: Final = sys.platform == "linux"
 # -P: a directory named ottla where the user stands is none of ours.
 _OTTLA: Final = (sys.executable, "-P", "-m", "ottla")
+_ANNOUNCED: Final = ("node_id", "grpc", "kafka", "http", "schema_registry", "pid", "data")
 
 
 def run_cluster(
@@ -145,29 +146,36 @@ class _Cluster:
                 bootstrap=self._plan.bootstrap, kafka_bootstrap=self._plan.kafka_bootstrap
             )
         is_ready = all(each.get("status") != "degraded" for each in ready.values())
+        registry = cast("str | None", ready[_name(self._plan.brokers[0])].get("schema_registry"))
         if self._as_json:
             print_json(
                 {
                     "status": "ready" if is_ready else "degraded",
                     "version": __version__,
                     "brokers": [
-                        {
-                            key: ready[_name(broker)][key]
-                            for key in ("node_id", "grpc", "kafka", "http", "pid", "data")
-                        }
+                        {key: ready[_name(broker)][key] for key in _ANNOUNCED}
                         for broker in self._plan.brokers
                     ],
                     "bootstrap": self._plan.bootstrap,
                     "kafka_bootstrap": self._plan.kafka_bootstrap,
+                    "schema_registry": registry,
                     "ephemeral": self._plan.common.storage.ephemeral,
                 }
             )
             return
-        print(summary(self._plan, profile, cores=usable_cores(), is_ready=is_ready), flush=True)
+        text = summary(
+            self._plan, profile, cores=usable_cores(), is_ready=is_ready, registry=registry
+        )
+        print(text, flush=True)
 
 
 def summary(
-    plan: ClusterPlan, profile: Path | None = None, *, cores: int = 1, is_ready: bool = True
+    plan: ClusterPlan,
+    profile: Path | None = None,
+    *,
+    cores: int = 1,
+    is_ready: bool = True,
+    registry: str | None = None,
 ) -> str:
     """Say where everything is, and what to do next."""
     tls = ", TLS" if plan.common.tls.enabled else ""
@@ -197,7 +205,7 @@ def summary(
     options = options_to_reach(reached, plan.common.tls, profile)
     return (
         f"Ottla {__version__}: {len(plan.brokers)} brokers {state}.\n\n{listing}\n\n"
-        f"{http_lines(plan.common, plan.brokers[0].http)}"
+        f"{http_lines(plan.common, plan.brokers[0].http, registry)}"
         f"Try   ottla topic create web{options}\n"
         f"{_unused_cores(plan, cores)}"
         "Stop  Ctrl-C"

@@ -19,11 +19,12 @@ from typing import Final
 
 from ottla.cli.failure import CommandError
 from ottla.cli.server.options import Sources, load
-from ottla.cli.server.ports import Endpoint, check_port, free_ports
+from ottla.cli.server.ports import Endpoint, check_port, free_ports, port_flag
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
 from ottla.config.inter_broker_settings import REQUIRED, SECRET_LOCATION
 from ottla.config.listeners import GrpcListener, KafkaListener, write_listeners
+from ottla.config.registry_settings import REGISTRY_ADVERTISED, REGISTRY_LISTEN
 from ottla.config.sources import Found
 from ottla.model.ids import BrokerId
 from ottla.runtime.posix import PosixFileSystem
@@ -52,6 +53,7 @@ _OF_ONE_BROKER: Final[Mapping[str, str]] = {
     "log.dir": "each broker has its own directory under --data",
     "grpc.advertised": "each broker advertises its listen address",
     "advertised.listeners": "each broker advertises its listen address",
+    REGISTRY_ADVERTISED: "each broker advertises its listen address",
     "controller.quorum.voters": "the first brokers are the voters",
 }
 """Settings that several brokers cannot share, and what they have instead."""
@@ -115,6 +117,7 @@ class Wanted:
     grpc_port: int | None = None
     kafka_port: int | None = None
     http_port: int | None = None
+    registry_port: int | None = None
 
 
 def plan_cluster(wanted: Wanted) -> ClusterPlan:
@@ -137,6 +140,8 @@ def plan_cluster(wanted: Wanted) -> ClusterPlan:
     }
     first = chosen_address(common.listeners.http, host=host, port=wanted.http_port)
     http = rows.row(Endpoint("HTTP", first, count))
+    registry = chosen_registry(common, host=host, port=wanted.registry_port)
+    registries = [] if registry is None else rows.row(Endpoint("schema registry", registry, count))
     # Where broker 0 keeps its data, the others do beside it.
     directories = [common.storage.log_dir.parent / f"broker-{node_id}" for node_id in range(count)]
     voters = _voters(directories)
@@ -161,6 +166,7 @@ def plan_cluster(wanted: Wanted) -> ClusterPlan:
                     "log.dir": str(directories[node_id]),
                     "grpc.listen": str(grpc[node_id]),
                     "http.listen": str(http[node_id]),
+                    **({REGISTRY_LISTEN: str(registries[node_id])} if registries else {}),
                     "listeners": write_listeners(
                         {name: row[node_id] for name, row in kafka.items()}
                     ),
@@ -176,6 +182,17 @@ def chosen_address(below: Address, *, host: str | None, port: int | None) -> Add
     return Address(
         below.host if host is None else host.strip("[]"), below.port if port is None else port
     )
+
+
+def chosen_registry(below: BrokerConfig, *, host: str | None, port: int | None) -> Address | None:
+    """Return the registry's address, changed by the flags; ``None``: automatic, or off.
+
+    Automatic ports are not consecutive, because 8083 is that of Kafka Connect.
+    """
+    listen = below.registry.listen
+    if port is None and (listen is None or below.registry.is_automatic):
+        return None
+    return chosen_address(listen or below.listeners.grpc, host=host, port=port)
 
 
 def chosen_grpc(below: Sequence[GrpcListener], *, host: str | None, port: int | None) -> Address:
@@ -278,8 +295,8 @@ class _Rows:
                 other = self._taken[address.port]
                 raise CommandError(
                     f"port {address.port} would be used for both {other} and {what}, because "
-                    f"each needs {self._count} consecutive ports; choose --{other.lower()}-port "
-                    f"and --{what.lower()}-port further apart"
+                    f"each needs {self._count} consecutive ports; choose {port_flag(other)} "
+                    f"and {port_flag(what)} further apart"
                 )
         return row
 

@@ -29,7 +29,7 @@ class Endpoint(NamedTuple):
     """A service that listens, and the option that lets it listen elsewhere."""
 
     what: str
-    """``gRPC``, ``Kafka`` or ``HTTP``."""
+    """``gRPC``, ``Kafka``, ``HTTP`` or ``schema registry``."""
     address: Address
     """Of the first broker; port 0 is any."""
     brokers: int = 1
@@ -43,11 +43,16 @@ class Endpoint(NamedTuple):
         """Return the option that chooses ``address`` instead."""
         name = self.what.lower()
         if not self.by_flags:
-            key = "listeners" if self.what == "Kafka" else f"{name}.listen"
+            key = "listeners" if self.what == "Kafka" else f"{name.replace(' ', '.')}.listen"
             return f"--set {key}={self.listener and f'{self.listener}://'}{address}"
         if address.host != self.address.host:
             return f"--host {address.host}"
-        return f"--{name}-port {address.port}"
+        return f"{port_flag(self.what)} {address.port}"
+
+
+def port_flag(what: str) -> str:
+    """Return the option of ``ottla up`` for an endpoint's port."""
+    return f"--{what.lower().replace(' ', '-')}-port"
 
 
 def check_port(endpoint: Endpoint) -> None:

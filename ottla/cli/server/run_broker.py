@@ -21,7 +21,8 @@ from typing import TYPE_CHECKING, Final
 import uvloop
 
 from ottla import __version__
-from ottla.broker.lifecycle import Broker, BrokerAddresses
+from ottla.broker.addresses import BrokerAddresses
+from ottla.broker.lifecycle import Broker
 from ottla.cli.connection import options_to_reach
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, say
@@ -74,6 +75,8 @@ def serve(
     for listener in config.listeners.kafka:
         check_port(Endpoint("Kafka", listener.listen, by_flags=by_flags, listener=listener.name))
     check_port(Endpoint("HTTP", config.listeners.http, by_flags=by_flags))
+    if config.registry.listen is not None and not config.registry.is_automatic:
+        check_port(Endpoint("schema registry", config.registry.listen, by_flags=by_flags))
     _warn_if_open(config)
     try:
         serving = _Serving(
@@ -250,6 +253,7 @@ class _Serving:
                     "grpc": str(grpc),
                     "kafka": str(next(iter(addresses.kafka.values()))) if addresses.kafka else None,
                     "http": str(http),
+                    "schema_registry": addresses.schema_registry,
                     "data": str(directory),
                     "ephemeral": self._config.storage.ephemeral,
                 }
@@ -265,7 +269,7 @@ class _Serving:
             f"{self._kafka(addresses)}"
             f"  HTTP  {scheme}://{http}  (/metrics, /healthz, /readyz, /syncedz)\n"
             f"  data  {directory}{kept}\n\n"
-            f"{http_lines(self._config, http)}"
+            f"{http_lines(self._config, http, addresses.schema_registry)}"
             f"Try   ottla topic create web{to_reach}\n"
             "Stop  Ctrl-C",
             flush=True,

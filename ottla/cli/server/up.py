@@ -28,12 +28,14 @@ from ottla.cli.server.local_cluster_plan import (
     chosen_address,
     chosen_grpc,
     chosen_listeners,
+    chosen_registry,
     plan_cluster,
 )
 from ottla.cli.server.options import Sources, data_option, load, source_options
 from ottla.config.addresses import PORT_MAX
 from ottla.config.broker_config import BrokerConfig
 from ottla.config.listeners import write_listeners
+from ottla.config.registry_settings import REGISTRY_LISTEN, REGISTRY_PORT_DEFAULT
 from ottla.config.sources import Found
 
 GRPC_PORT_DEFAULT: Final = 7092
@@ -91,6 +93,14 @@ def _as_count(context: click.Context, parameter: click.Parameter, value: str) ->
     f"[default: {HTTP_PORT_DEFAULT}]",
 )
 @click.option(
+    "--schema-registry-port",
+    "registry_port",
+    type=_PORT,
+    metavar="PORT",
+    help="First port for the schema registry, like --grpc-port.  "
+    f"[default: {REGISTRY_PORT_DEFAULT} or any free port]",
+)
+@click.option(
     "--certs",
     "certificates",
     type=click.Path(exists=True, file_okay=False, path_type=Path),
@@ -114,6 +124,7 @@ def up(
     grpc_port: int | None,
     kafka_port: int | None,
     http_port: int | None,
+    registry_port: int | None,
     certificates: Path | None,
     secure: bool,
     no_restart: bool,
@@ -151,6 +162,7 @@ def up(
             grpc_port=grpc_port,
             kafka_port=kafka_port,
             http_port=http_port,
+            registry_port=registry_port,
         )
         if brokers == 1:
             config = _configuration(wanted)
@@ -201,6 +213,9 @@ def _configuration(wanted: Wanted) -> BrokerConfig:
         *(Found(*pair, "--certs") for pair in certificate_settings(wanted.certificates, 0).items()),
     ]
     below = load(wanted.sources, flags=flags, defaults=wanted.defaults)
+    if registry := chosen_registry(below, host=wanted.host, port=wanted.registry_port):
+        flags.append(Found(REGISTRY_LISTEN, str(registry), "--host and --schema-registry-port"))
+        below = load(wanted.sources, flags=flags, defaults=wanted.defaults)
     ports = (wanted.grpc_port, wanted.kafka_port, wanted.http_port)
     if wanted.host is None and ports == (None, None, None):
         return below

@@ -160,6 +160,14 @@ class Admin(BlockingClient):
         """Describe the cluster as a whole."""
         return self._call(self._admin.describe_cluster)
 
+    def schema_registry_urls(self) -> list[str]:
+        """Return the URLs of the schema registry, those of serving brokers first."""
+        return self._call(self._admin.schema_registry_urls)
+
+    def schema_registry_url(self) -> str | None:
+        """Return one URL of the schema registry; ``None`` if no broker serves it."""
+        return self._call(self._admin.schema_registry_url)
+
     def describe_broker(
         self,
         broker_id: int | None = None,

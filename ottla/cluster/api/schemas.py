@@ -67,7 +67,10 @@ class SchemaService(Protocol):
     async def all_versions(
         self, *, prefix: str = "", deleted: bool = False, latest_only: bool = False
     ) -> Iterator[SubjectVersion]:
-        """Return the versions of all subjects at one moment, sorted by subject and version."""
+        """Return the versions of all subjects at one moment, sorted by subject and version.
+
+        With ``deleted`` the list can serve as a backup, so it is never from an older state.
+        """
 
     async def versions(self, subject: str, *, deleted: bool = False) -> Sequence[SubjectVersion]:
         """Return a subject's versions, oldest first."""
@@ -132,6 +135,9 @@ class SchemaService(Protocol):
 
     async def set_mode(self, subject: str | None, mode: str | None, *, force: bool = False) -> None:
         """Set one of ``MODES``; ``None`` removes it. ``force`` allows IMPORT beside schemas."""
+
+    async def own_settings(self) -> dict[str | None, tuple[str, str]]:
+        """Return the level and mode of the registry, and of subjects that set one; or ``""``."""
 
     async def next_id(self) -> int:
         """Return the id that the next new schema gets."""

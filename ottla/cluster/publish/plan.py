@@ -26,7 +26,7 @@ from ottla.model.limits import KIB, PRODUCE_TIMEOUT_MAX_MS
 from ottla.model.publishers import NUMBER_MAX, epoch_and_sequence
 from ottla.record.batch import HEADER_BYTES, RecordBatch
 from ottla.record.builder import BatchBuilder, size_upper_bound
-from ottla.record.validation import check_client_batch, checked_records
+from ottla.record.validation import RecordCheck, check_client_batch, checked_records
 
 PUBLISHER_NAME_BYTES_MAX: Final = 255
 
@@ -74,7 +74,7 @@ class Plan:
         self._is_numbered = bool(publication.publisher)
         self._open: dict[int, Chunk] = {}
         self._unchecked: list[RecordToPublish] = []
-        self._needs_check = settings.is_compacted
+        self._needs_check = settings.is_compacted or bool(settings.parts_with_schema)
 
     @property
     def quota_bytes(self) -> int:
@@ -117,17 +117,20 @@ class Plan:
             self._needs_check = True
         return units
 
-    def check_records(self) -> None:
-        """Check the keys and timestamps of the records that were added since the last call."""
-        records, self._unchecked = self._unchecked, []
-        if not (records and self._needs_check):
-            return
+    def check_records(self, schema_check: RecordCheck | None) -> None:
+        """Check keys, timestamps and schema ids of the records added since the last success."""
+        if self._unchecked and self._needs_check:
+            self._check(self._unchecked, schema_check)
+        self._unchecked = []
+
+    def _check(self, records: Sequence[RecordToPublish], schema_check: RecordCheck | None) -> None:
         try:
             checked_records(
                 RecordBatch.at(build(records, self.wall_ms)),
                 self.settings.rules,
                 key_required=self.settings.is_compacted,
                 now_ms=self.wall_ms,
+                check=schema_check,
             )
         except RefusedBatchError as error:
             if not error.records:

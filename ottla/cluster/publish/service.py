@@ -18,6 +18,7 @@ from ottla.cluster.api.access import CALLER
 from ottla.cluster.api.forwarding import Forwarder
 from ottla.cluster.api.publish import Publication, Published, RecordToPublish
 from ottla.cluster.api.services import PartitionAppended, QuotasService
+from ottla.cluster.controller.catch_up import ATTEMPT_TIMEOUT_MS, MetadataCatchUp
 from ottla.cluster.deadline import Deadline
 from ottla.cluster.publish.gathering import QUIET_MS, Gathering
 from ottla.cluster.publish.memory import PublishMemory
@@ -41,6 +42,7 @@ from ottla.model.limits import KIB
 from ottla.model.publishers import publisher_id
 from ottla.record.key_hash import partition_for_key
 from ottla.runtime.busy_time import measured
+from ottla.schemas.required_ids import UnknownSchemaIdError
 
 FIRST_SLICE_UNITS: Final = 16
 """The work that a request is granted before its size is known."""
@@ -82,9 +84,11 @@ class BrokerPublishService:
         incarnation_id: bytes,
         bytes_max: int,
         quiet_ms: int = QUIET_MS,
+        catch_up: MetadataCatchUp | None = None,
     ) -> None:
         """``incarnation_id`` names this run of the broker as the publisher of shared batches."""
         self._targets = targets
+        self._catch_up = catch_up
         self._forwarder = forwarder
         self._quotas = quotas
         self._wall_ms = wall_ms
@@ -176,8 +180,20 @@ class BrokerPublishService:
             units -= plan.add(record, partition)
             if units <= 0:
                 break
-        plan.check_records()
+        if plan.settings.parts_with_schema:
+            await self._check_with_schemas(plan)
+        else:
+            plan.check_records(None)
         return units > 0
+
+    async def _check_with_schemas(self, plan: Plan) -> None:
+        catch_up = self._catch_up
+        assert catch_up is not None, "no registry to check ids with"
+        try:
+            plan.check_records(plan.settings.schema_check(plan.topic.name, catch_up.image))
+        except UnknownSchemaIdError:
+            await catch_up.wait(ATTEMPT_TIMEOUT_MS)
+            plan.check_records(plan.settings.schema_check(plan.topic.name, catch_up.image))
 
     async def _numbered_batches(self, publication: Publication, plan: Plan) -> list[bytes]:
         """Build each chunk's batch if the request is numbered."""

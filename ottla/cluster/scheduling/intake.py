@@ -17,6 +17,7 @@ from typing import Final
 from msgspec import Struct, field
 
 from ottla.cluster.api.services import PartitionAppended, PartitionToAppend
+from ottla.cluster.controller.catch_up import ATTEMPT_TIMEOUT_MS, MetadataCatchUp
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.scheduling.schedule import SLICE_RECORDS, Schedule
 from ottla.cluster.scheduling.scheduler import Scheduler
@@ -42,6 +43,7 @@ from ottla.record.schedule_headers import parse_request
 from ottla.record.validation import check_client_batch
 from ottla.runtime.logging import Event, emit
 from ottla.runtime.memory import decompression_slots
+from ottla.schemas.required_ids import UnknownSchemaIdError
 
 REQUEST_BYTES_MAX: Final = 7 * MIB
 """The records of one request, uncompressed; and so the largest scheduled record."""
@@ -79,6 +81,7 @@ class Intake:
         self,
         scheduler: Scheduler,
         metadata: MetadataCache,
+        catch_up: MetadataCatchUp,
         *,
         pending_max: int,
         write_denial: Callable[[str], OttlaError | None],
@@ -86,6 +89,7 @@ class Intake:
         """``write_denial`` returns why the current caller may not write to a topic."""
         self._scheduler = scheduler
         self._metadata = metadata
+        self._catch_up = catch_up
         self._pending_max = pending_max
         self._write_denial = write_denial
         self._clock = scheduler.context.log.clock
@@ -99,10 +103,14 @@ class Intake:
                 return await self._accept(part, acks)
             except _UnknownTargetError as unknown:
                 topic = unknown.topic
-            with suppress(RequestTimedOutError):
-                await self._metadata.wait_for(
-                    lambda image: topic in image.topics, timeout_ms=NEW_TARGET_WAIT_MS, what=topic
-                )
+                with suppress(RequestTimedOutError):
+                    await self._metadata.wait_for(
+                        lambda image: topic in image.topics,
+                        timeout_ms=NEW_TARGET_WAIT_MS,
+                        what=topic,
+                    )
+            except UnknownSchemaIdError:
+                await self._catch_up.wait(ATTEMPT_TIMEOUT_MS)
             return await self._accept(part, acks)
         except RefusedError as error:
             emit(REJECTED, about=error.name, reason=str(error))
@@ -153,7 +161,7 @@ class Intake:
         for index, record in islice(enumerate(records), skipped, None):
             try:
                 key, value = self._checked(record, b"%s-%d" % (id_prefix, index))
-            except _UnknownTargetError as error:
+            except (_UnknownTargetError, UnknownSchemaIdError) as error:
                 error.records = {index: str(error)}
                 raise
             except InvalidRecordError as error:

@@ -61,6 +61,7 @@ class Targets:
                 [part.leader != NO_BROKER for part in topic.partitions],
                 min(rules.max_message_bytes, rules.copied_bytes_max, rules.segment_bytes),
                 settings.is_compacted,
+                settings.schema_check(name, image),
             )
         return self._known[name]
 

@@ -29,6 +29,7 @@ from ottla.config.broker_config import BrokerConfig
 from ottla.config.broker_setting import BrokerSetting
 from ottla.config.group_settings import OF_ONE_GROUP
 from ottla.config.listeners import write_listeners
+from ottla.config.registry_settings import REGISTRY_ADVERTISED, write_urls
 from ottla.config.settings import SETTINGS
 from ottla.config.topic_settings import (
     INERT_SETTINGS,
@@ -188,15 +189,14 @@ class BrokerConfigsService:
                 f"this is broker {self._node_id}, which can describe only its own settings; send "
                 f"the request to broker {_shown(name)}, if it exists"
             )
+        advertised = self._advertised
         for setting in SETTINGS.values():
             default = ConfigSynonym(setting.key, setting.default, ConfigSource.DEFAULT_CONFIG)
             synonyms = [*self._synonyms(setting.key), default]
-            if setting.key == _ADVERTISED_LISTENERS and len(synonyms) == 1 and self._advertised:
+            if len(synonyms) == 1 and (value := advertised.get(setting.key)):
                 # What clients get was settled at the start.
-                advertised = ConfigSynonym(
-                    setting.key, self._advertised, ConfigSource.STATIC_BROKER_CONFIG
-                )
-                synonyms.insert(0, advertised)
+                source = ConfigSource.STATIC_BROKER_CONFIG
+                synonyms.insert(0, ConfigSynonym(setting.key, value, source))
             yield _entry(setting, synonyms, read_only=not setting.dynamic)
 
     def _of_all_brokers(self) -> Iterator[DescribedConfig]:
@@ -208,11 +208,16 @@ class BrokerConfigsService:
                 yield _entry(setting, synonyms, read_only=not setting.dynamic)
 
     @property
-    def _advertised(self) -> str:
-        """The addresses of this broker's listeners as clients get them."""
+    def _advertised(self) -> dict[str, str]:
+        """The addresses of this broker as clients get them, by setting."""
         broker = self._metadata.image.brokers.get(self._node_id)
-        listeners = () if broker is None else broker.listeners
-        return write_listeners({each.name: Address(each.host, each.port) for each in listeners})
+        if broker is None:
+            return {}
+        listeners = {each.name: Address(each.host, each.port) for each in broker.listeners}
+        return {
+            _ADVERTISED_LISTENERS: write_listeners(listeners),
+            REGISTRY_ADVERTISED: write_urls(dict(broker.registry_urls)),
+        }
 
     @property
     def _node_id(self) -> BrokerId:

@@ -23,6 +23,7 @@ from ottla.model.errors import InvalidRecordError, MessageTooLargeError, OttlaEr
 from ottla.model.ids import TopicId
 from ottla.record import schedule_headers
 from ottla.record.builder import Headers, size_upper_bound
+from ottla.record.validation import RecordCheck
 
 BARRIER_KEY: Final = b"/"
 """A tombstone with this key changes nothing. Its commit proves that its writer still leads."""
@@ -54,6 +55,7 @@ class Target(Struct, frozen=True):
     """By partition."""
     batch_bytes_max: int
     is_compacted: bool
+    schema_check: RecordCheck | None = None
 
     def rejection(self, stored_key: bytes, payload: Payload) -> OttlaError | None:
         """Return why the topic would not accept the record."""
@@ -68,6 +70,8 @@ class Target(Struct, frozen=True):
                 f"{schedule_headers.KEY}"
             )
         headers = payload.delivered_headers(stored_key)
+        if self.schema_check and (error := self.schema_check(payload.key, payload.value, headers)):
+            return error
         size_bytes = size_upper_bound(payload.key, payload.value, headers)
         if size_bytes > self.batch_bytes_max:
             return MessageTooLargeError(

@@ -29,13 +29,16 @@ from ottla.controller.requests import (
     AlterUserCredentials,
     Assignment,
     BeginShutdown,
+    CatchUp,
     ConfigChanges,
+    ConfigureRegistry,
     CreateAcls,
     CreatedTopic,
     CreatePartitions,
     CreateTopics,
     CredentialChange,
     DeleteAcls,
+    DeleteSchemaVersions,
     DeleteTopics,
     ElectLeaders,
     EstablishCluster,
@@ -53,10 +56,14 @@ from ottla.controller.requests import (
     Reassign,
     Reassignment,
     RegisterBroker,
+    RegisterSchema,
+    RegistryRequest,
+    RegistryResult,
     RemoveVoter,
     ReportedLog,
     ReportLogs,
     Request,
+    ReserveSchemaIds,
     SetDraining,
     SetFeatureLevel,
     TopicResult,
@@ -76,6 +83,7 @@ from ottla.model.errors import (
 from ottla.model.ids import BrokerEpoch, BrokerId, TopicPartition
 from ottla.model.image import BrokerListener, QuotaEntity
 from ottla.model.log_condition import LogCondition
+from ottla.model.registry import SchemaContent, StoredReference
 from ottla.model.users import ScramCredential, ScramMechanism
 from ottla.v1.controller_pb2 import ControllerRequest, ControllerResponse
 
@@ -254,6 +262,27 @@ REQUESTS: dict[type, st.SearchStrategy[object]] = {
     ),
     CreateAcls: st.builds(CreateAcls, acls=ACLS),
     DeleteAcls: st.builds(DeleteAcls, filters=several(st.builds(AclFilter))),
+    CatchUp: st.builds(CatchUp),
+    RegisterSchema: st.builds(
+        RegisterSchema,
+        subject=TEXT,
+        schema=st.builds(
+            SchemaContent,
+            schema_type=TEXT,
+            size_bytes=INT32,
+            references=several(st.builds(StoredReference, TEXT, TEXT, INT32)),
+        ),
+        compared_ids=several(INT32),
+        schema_id=st.none() | INT32,
+        version=st.none() | INT32,
+    ),
+    DeleteSchemaVersions: st.builds(
+        DeleteSchemaVersions, subject=TEXT, version=st.none() | INT32, permanent=FLAG
+    ),
+    ConfigureRegistry: st.builds(
+        ConfigureRegistry, subject=st.none() | TEXT, compatibility=st.none() | TEXT, force=FLAG
+    ),
+    ReserveSchemaIds: st.builds(ReserveSchemaIds, next_id=INT32),
     AlterUserCredentials: st.builds(
         AlterUserCredentials,
         changes=several(
@@ -319,6 +348,11 @@ ANSWERS: dict[type, st.SearchStrategy[object]] = {
     CreateAcls: several(st.builds(AclResult)),
     DeleteAcls: several(st.builds(AclResult, acls=ACLS)),
     AlterUserCredentials: several(st.builds(AclResult)),
+    CatchUp: st.none(),
+    **dict.fromkeys(
+        get_args(RegistryRequest),
+        st.builds(RegistryResult, versions=several(INT32), error_code=INT32, message=TEXT),
+    ),
 }
 
 KINDS = sorted(get_args(Request), key=lambda kind: kind.__name__)

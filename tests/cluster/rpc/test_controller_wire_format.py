@@ -24,13 +24,16 @@ from ottla.controller.requests import (
     AlterUserCredentials,
     Assignment,
     BeginShutdown,
+    CatchUp,
     ConfigChanges,
+    ConfigureRegistry,
     CreateAcls,
     CreatedTopic,
     CreatePartitions,
     CreateTopics,
     CredentialChange,
     DeleteAcls,
+    DeleteSchemaVersions,
     DeleteTopics,
     ElectLeaders,
     EstablishCluster,
@@ -48,10 +51,12 @@ from ottla.controller.requests import (
     Reassign,
     Reassignment,
     RegisterBroker,
+    RegisterSchema,
     RemoveVoter,
     ReportedLog,
     ReportLogs,
     Request,
+    ReserveSchemaIds,
     SetDraining,
     SetFeatureLevel,
     TopicResult,
@@ -74,6 +79,7 @@ from ottla.model.ids import (
 from ottla.model.image import BrokerListener, GrpcEndpoint, QuotaEntity
 from ottla.model.log_condition import LogCondition
 from ottla.model.metadata_levels import FIRST_LEVEL
+from ottla.model.registry import SchemaContent, StoredReference
 from ottla.model.users import ScramCredential, ScramMechanism
 from ottla.v1.controller_pb2 import ControllerRequest
 
@@ -93,6 +99,31 @@ ACL: Final = Acl(
 )
 
 REQUESTS: Final[list[tuple[Any, str]]] = [
+    (CatchUp(), "0807a00102b20300"),
+    (ReserveSchemaIds(next_id=3), "0807a00102aa03020803"),
+    (
+        ConfigureRegistry(subject="s", compatibility="", mode="IMPORT", force=True),
+        "0807a00102a2030f0a017312001a06494d504f52542001",
+    ),
+    (
+        DeleteSchemaVersions(subject="s", version=2, permanent=True),
+        "0807a001029a03070a017310021801",
+    ),
+    (
+        RegisterSchema(
+            subject="s",
+            schema=SchemaContent("AVRO", b"t", 1, b"f", b"n", (StoredReference("a", "b", 2),)),
+            reference_ids=(3,),
+            compatibility="FULL",
+            compared_ids=(4,),
+            schema_id=5,
+            version=6,
+        ),
+        (
+            "0807a001029203300a0173121b12044156524f1a017420012a016632016e3a080a01611201621802"
+            "1a0103220446554c4c2a010430053806"
+        ),
+    ),
     (
         CreateTopics(
             topics=(

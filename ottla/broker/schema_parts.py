@@ -1,0 +1,76 @@
+"""Wires a broker's schema registry. Service and API are imported when they are first used."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, Final
+
+from ottla.broker.access_parts import authorizer_of
+from ottla.broker.control_wiring import ControlParts
+from ottla.broker.http_apis import HttpApis, registry_error
+from ottla.broker.registry_port import listen_for_registry, registry_urls
+from ottla.config.broker_config import BrokerConfig
+from ottla.grpc_api.listeners import GrpcListeners
+from ottla.http.server import HttpServer
+from ottla.model.image import RegistryUrl
+from ottla.schemas.model import SchemaChecker
+
+if TYPE_CHECKING:
+    from ottla.cluster.api.schemas import SchemaService
+
+REGISTRY_REQUESTS_MAX: Final = 256
+"""Concurrent requests to the registry. Clients cache schemas, so they come in bursts at most."""
+
+
+class SchemaParts:
+    """The service, the checker that it needs, and the server of the REST API."""
+
+    def __init__(self, config: BrokerConfig, apis: HttpApis) -> None:
+        self.urls: tuple[RegistryUrl, ...] = ()
+        """Set by :meth:`start`."""
+        self._config = config
+        self._apis = apis
+        self._control: ControlParts | None = None
+        self._checker: SchemaChecker | None = None
+        self._server: HttpServer | None = None
+
+    @property
+    def url(self) -> str | None:
+        """The URL for clients of the first gRPC listener; ``None`` if the API is not served."""
+        return self.urls[0].url if self.urls else None
+
+    @cached_property
+    def service(self) -> SchemaService:
+        """The service, which enforces the broker's ACLs."""
+        from ottla.cluster.schemas.rights import SubjectRights  # noqa: PLC0415
+        from ottla.cluster.schemas.service import BrokerSchemaService  # noqa: PLC0415
+
+        control = self._control
+        assert control is not None, "not started"
+        self._checker = control.surroundings.schema_checker()
+        rights = SubjectRights(authorizer_of(self._config, control.metadata))
+        return BrokerSchemaService(control.controller, control.catch_up, self._checker, rights)
+
+    async def start(
+        self, control: ControlParts, new_server: Callable[..., HttpServer], grpc: GrpcListeners
+    ) -> None:
+        """Listen, unless the settings say otherwise. Raises :exc:`OSError`."""
+        self._control = control
+        settings = self._config.registry
+        if settings.listen is None:
+            return
+        self._server = server = new_server(
+            apis={b"": partial(self._apis.registry, lambda: self.service, settings.listen)},
+            api_requests_max=min(REGISTRY_REQUESTS_MAX, self._apis.requests_max),
+            api_error=registry_error,
+        )
+        listen = await listen_for_registry(server, settings.listen, or_any=settings.is_automatic)
+        self.urls = registry_urls(self._config, listen, lambda one: grpc.addresses_of(one)[1])
+
+    async def stop(self) -> None:
+        """Close the port, and end the checker's process."""
+        if self._server is not None:
+            await self._server.stop()
+        if self._checker is not None:
+            await self._checker.stop()

@@ -1,0 +1,130 @@
+"""The settings of the schema registry's listener: their rows in the table, and their values."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from typing import Final
+
+from msgspec import Struct
+
+from ottla.config.addresses import Address, parse_address
+from ottla.config.broker_setting import BrokerSetting, Section
+from ottla.config.listeners import ListenerConfig
+from ottla.config.values import HostPort
+from ottla.model.limits import BROKER_LISTENER_NAME_CHARACTERS_MAX
+
+REGISTRY_LISTEN: Final = "schema.registry.listen"
+REGISTRY_ADVERTISED: Final = "schema.registry.advertised"
+
+REGISTRY_PORT_DEFAULT: Final = 8081
+
+AUTO: Final = "auto"
+OFF: Final = "off"
+
+_GRPC_PORT_DEFAULT: Final = 7092
+_NEARBY_PORTS: Final = 32
+"""The brokers of one machine usually have consecutive ports, so 8081 may be that of the next."""
+
+_URL: Final = re.compile(
+    rf"(?:([A-Za-z0-9_.-]{{1,{BROKER_LISTENER_NAME_CHARACTERS_MAX}}})=)?"
+    r"((?:https?://)?[A-Za-z0-9_.:\[\]-]{1,260}(?:/[A-Za-z0-9_./-]{0,200}?)?)/?"
+)
+
+
+class Listen(Struct, frozen=True):
+    """An address, ``auto`` or ``off``."""
+
+    @property
+    def takes(self) -> str:
+        return f"host:port, {AUTO} or {OFF}"
+
+    def canonical(self, text: str) -> str | None:
+        return text.lower() if text.lower() in (AUTO, OFF) else HostPort().canonical(text)
+
+
+class Urls(Struct, frozen=True):
+    """URLs by the name of a gRPC listener, or nothing."""
+
+    @property
+    def takes(self) -> str:
+        return "a URL or host:port, or several as LISTENER=URL,LISTENER=URL"
+
+    def canonical(self, text: str) -> str | None:
+        try:
+            return write_urls(parse_urls(text))
+        except ValueError:
+            return None
+
+
+def write_urls(urls: Mapping[str, str]) -> str:
+    """Return URLs by the name of a listener as the value of ``schema.registry.advertised``."""
+    return ",".join(f"{name}={url}" if name else url for name, url in urls.items())
+
+
+def parse_urls(text: str) -> dict[str, str]:
+    """Read what :func:`write_urls` wrote; raises :exc:`ValueError`."""
+    urls: dict[str, str] = {}
+    for part in text.split(",") if text else ():
+        match = _URL.fullmatch(part.strip())
+        if match is None or (name := (match[1] or "").upper()) in urls:
+            raise ValueError(text)
+        urls[name] = match[2]
+    return urls
+
+
+REGISTRY_ROWS: Final = (
+    BrokerSetting(
+        key=REGISTRY_LISTEN,
+        section=Section.LISTENERS,
+        kind=Listen(),
+        default=AUTO,
+        documentation="Listening address of the [schema registry](schemas.md). It serves plaintext "
+        "and TLS like `http.listen`. auto: the host of the first gRPC listener, with port "
+        f"{REGISTRY_PORT_DEFAULT} if that is free and gRPC uses its default port, and otherwise "
+        "any free port.",
+    ),
+    BrokerSetting(
+        key=REGISTRY_ADVERTISED,
+        section=Section.LISTENERS,
+        kind=Urls(),
+        default="",
+        documentation="URL of this broker's schema registry that Ottla's clients are given. With "
+        "several gRPC listeners, `NAME=URL` applies to the clients of one. Default: the "
+        "listener's advertised host with the registry's port. Without a scheme, it is https if the "
+        "listener uses TLS.",
+    ),
+)
+
+
+class RegistryConfig(Struct, frozen=True, kw_only=True):
+    """The same as values."""
+
+    listen: Address | None
+    """``None``: this broker does not serve the REST API."""
+    is_automatic: bool
+    """Whether any free port will do if that of ``listen`` is taken."""
+    advertised: Mapping[str, str]
+    """By gRPC listener; the empty name is for all others."""
+
+
+def registry_config(text: Callable[[str], str], listeners: ListenerConfig) -> RegistryConfig:
+    """Return the values; ``text`` returns that of a key."""
+    chosen, listen = text(REGISTRY_LISTEN), None
+    if chosen == AUTO:
+        listen = Address(listeners.grpc.host, _automatic_port(listeners))
+    elif chosen != OFF:
+        listen = parse_address(chosen)
+    return RegistryConfig(
+        listen=listen,
+        is_automatic=chosen == AUTO,
+        advertised=parse_urls(text(REGISTRY_ADVERTISED)),
+    )
+
+
+def _automatic_port(listeners: ListenerConfig) -> int:
+    """Leave the default port to one broker of a machine, and only if no other may need it."""
+    grpc = [listener.listen.port for listener in listeners.grpc_listeners]
+    own = [listeners.http.port, *grpc, *(listener.listen.port for listener in listeners.kafka)]
+    is_near = any(0 <= REGISTRY_PORT_DEFAULT - port < _NEARBY_PORTS for port in own)
+    return REGISTRY_PORT_DEFAULT if _GRPC_PORT_DEFAULT in grpc and not is_near else 0

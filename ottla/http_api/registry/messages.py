@@ -1,0 +1,219 @@
+"""The registry's queries, bodies and errors as JSON.
+
+Clients of other versions send fields and parameters that are not listed here. Those are ignored,
+unless that would lose something that the client relies on.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import islice
+from typing import Any, Final, TypeVar
+from urllib.parse import parse_qsl
+from uuid import UUID
+
+import msgspec
+from msgspec import Struct
+
+from ottla.cluster.api.schemas import RegisteredSchema, SubjectVersion
+from ottla.http.errors import HttpRequestError, status_of
+from ottla.http.request import Request
+from ottla.model.errors import OttlaError, RequestTimedOutError
+from ottla.model.registry import LATEST, NUMBER_MAX, Code, RegistryError
+from ottla.schemas.errors import InvalidSchemaError, SchemaLibraryMissingError
+from ottla.schemas.model import SCHEMA_BYTES_MAX, Reference, Schema, SchemaType
+
+T = TypeVar("T")
+Json = dict[str, Any]
+
+CONTENT_TYPE: Final = "application/vnd.schemaregistry.v1+json"
+
+BODY_BYTES_MAX: Final = 3 * SCHEMA_BYTES_MAX
+"""The largest schema as a JSON string, with its references."""
+
+QUERY_PARAMETERS_MAX: Final = 32
+
+ERROR_CHARACTERS_MAX: Final = 8_000
+"""Enough for several reasons of an incompatibility."""
+
+_ACCEPTED_TYPES: Final = (
+    CONTENT_TYPE,
+    "application/vnd.schemaregistry+json",
+    "application/json",
+    "application/octet-stream",
+)
+_TIMED_OUT: Final = 50002
+
+
+class Query(Struct, rename="camel"):
+    """The parameters of all routes."""
+
+    deleted: bool = False
+    deleted_only: bool = False
+    permanent: bool = False
+    normalize: bool = False
+    force: bool = False
+    latest_only: bool = False
+    default_to_global: bool = False
+    subject_prefix: str = ""
+    format: str = ""
+    offset: int = 0
+    limit: int = -1
+
+    @property
+    def includes_deleted(self) -> bool:
+        """Whether a list needs what is soft-deleted."""
+        return self.deleted or self.deleted_only
+
+    def page(self, items: Iterable[T]) -> Iterable[T]:
+        """Return the part of a list that was asked for."""
+        start = min(max(0, self.offset), NUMBER_MAX)
+        return islice(items, start, start + self.limit if 0 < self.limit < NUMBER_MAX else None)
+
+
+class _Reference(Struct):
+    name: str
+    subject: str
+    version: int
+
+
+class Submission(Struct, rename="camel"):
+    """The body of a request with a schema."""
+
+    schema: str
+    schema_type: str | None = None
+    references: list[_Reference] | None = None
+    id: int | None = None
+    version: int | None = None
+    guid: UUID | None = None
+    metadata: Json | None = None
+    rule_set: Json | None = None
+
+    def to_schema(self) -> Schema:
+        """Return the schema; raises :exc:`InvalidSchemaError`."""
+        name = (self.schema_type or SchemaType.AVRO).upper()
+        if name not in SchemaType.__members__:
+            raise InvalidSchemaError(
+                f"the type {name[:100]!r} is not supported; use one of {', '.join(SchemaType)}"
+            )
+        for field, value in (("metadata", self.metadata), ("ruleSet", self.rule_set)):
+            if value and any(value.values()):
+                raise InvalidSchemaError(
+                    f"data contracts are not supported; remove {field!r} from the request"
+                )
+        references = tuple(Reference(r.name, r.subject, r.version) for r in self.references or ())
+        return Schema(SchemaType(name), self.schema, references)
+
+
+class ModeChange(Struct):
+    """The body of ``PUT /mode``."""
+
+    mode: str
+
+
+class NextId(Struct, rename="camel"):
+    """The body of ``/schemas/next-id``."""
+
+    next_id: int
+
+
+def query_of(request: Request) -> Query:
+    """Return a request's parameters."""
+    try:
+        pairs = parse_qsl(
+            request.raw_query.decode(), errors="strict", max_num_fields=QUERY_PARAMETERS_MAX
+        )
+        # Confluent's Python client spells this one differently.
+        fields = {name.replace("deleted_only", "deletedOnly"): value for name, value in pairs}
+        return msgspec.convert(fields, Query, strict=False)
+    except (msgspec.ValidationError, ValueError) as error:
+        raise HttpRequestError(400, f"the query is not valid: {error}") from None
+
+
+async def body_of(request: Request, kind: type[T], *, invalid: Code) -> T:
+    """Return a request's body; ``invalid`` is the code for JSON with the wrong fields."""
+    if request.content_type not in _ACCEPTED_TYPES:
+        raise HttpRequestError(
+            415,
+            f"content type {request.content_type!r} is not accepted; specify {CONTENT_TYPE} or "
+            "application/json",
+        )
+    body = await request.read_body(BODY_BYTES_MAX)
+    try:
+        return msgspec.json.decode(body, type=kind)
+    except msgspec.ValidationError as error:
+        raise RegistryError(invalid, f"the request body has the wrong fields: {error}") from None
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise HttpRequestError(400, f"the request body is not valid JSON: {error}") from None
+
+
+def version_in(text: str) -> int:
+    """Return the version that a path names."""
+    if text in ("latest", str(LATEST)):
+        return LATEST
+    if (number := _number_in(text)) is None:
+        raise RegistryError(
+            Code.INVALID_VERSION,
+            f"The specified version {text[:100]!r} is not a valid version id; use 1 to "
+            f"{NUMBER_MAX}, or 'latest'",
+        )
+    return number
+
+
+def id_in(text: str) -> int:
+    """Return the id that a path names."""
+    if (number := _number_in(text)) is None:
+        raise RegistryError(
+            Code.SCHEMA_NOT_FOUND, f"Schema {text[:100]} not found; ids are 1 to {NUMBER_MAX}"
+        )
+    return number
+
+
+def guid_in(text: str) -> UUID:
+    """Return the GUID that a path names."""
+    try:
+        return UUID(text)
+    except ValueError:
+        raise RegistryError(
+            Code.SCHEMA_NOT_FOUND, f"Schema {text[:100]} not found; that is not a GUID"
+        ) from None
+
+
+def _number_in(text: str) -> int | None:
+    is_number = text.isascii() and text.isdigit() and len(text) <= len(str(NUMBER_MAX))
+    return int(text) if is_number and 0 < int(text) <= NUMBER_MAX else None
+
+
+def schema_json(registered: RegisteredSchema, text: str) -> Json:
+    """Describe a schema. Older clients expect no type for Avro."""
+    content = registered.content
+    described: Json = {"id": registered.schema_id, "guid": content.guid}
+    if content.schema_type != SchemaType.AVRO:
+        described["schemaType"] = content.schema_type
+    if content.references:
+        described["references"] = [each._asdict() for each in content.references]
+    return described | {"schema": text}
+
+
+def version_json(version: SubjectVersion, text: str) -> Json:
+    """Describe a version with its schema."""
+    described = {"subject": version.subject, "version": version.version}
+    deleted = {"deleted": True} if version.is_deleted else {}
+    return described | schema_json(version.registered, text) | deleted
+
+
+def error_json(error: OttlaError) -> tuple[int, bytes]:
+    """Return the status and the body for an error."""
+    message = str(error)
+    if isinstance(error, RegistryError):
+        code = int(error.error_code)
+    elif isinstance(error, InvalidSchemaError):
+        code, message = Code.INVALID_SCHEMA, f"Invalid schema: {message}"
+    elif isinstance(error, SchemaLibraryMissingError):
+        code = Code.INVALID_SCHEMA
+    elif isinstance(error, RequestTimedOutError):
+        code = _TIMED_OUT
+    else:
+        code = status_of(error)
+    message = message[:ERROR_CHARACTERS_MAX].encode(errors="replace").decode()
+    return int(str(int(code))[:3]), msgspec.json.encode({"error_code": code, "message": message})

@@ -1,0 +1,97 @@
+"""With 10,000 schemas a broker stays fast and small, and an unused registry loads nothing."""
+
+import hashlib
+import http.client
+import json
+import random
+import statistics
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from ottla.testing.broker_process import BrokerProcess
+from tests.registry.served import avro, port_of
+
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(600)]
+
+SCHEMAS = 10_000
+CLIENTS = 4
+STARTS = 3
+
+
+def schema(number):
+    """Return a record of 16 fields, about 1 KiB."""
+    names = (hashlib.sha256(b"%d/%d" % (number, n)).hexdigest()[:12] for n in range(16))
+    return avro(*(f"field_{name}?" for name in names))
+
+
+def connect(broker):
+    return closing(http.client.HTTPConnection("127.0.0.1", port_of(broker.schema_registry_url)))
+
+
+def ask(connection, path, body=None):
+    method, headers = "POST" if body else "GET", {"content-type": "application/json"}
+    connection.request(method, path, body and json.dumps(body).encode(), headers)
+    response = connection.getresponse()
+    value = json.load(response)
+    assert response.status == 200, value
+    return value
+
+
+def resident_mb(broker):
+    status = Path(f"/proc/{broker.pid}/status").read_text()
+    return int(status.partition("VmRSS:")[2].split()[0]) * 1024 / 1e6
+
+
+def start_cost_s(broker):
+    """Return the CPU time of a start after a crash; other load does not distort that."""
+    costs = []
+    for _ in range(STARTS):
+        broker.kill()
+        broker.start()
+        tasks = Path(f"/proc/{broker.pid}/task").iterdir()
+        costs.append(sum(int((task / "schedstat").read_text().split()[0]) for task in tasks) / 1e9)
+    return min(costs)
+
+
+def test_ten_thousand_schemas_cost_little_time_and_memory(tmp_path):
+    def register(client):
+        with connect(broker) as connection:
+            for number in range(client, SCHEMAS, CLIENTS):
+                ask(connection, f"/subjects/topic-{number % 5_000}-value/versions", schema(number))
+
+    with BrokerProcess(data_directory=tmp_path) as broker:
+        empty_start_s, empty_mb = start_cost_s(broker), resident_mb(broker)
+        with ThreadPoolExecutor(CLIENTS) as pool:
+            list(pool.map(register, range(CLIENTS)))
+        filled_mb = resident_mb(broker)
+        start_s = start_cost_s(broker)
+        look_ups_s = []
+        with connect(broker) as connection:
+            for schema_id in random.Random(0).sample(range(1, SCHEMAS + 1), 500):
+                began_s = time.perf_counter()
+                ask(connection, f"/schemas/ids/{schema_id}")
+                look_ups_s.append(time.perf_counter() - began_s)
+        restarted_mb = resident_mb(broker)
+
+    look_up_ms = statistics.median(look_ups_s) * 1000
+    print(  # noqa: T201 -- for the documentation, with pytest -s
+        f"look-up {look_up_ms:.2f} ms; start {empty_start_s:.2f} s, then {start_s:.2f} s; "
+        f"{empty_mb:.0f} MB, then {filled_mb:.0f} MB, and {restarted_mb:.0f} MB after a restart"
+    )
+    assert look_up_ms < 5
+    assert max(filled_mb, restarted_mb) - empty_mb < 30
+    assert start_s - empty_start_s <= 0.5
+
+
+def test_broker_imports_no_part_of_an_unused_registry():
+    program = "import sys, ottla.cli.server.run_broker; print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", program], text=True).split()
+
+    unused = ("avro", "jsonschema", "grpc_tools", "ottla.cluster.schemas", "ottla.http_api")
+    assert [name for name in loaded if name.startswith(unused)] == []
