@@ -9,7 +9,6 @@ from __future__ import annotations
 import base64
 from collections.abc import Iterable
 from functools import cached_property
-from typing import Final
 
 from google.protobuf.descriptor import FileDescriptor
 from google.protobuf.descriptor_pb2 import DescriptorProto, FileDescriptorProto
@@ -21,8 +20,6 @@ from ottla.schemas.model import ResolvedSchema
 from ottla.schemas.protobuf_imports import built_in_import
 from ottla.schemas.protobuf_text import print_file
 from ottla.schemas.protoc import FILE_NAME, Runner, compile_text, imports_of
-
-_OPTIONS_FILE: Final = "google/protobuf/descriptor.proto"
 
 
 class ProtobufSchema:
@@ -60,7 +57,6 @@ class ProtobufSchema:
 
     def canonical_text(self, *, normalize: bool) -> str:
         """Return the schema in one spelling; ``normalize`` also sorts imports and fields."""
-        self._import(_OPTIONS_FILE)
         return print_file(self.file, self._pool, normalize=normalize)
 
     def serialized(self) -> str:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from itertools import groupby
 from typing import Any, Final
 
@@ -30,7 +31,7 @@ _VISIBILITIES: Final = {1: "local ", 2: "export "}
 
 
 def print_file(file: FileDescriptorProto, pool: DescriptorPool, *, normalize: bool) -> str:
-    """Return the text of ``file``. ``pool`` has the file, its imports and ``descriptor.proto``."""
+    """Return the text of ``file``. ``pool`` has the file and its imports."""
     return "\n".join(_Printer(file, pool, normalize=normalize).lines()) + "\n"
 
 
@@ -255,8 +256,9 @@ class _Printer:
     def _options(self, declaration: Any) -> Iterator[str]:  # noqa: ANN401 -- any descriptor
         if not (data := declaration.options.SerializePartialToString()):
             return
-        # Only the schema's own pool has the definitions of its custom options.
-        kind = self._pool.FindMessageTypeByName(declaration.options.DESCRIPTOR.full_name)
+        kind = declaration.options.DESCRIPTOR
+        with suppress(KeyError):  # The schema's pool has it if the schema can have custom options.
+            kind = self._pool.FindMessageTypeByName(kind.full_name)
         options = message_factory.GetMessageClass(kind)()
         try:
             options.MergeFromString(data)

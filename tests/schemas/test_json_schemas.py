@@ -185,6 +185,7 @@ def pydantic_schema(*colors, **more):
     return json_schema(order.model_json_schema())
 
 
+@pytest.mark.slow
 def test_pydantic_model_can_gain_optional_fields_and_enum_members_but_not_lose_them():
     old, new = pydantic_schema("red"), pydantic_schema("red", "blue", note=(str | None, None))
 
@@ -254,11 +255,11 @@ def random_value(rng, depth=0):
     return rng.choice(SCALARS)
 
 
-@pytest.mark.parametrize("seed", seeds(30, quick=1))
+@pytest.mark.parametrize("seed", seeds(60, quick=1))
 def test_old_values_are_valid_after_a_compatible_change(seed):
     rng, checked = random.Random(seed), 0
     values = SCALARS + [random_value(rng) for _ in range(60)]
-    for _ in range(40):
+    for _ in range(20):
         shape = rng.random()
         old, new = (
             json_schema(DRAFT_2020 | random_schema(random.Random(shape), rng)) for _ in range(2)

@@ -100,7 +100,7 @@ def test_descriptor_to_text_to_descriptor_is_the_identity(text):
 
 
 @pytest.mark.parametrize(
-    "module", ["google.protobuf.struct_pb2", "google.type.datetime_pb2", "ottla.v1.types_pb2"]
+    "module", ["google.protobuf.descriptor_pb2", "google.type.datetime_pb2", "ottla.v1.types_pb2"]
 )
 def test_descriptor_of_a_generated_class_has_the_fingerprint_of_its_text(module):
     sent = encoded(FileDescriptorProto.FromString(import_module(module).DESCRIPTOR.serialized_pb))
