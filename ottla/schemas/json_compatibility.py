@@ -35,8 +35,8 @@ from ottla.schemas.json_values import (
 )
 from ottla.schemas.model import INCOMPATIBILITIES_MAX, Incompatibility
 
-COMPARISON_STEPS_MAX: Final = 100_000
-"""The claims that one comparison may examine. Combined alternatives multiply them."""
+COMPARISON_STEPS_MAX: Final = 300_000
+"""The nodes that one comparison may visit. Combined alternatives multiply the visits."""
 
 _Problems: TypeAlias = tuple[Incompatibility, ...]
 _Found: TypeAlias = Iterator[Incompatibility]
@@ -88,7 +88,7 @@ class _Comparison:
             return ()
         if claim in self._refuted:
             return self._refuted[claim]
-        self._count_step()
+        self._count_steps(values)
         proved_before = len(self._proved)
         self._proved[claim] = None
         try:
@@ -103,8 +103,8 @@ class _Comparison:
             self._refuted[claim] = problems
         return problems
 
-    def _count_step(self) -> None:
-        self._steps += 1
+    def _count_steps(self, values: Values) -> None:
+        self._steps += 1 + len(values.nodes)
         if self._steps > COMPARISON_STEPS_MAX:
             raise SchemaLimitError(
                 f"comparing the schemas takes more than {COMPARISON_STEPS_MAX} steps; combine "
@@ -119,10 +119,10 @@ class _Comparison:
             return
         problems = tuple(islice(self._keywords(reader, values), INCOMPATIBILITIES_MAX))
         if problems and values.undecided:
-            for branch in self._branches(values):
-                yield from self.check(reader, branch)
-        else:
-            yield from problems
+            # Only the first alternative that fails is reported: combinations may be countless.
+            attempts = (self.check(reader, branch) for branch in self._branches(values))
+            problems = next(filter(None, attempts), ())
+        yield from problems
 
     def _branches(self, values: Values) -> Iterator[Values]:
         assert values.undecided is not None
@@ -393,7 +393,7 @@ class _Comparison:
 
     def _are_disjoint(self, values: Values, node: Node) -> bool:
         """Like :meth:`_excludes`, but only by types, and by properties that tell objects apart."""
-        self._count_step()
+        self._count_steps(values)
         both = values.narrowed(node)
         if not both.types or (
             both.types == {"object"}

@@ -193,9 +193,16 @@ def test_pydantic_model_can_gain_optional_fields_and_enum_members_but_not_lose_t
     assert [one.split(":")[0] for one in problems(new, old)] == ["$.color", "$.payments[].note"]
 
 
+CHOICES = [{"anyOf": [{"minLength": n}, {"maxLength": n}]} for n in range(30)]
+
+
+def test_incompatibility_is_found_without_trying_all_combinations_of_alternatives():
+    assert problems(json_schema({"allOf": CHOICES}), json_schema({"pattern": "a"}))
+
+
 @pytest.mark.slow
 def test_too_many_combinations_of_alternatives_are_refused():
-    choices = [{"anyOf": [{"minLength": n}, {"maxLength": n}]} for n in range(30)]
+    choices = [*CHOICES, {"anyOf": [{"pattern": "a"}, NULL]}]
 
     with pytest.raises(SchemaLimitError, match="steps"):
         problems(json_schema({"allOf": choices}), json_schema({"pattern": "a"}))
