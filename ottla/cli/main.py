@@ -68,6 +68,12 @@ _COMMANDS: Final = {
         "ottla.cli.transaction.commands:transaction",
         "List, describe and abort transactions.",
     ),
+    "backup": LazyCommand(
+        "ottla.cli.backup.commands:backup", "Create, list, verify and prune backups of a cluster."
+    ),
+    "restore": LazyCommand(
+        "ottla.cli.backup.commands:restore", "Restore a cluster or one topic from a backup."
+    ),
     "connect": LazyCommand(
         "ottla.cli.connect.commands:connect",
         "Copy databases and other clusters into topics with Kafka Connect. Needs Java.",

@@ -26,6 +26,7 @@ from ottla.client.settings import ConnectionSettings
 from ottla.model.limits import GRPC_METADATA_BYTES_MAX, KIB, REQUEST_BYTES_MAX
 from ottla.security.tls import channel_credentials
 from ottla.v1.access_pb2_grpc import AccessControlStub
+from ottla.v1.backups_pb2_grpc import BackupsStub
 from ottla.v1.cluster_pb2_grpc import ClusterStub
 from ottla.v1.configs_pb2_grpc import ConfigsStub
 from ottla.v1.groups_pb2_grpc import GroupsStub
@@ -37,6 +38,7 @@ from ottla.v1.transactions_pb2_grpc import TransactionsStub
 if TYPE_CHECKING:
     # These exist for type checkers only; at run time a stub is the same for both.
     from ottla.v1.access_pb2_grpc import AccessControlAsyncStub
+    from ottla.v1.backups_pb2_grpc import BackupsAsyncStub
     from ottla.v1.cluster_pb2_grpc import ClusterAsyncStub
     from ottla.v1.configs_pb2_grpc import ConfigsAsyncStub
     from ottla.v1.groups_pb2_grpc import GroupsAsyncStub
@@ -78,6 +80,7 @@ class BrokerConnection:
     share_groups: ShareGroupsAsyncStub
     transactions: TransactionsAsyncStub
     access: AccessControlAsyncStub
+    backups: BackupsAsyncStub
 
 
 class Connections:
@@ -161,6 +164,7 @@ class Connections:
             share_groups=ShareGroupsStub(called),
             transactions=TransactionsStub(called),
             access=AccessControlStub(called),
+            backups=BackupsStub(called),
         )
 
 

@@ -74,6 +74,9 @@ ANNOUNCED_REQUEST_BYTES_MIN: Final = 2 * MIB
 when it has the memory. Smaller ones are the common case, and cheap.
 """
 
+RESTORED_OFFSETS_PER_REQUEST_MAX: Final = 2**30
+"""Offsets that one request restores. They share a segment, whose relative offsets have 31 bits."""
+
 PARTITIONS_PER_REQUEST_MAX: Final = 10_000
 """Partitions in one request. Keeps a request's work on the event loop to tens of milliseconds."""
 

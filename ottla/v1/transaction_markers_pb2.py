@@ -16,7 +16,7 @@ _sym_db = _symbol_database.Default()
 from ottla.v1 import types_pb2 as ottla_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\"ottla/v1/transaction_markers.proto\x12\x08ottla.v1\x1a\x14ottla/v1/types.proto\"8\n\x14TransactionPartition\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x11\n\tpartition\x18\x02 \x01(\x05\"\xea\x03\n\x13WriteMarkersRequest\x12\x35\n\x07markers\x18\x01 \x03(\x0b\x32$.ottla.v1.WriteMarkersRequest.Marker\x12\x16\n\x0eincarnation_id\x18\x02 \x01(\x0c\x12\x0e\n\x06number\x18\x03 \x01(\x04\x12\x11\n\tbroker_id\x18\x04 \x01(\x05\x1a\xaa\x02\n\x06Marker\x12\x13\n\x0bproducer_id\x18\x01 \x01(\x03\x12\x16\n\x0eproducer_epoch\x18\x02 \x01(\x05\x12\x19\n\x11\x63oordinator_epoch\x18\x03 \x01(\x05\x12\x0e\n\x06\x63ommit\x18\x04 \x01(\x08\x12\x17\n\x0f\x65poch_is_raised\x18\x05 \x01(\x08\x12\x32\n\npartitions\x18\x06 \x03(\x0b\x32\x1e.ottla.v1.TransactionPartition\x12=\n\x0bleaderships\x18\x07 \x03(\x0b\x32(.ottla.v1.WriteMarkersRequest.Leadership\x12\"\n\x15\x63oordinator_partition\x18\x08 \x01(\x05H\x00\x88\x01\x01\x42\x18\n\x16_coordinator_partition\x1a\x34\n\nLeadership\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x14\n\x0cleader_epoch\x18\x02 \x01(\x05\"u\n\x11PartitionOutcomes\x12\x35\n\x08outcomes\x18\x01 \x03(\x0b\x32#.ottla.v1.PartitionOutcomes.Outcome\x1a)\n\x07Outcome\x12\x1e\n\x05\x65rror\x18\x01 \x01(\x0b\x32\x0f.ottla.v1.Error\"D\n\x14WriteMarkersResponse\x12,\n\x07markers\x18\x01 \x03(\x0b\x32\x1b.ottla.v1.PartitionOutcomes\"\xb9\x01\n\x14\x41\x64\x64PartitionsRequest\x12\x18\n\x10transactional_id\x18\x01 \x01(\t\x12\x13\n\x0bproducer_id\x18\x02 \x01(\x03\x12\x16\n\x0eproducer_epoch\x18\x03 \x01(\x05\x12\x32\n\npartitions\x18\x04 \x03(\x0b\x32\x1e.ottla.v1.TransactionPartition\x12\x13\n\x0bverify_only\x18\x05 \x01(\x08\x12\x11\n\tbroker_id\x18\x06 \x01(\x05\"h\n\x15\x41\x64\x64PartitionsResponse\x12/\n\npartitions\x18\x01 \x01(\x0b\x32\x1b.ottla.v1.PartitionOutcomes\x12\x1e\n\x05\x65rror\x18\x02 \x01(\x0b\x32\x0f.ottla.v1.Error2\xb5\x01\n\x12TransactionMarkers\x12M\n\x0cWriteMarkers\x12\x1d.ottla.v1.WriteMarkersRequest\x1a\x1e.ottla.v1.WriteMarkersResponse\x12P\n\rAddPartitions\x12\x1e.ottla.v1.AddPartitionsRequest\x1a\x1f.ottla.v1.AddPartitionsResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\"ottla/v1/transaction_markers.proto\x12\x08ottla.v1\x1a\x14ottla/v1/types.proto\"8\n\x14TransactionPartition\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x11\n\tpartition\x18\x02 \x01(\x05\"\x98\x04\n\x13WriteMarkersRequest\x12\x35\n\x07markers\x18\x01 \x03(\x0b\x32$.ottla.v1.WriteMarkersRequest.Marker\x12\x16\n\x0eincarnation_id\x18\x02 \x01(\x0c\x12\x0e\n\x06number\x18\x03 \x01(\x04\x12\x11\n\tbroker_id\x18\x04 \x01(\x05\x1a\xd8\x02\n\x06Marker\x12\x13\n\x0bproducer_id\x18\x01 \x01(\x03\x12\x16\n\x0eproducer_epoch\x18\x02 \x01(\x05\x12\x19\n\x11\x63oordinator_epoch\x18\x03 \x01(\x05\x12\x0e\n\x06\x63ommit\x18\x04 \x01(\x08\x12\x17\n\x0f\x65poch_is_raised\x18\x05 \x01(\x08\x12\x32\n\npartitions\x18\x06 \x03(\x0b\x32\x1e.ottla.v1.TransactionPartition\x12=\n\x0bleaderships\x18\x07 \x03(\x0b\x32(.ottla.v1.WriteMarkersRequest.Leadership\x12\"\n\x15\x63oordinator_partition\x18\x08 \x01(\x05H\x00\x88\x01\x01\x12\x1a\n\rdecided_at_ms\x18\t \x01(\x03H\x01\x88\x01\x01\x42\x18\n\x16_coordinator_partitionB\x10\n\x0e_decided_at_ms\x1a\x34\n\nLeadership\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x14\n\x0cleader_epoch\x18\x02 \x01(\x05\"u\n\x11PartitionOutcomes\x12\x35\n\x08outcomes\x18\x01 \x03(\x0b\x32#.ottla.v1.PartitionOutcomes.Outcome\x1a)\n\x07Outcome\x12\x1e\n\x05\x65rror\x18\x01 \x01(\x0b\x32\x0f.ottla.v1.Error\"D\n\x14WriteMarkersResponse\x12,\n\x07markers\x18\x01 \x03(\x0b\x32\x1b.ottla.v1.PartitionOutcomes\"\xb9\x01\n\x14\x41\x64\x64PartitionsRequest\x12\x18\n\x10transactional_id\x18\x01 \x01(\t\x12\x13\n\x0bproducer_id\x18\x02 \x01(\x03\x12\x16\n\x0eproducer_epoch\x18\x03 \x01(\x05\x12\x32\n\npartitions\x18\x04 \x03(\x0b\x32\x1e.ottla.v1.TransactionPartition\x12\x13\n\x0bverify_only\x18\x05 \x01(\x08\x12\x11\n\tbroker_id\x18\x06 \x01(\x05\"h\n\x15\x41\x64\x64PartitionsResponse\x12/\n\npartitions\x18\x01 \x01(\x0b\x32\x1b.ottla.v1.PartitionOutcomes\x12\x1e\n\x05\x65rror\x18\x02 \x01(\x0b\x32\x0f.ottla.v1.Error2\xb5\x01\n\x12TransactionMarkers\x12M\n\x0cWriteMarkers\x12\x1d.ottla.v1.WriteMarkersRequest\x1a\x1e.ottla.v1.WriteMarkersResponse\x12P\n\rAddPartitions\x12\x1e.ottla.v1.AddPartitionsRequest\x1a\x1f.ottla.v1.AddPartitionsResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -26,21 +26,21 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_TRANSACTIONPARTITION']._serialized_start=70
   _globals['_TRANSACTIONPARTITION']._serialized_end=126
   _globals['_WRITEMARKERSREQUEST']._serialized_start=129
-  _globals['_WRITEMARKERSREQUEST']._serialized_end=619
+  _globals['_WRITEMARKERSREQUEST']._serialized_end=665
   _globals['_WRITEMARKERSREQUEST_MARKER']._serialized_start=267
-  _globals['_WRITEMARKERSREQUEST_MARKER']._serialized_end=565
-  _globals['_WRITEMARKERSREQUEST_LEADERSHIP']._serialized_start=567
-  _globals['_WRITEMARKERSREQUEST_LEADERSHIP']._serialized_end=619
-  _globals['_PARTITIONOUTCOMES']._serialized_start=621
-  _globals['_PARTITIONOUTCOMES']._serialized_end=738
-  _globals['_PARTITIONOUTCOMES_OUTCOME']._serialized_start=697
-  _globals['_PARTITIONOUTCOMES_OUTCOME']._serialized_end=738
-  _globals['_WRITEMARKERSRESPONSE']._serialized_start=740
-  _globals['_WRITEMARKERSRESPONSE']._serialized_end=808
-  _globals['_ADDPARTITIONSREQUEST']._serialized_start=811
-  _globals['_ADDPARTITIONSREQUEST']._serialized_end=996
-  _globals['_ADDPARTITIONSRESPONSE']._serialized_start=998
-  _globals['_ADDPARTITIONSRESPONSE']._serialized_end=1102
-  _globals['_TRANSACTIONMARKERS']._serialized_start=1105
-  _globals['_TRANSACTIONMARKERS']._serialized_end=1286
+  _globals['_WRITEMARKERSREQUEST_MARKER']._serialized_end=611
+  _globals['_WRITEMARKERSREQUEST_LEADERSHIP']._serialized_start=613
+  _globals['_WRITEMARKERSREQUEST_LEADERSHIP']._serialized_end=665
+  _globals['_PARTITIONOUTCOMES']._serialized_start=667
+  _globals['_PARTITIONOUTCOMES']._serialized_end=784
+  _globals['_PARTITIONOUTCOMES_OUTCOME']._serialized_start=743
+  _globals['_PARTITIONOUTCOMES_OUTCOME']._serialized_end=784
+  _globals['_WRITEMARKERSRESPONSE']._serialized_start=786
+  _globals['_WRITEMARKERSRESPONSE']._serialized_end=854
+  _globals['_ADDPARTITIONSREQUEST']._serialized_start=857
+  _globals['_ADDPARTITIONSREQUEST']._serialized_end=1042
+  _globals['_ADDPARTITIONSRESPONSE']._serialized_start=1044
+  _globals['_ADDPARTITIONSRESPONSE']._serialized_end=1148
+  _globals['_TRANSACTIONMARKERS']._serialized_start=1151
+  _globals['_TRANSACTIONMARKERS']._serialized_end=1332
 # @@protoc_insertion_point(module_scope)

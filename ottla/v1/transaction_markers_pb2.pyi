@@ -18,7 +18,7 @@ class TransactionPartition(_message.Message):
 class WriteMarkersRequest(_message.Message):
     __slots__ = ("markers", "incarnation_id", "number", "broker_id")
     class Marker(_message.Message):
-        __slots__ = ("producer_id", "producer_epoch", "coordinator_epoch", "commit", "epoch_is_raised", "partitions", "leaderships", "coordinator_partition")
+        __slots__ = ("producer_id", "producer_epoch", "coordinator_epoch", "commit", "epoch_is_raised", "partitions", "leaderships", "coordinator_partition", "decided_at_ms")
         PRODUCER_ID_FIELD_NUMBER: _ClassVar[int]
         PRODUCER_EPOCH_FIELD_NUMBER: _ClassVar[int]
         COORDINATOR_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -27,6 +27,7 @@ class WriteMarkersRequest(_message.Message):
         PARTITIONS_FIELD_NUMBER: _ClassVar[int]
         LEADERSHIPS_FIELD_NUMBER: _ClassVar[int]
         COORDINATOR_PARTITION_FIELD_NUMBER: _ClassVar[int]
+        DECIDED_AT_MS_FIELD_NUMBER: _ClassVar[int]
         producer_id: int
         producer_epoch: int
         coordinator_epoch: int
@@ -35,7 +36,8 @@ class WriteMarkersRequest(_message.Message):
         partitions: _containers.RepeatedCompositeFieldContainer[TransactionPartition]
         leaderships: _containers.RepeatedCompositeFieldContainer[WriteMarkersRequest.Leadership]
         coordinator_partition: int
-        def __init__(self, producer_id: _Optional[int] = ..., producer_epoch: _Optional[int] = ..., coordinator_epoch: _Optional[int] = ..., commit: _Optional[bool] = ..., epoch_is_raised: _Optional[bool] = ..., partitions: _Optional[_Iterable[_Union[TransactionPartition, _Mapping]]] = ..., leaderships: _Optional[_Iterable[_Union[WriteMarkersRequest.Leadership, _Mapping]]] = ..., coordinator_partition: _Optional[int] = ...) -> None: ...
+        decided_at_ms: int
+        def __init__(self, producer_id: _Optional[int] = ..., producer_epoch: _Optional[int] = ..., coordinator_epoch: _Optional[int] = ..., commit: _Optional[bool] = ..., epoch_is_raised: _Optional[bool] = ..., partitions: _Optional[_Iterable[_Union[TransactionPartition, _Mapping]]] = ..., leaderships: _Optional[_Iterable[_Union[WriteMarkersRequest.Leadership, _Mapping]]] = ..., coordinator_partition: _Optional[int] = ..., decided_at_ms: _Optional[int] = ...) -> None: ...
     class Leadership(_message.Message):
         __slots__ = ("topic_id", "leader_epoch")
         TOPIC_ID_FIELD_NUMBER: _ClassVar[int]

@@ -291,6 +291,10 @@ GRPC_ROWS = [
     row("Cluster.RemoveVoter", "alter cluster", broker_id=UNKNOWN_BROKER),
     row("Cluster.RaiseMetadataLevel", "alter cluster", validate_only=True),
 
+    row("Backups.SettleTransactions", "alter cluster"),
+    row("Backups.ExportMetadata", "alter cluster"),
+    row("Backups.RestoreBatches", "write topic and alter_configs topic", topic=TOPIC),
+
     row("AccessControl.CreateAcls", "alter cluster", acls=[BOBS_RULE]),
     row("AccessControl.DeleteAcls", "alter cluster", filters=[BOBS_RULE]),
     row("AccessControl.ListAcls", "describe cluster", filter=BOBS_RULE),

@@ -31,6 +31,7 @@ from msgspec import Struct, field
 
 from ottla.cluster.api.access import AccessService
 from ottla.cluster.api.admin import AdministrationService, ConfigsService
+from ottla.cluster.api.backups import BackupsService
 from ottla.cluster.api.publish import PublishService
 from ottla.cluster.api.share import DeliveryService
 from ottla.cluster.api.subscribe import SubscribeService
@@ -623,6 +624,7 @@ class Services(Struct, frozen=True, kw_only=True):
     markers: TransactionMarkersService
     quotas: QuotasService
     access: AccessService
+    backups: BackupsService | None = None
     subscribe: SubscribeService | None = None
     publish: PublishService | None = None
     """Built on top of the others, so it is added last."""

@@ -139,6 +139,9 @@ class TransactionMarker(Struct, frozen=True):
     checked, in markers from operators and from brokers of 0.2.0."""
     coordinator_partition: int | None = None
     """The partition of ``__transaction_state`` whose leader epoch :attr:`coordinator_epoch` is."""
+    decided_at_ms: int | None = None
+    """The timestamp of the marker. It is the same in all partitions, so that a restore up to a
+    point in time includes a transaction in all of them or in none. ``None``: the leader's time."""
 
 
 class TransactionMarkersService(Protocol):

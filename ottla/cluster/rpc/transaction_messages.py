@@ -30,6 +30,7 @@ def marker_message(marker: TransactionMarker) -> pb.WriteMarkersRequest.Marker:
             for topic_id, leader_epoch in marker.leaderships
         ],
         coordinator_partition=marker.coordinator_partition,
+        decided_at_ms=marker.decided_at_ms,
     )
 
 
@@ -55,6 +56,7 @@ def marker(message: pb.WriteMarkersRequest.Marker) -> TransactionMarker:
         coordinator_partition=message.coordinator_partition
         if message.HasField("coordinator_partition")
         else None,
+        decided_at_ms=message.decided_at_ms if message.HasField("decided_at_ms") else None,
     )
 
 

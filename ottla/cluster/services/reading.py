@@ -34,6 +34,7 @@ from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.readers import Watch, Watchlist
 from ottla.cluster.partitions.replica_manager import ReplicaManager
+from ottla.cluster.partitions.settings import incomplete_restore
 from ottla.cluster.replication.divergence import divergence
 from ottla.cluster.services.aborted_records import without_aborted
 from ottla.cluster.services.read_ahead import ReadAhead
@@ -219,6 +220,8 @@ class ConsumerReader:
         # As numbers, for a UUID is compared in Python.
         if requested.topic_id is not None and partition.topic_id.int != requested.topic_id.int:
             raise _created_again(requested, partition)
+        if partition.settings.is_being_restored:
+            raise OffsetNotAvailableError(incomplete_restore(partition.topic_partition.topic))
         preferred: BrokerId | None = None
         if is_leader:
             leader = partition.leader

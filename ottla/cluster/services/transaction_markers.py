@@ -172,6 +172,6 @@ def append_marker(partition: Partition, marker: TransactionMarker, *, now_ms: in
         MarkerRecord(aborted=not marker.commit, coordinator_epoch=marker.coordinator_epoch),
         producer_id=marker.producer.producer_id,
         producer_epoch=marker.producer.epoch,
-        timestamp_ms=now_ms,
+        timestamp_ms=now_ms if marker.decided_at_ms is None else marker.decided_at_ms,
     )
     partition.append([batch], acks=ACKS_ALL)

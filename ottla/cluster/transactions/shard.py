@@ -28,6 +28,7 @@ from ottla.coordinator.transactions.requests import (
 from ottla.coordinator.transactions.shard import TransactionShard
 from ottla.model.errors import NotCoordinatorError, OttlaError
 from ottla.model.limits import GROUP_LOG_WRITABLE_INTERVAL_MS
+from ottla.model.transactions import TransactionState
 
 T = TypeVar("T")
 
@@ -67,6 +68,21 @@ class HostedTransactions(HostedShard[TransactionShard]):
         """Return once an id has no transaction whose markers are being written."""
         machine = self._usable(needs_records=False)
         await self._answer_to(machine, partial(machine.ended, transactional_id=transactional_id))
+
+    async def settle(self, time_ms: int) -> int:
+        """Wait until every commit up to ``time_ms`` is complete, and no other can get that time.
+
+        Returns the time on this shard's clock; raises as :meth:`submit`.
+        """
+        while (ahead_ms := time_ms - self._now_ms()) >= 0:  # noqa: ASYNC110 -- waits for a time
+            await asyncio.sleep((ahead_ms + 1) / 1000)
+        committing = self.transactions(
+            states={TransactionState.PREPARE_COMMIT.value}, producer_ids=(), older_than_ms=None
+        )
+        for transactional_id, metadata in list(committing):
+            if metadata.updated_at_ms <= time_ms:
+                await self.ended(transactional_id)
+        return self._now_ms()
 
     # --- Markers ---
 
@@ -118,6 +134,7 @@ class HostedTransactions(HostedShard[TransactionShard]):
                 partitions=sorted(transaction.partitions),
                 epoch_is_raised=transaction.epoch_is_raised,
                 coordinator_partition=self.log.topic_partition.partition,
+                decided_at_ms=transaction.decided_at_ms,
             )
         )
         completion = CompleteTransaction(

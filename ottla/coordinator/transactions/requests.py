@@ -99,6 +99,7 @@ class PreparedTransaction(Struct, frozen=True, kw_only=True):
     partitions: frozenset[TopicPartition]
     epoch_is_raised: bool
     """Whether the markers carry the epoch of the next transaction."""
+    decided_at_ms: int
 
 
 class PreparedTransactions(Struct, frozen=True, kw_only=True):

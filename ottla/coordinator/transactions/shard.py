@@ -417,4 +417,5 @@ def _prepared(transactional_id: str, metadata: TransactionMetadata) -> PreparedT
         commit=metadata.state is TransactionState.PREPARE_COMMIT,
         partitions=metadata.partitions,
         epoch_is_raised=metadata.raised_epoch,
+        decided_at_ms=metadata.updated_at_ms,
     )

@@ -63,7 +63,7 @@ def claim_directory(
         DataDirectoryError: it cannot be made, or not be written to.
     """
     with _as_directory_error(directory):
-        _make_durably(directory, file_system)
+        make_directory_durably(directory, file_system)
         try:
             lock = file_system.lock(directory)
         except BlockingIOError as error:
@@ -134,7 +134,7 @@ def _refuse_orphaned_partitions(directory: Path, file_system: FileSystem) -> Non
             )
 
 
-def _make_durably(directory: Path, file_system: FileSystem) -> None:
+def make_directory_durably(directory: Path, file_system: FileSystem) -> None:
     """Make a directory whose name, with those of the parents made for it, survives a crash."""
     missing = []
     path = directory

@@ -1,0 +1,253 @@
+"""Turns the stored batches of a partition into those of a restored log. No I/O.
+
+A backup has the batches as the leader had them. Three steps follow, each a generator:
+
+* :func:`up_to` ends the log at a point in time, and leaves no transaction open. A transaction whose
+  commit marker is later than that time is aborted. All markers of a transaction have the same time,
+  so the outcome is the same in all partitions.
+* :func:`committed`, only for a running cluster, removes aborted records, markers and producer ids.
+* :func:`contiguous` fills the missing offsets with empty batches, as compaction does.
+
+Records are decoded only in markers, and in a batch that is divided by the start or end of the log.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import pairwise
+from typing import Final
+
+from msgspec import Struct
+
+from ottla.backup.manifest import Chunk, PartitionBackup
+from ottla.model.ids import NO_PRODUCER_ID
+from ottla.model.limits import MIB, RESTORED_OFFSETS_PER_REQUEST_MAX
+from ottla.record.batch import (
+    NO_PRODUCER_EPOCH,
+    NO_SEQUENCE,
+    TRANSACTIONAL_BIT,
+    BatchHeader,
+    RecordBatch,
+    with_header,
+)
+from ottla.record.compression import Buffer
+from ottla.record.keys import record_ends
+from ottla.record.records import iterate_records, record_bytes
+from ottla.record.rewriting import gap, with_records
+from ottla.record.transaction_markers import MarkerRecord, marker_batch, read_marker
+
+RUN_BYTES_MAX: Final = 4 * MIB
+"""Bytes that are appended at a time, unless one batch is larger."""
+
+RUN_BATCHES_MAX: Final = 4_096
+"""Batches that are appended at a time: some milliseconds of a broker's event loop."""
+
+
+class Cut(Struct, frozen=True, kw_only=True):
+    """Where a restored log ends."""
+
+    time_ms: int
+    """Transactions that were committed later are aborted."""
+    first_late_offset: int
+    """From here on, only transactional batches are kept."""
+    end_offset: int
+
+
+def batches_in(content: Buffer) -> Iterator[RecordBatch]:
+    """Yield batches one at a time; a list of small ones would be many times their size."""
+    view, position = memoryview(content), 0
+    while position < len(view):
+        batch = RecordBatch.at(view, position)
+        yield batch
+        position += batch.view.nbytes
+
+
+def commit_time_ms(batch: RecordBatch) -> int | None:
+    """Return when the transaction of a commit marker was decided; ``None`` for any other batch."""
+    header = batch.header
+    if not header.is_control or read_marker(batch).aborted:
+        return None
+    # LogAppendTime replaces the maximum timestamp. Compaction, much later, replaces the base.
+    return header.max_timestamp if header.has_delete_horizon else header.base_timestamp
+
+
+def only_offsets(batch: RecordBatch, offsets: range) -> RecordBatch | None:
+    """Return a batch without its records outside ``offsets``; ``None`` if none is left."""
+    records = record_bytes(batch)
+    spans = pairwise([0, *record_ends(records, batch.header.record_count)])
+    kept = [
+        span
+        for span, record in zip(spans, iterate_records(batch), strict=True)
+        if record.offset in offsets
+    ]
+    if not kept:
+        return None
+    shorter = with_records(batch, records, kept, horizon_ms=None)
+    header = shorter.header
+    delta = min(header.last_offset, offsets.stop - 1) - header.base_offset
+    return with_header(header._replace(last_offset_delta=delta), shorter.records)
+
+
+def find_cut(
+    partition: PartitionBackup,
+    *,
+    backup_ms: int,
+    until_ms: int | None,
+    read: Callable[[Chunk], Buffer],
+) -> Cut:
+    """Return where a log ends that is restored up to ``until_ms``; reads at most two chunks.
+
+    It ends before its first later record, or after its last commit marker that is not later.
+    """
+    end_offset = partition.end_offset
+    if until_ms is None:
+        return Cut(time_ms=backup_ms, first_late_offset=end_offset, end_offset=end_offset)
+    time_ms = min(backup_ms, until_ms)
+    late = next((each for each in partition.chunks if each.max_timestamp_ms > until_ms), None)
+    if late is not None:
+        end_offset = max(partition.start_offset, _first_late_offset(read(late), until_ms))
+    first_late_offset = end_offset
+    for chunk in reversed(partition.chunks):
+        if chunk.end_offset <= first_late_offset:
+            break
+        if chunk.first_commit_ms is not None and chunk.first_commit_ms <= time_ms:
+            for batch in batches_in(read(chunk)):
+                if (at_ms := commit_time_ms(batch)) is not None and at_ms <= time_ms:
+                    end_offset = max(end_offset, batch.header.next_offset)
+            break
+    return Cut(time_ms=time_ms, first_late_offset=first_late_offset, end_offset=end_offset)
+
+
+def _first_late_offset(content: Buffer, until_ms: int) -> int:
+    batch = next(each for each in batches_in(content) if each.header.max_timestamp > until_ms)
+    if batch.header.is_transactional:
+        return batch.header.base_offset
+    late = (each.offset for each in iterate_records(batch) if each.timestamp_ms > until_ms)
+    return next(late, batch.header.next_offset)
+
+
+def up_to(batches: Iterable[RecordBatch], cut: Cut) -> Iterator[RecordBatch]:
+    """Yield the batches before a cut, followed by an abort marker for each open transaction."""
+    open_epochs: dict[int, int] = {}
+    leader_epoch = 0
+    for batch in batches:
+        header = batch.header
+        if header.base_offset >= cut.end_offset:
+            break
+        leader_epoch = header.partition_leader_epoch
+        if header.is_control:
+            open_epochs.pop(header.producer_id, None)
+            at_ms = commit_time_ms(batch)
+            yield batch if at_ms is None or at_ms <= cut.time_ms else _abort(header, cut.time_ms)
+        elif header.is_transactional:
+            open_epochs[header.producer_id] = header.producer_epoch
+            yield batch
+        elif header.next_offset <= cut.first_late_offset:
+            yield batch
+        elif header.base_offset < cut.first_late_offset and (
+            part := only_offsets(batch, range(cut.first_late_offset))
+        ):
+            yield part
+    for offset, (producer_id, epoch) in enumerate(open_epochs.items(), cut.end_offset):
+        place = gap(offset, offset + 1, leader_epoch=leader_epoch).header
+        yield _abort(place._replace(producer_id=producer_id, producer_epoch=epoch), cut.time_ms)
+
+
+def _abort(place: BatchHeader, time_ms: int) -> RecordBatch:
+    """Return an abort marker with the offset, the leader epoch and the producer of ``place``."""
+    marker = marker_batch(
+        MarkerRecord(aborted=True, coordinator_epoch=0),
+        producer_id=place.producer_id,
+        producer_epoch=place.producer_epoch,
+        timestamp_ms=time_ms,
+    )
+    header = marker.header._replace(
+        base_offset=place.base_offset, partition_leader_epoch=place.partition_leader_epoch
+    )
+    return with_header(header, marker.records)
+
+
+def outcomes_of(batches: Iterable[RecordBatch]) -> bytearray:
+    """Return one byte per transaction, in the order of their first batches: 1 if it commits."""
+    outcomes = bytearray()
+    open_indexes: dict[int, int] = {}
+    for batch in batches:
+        header = batch.header
+        if header.is_control:
+            if (index := open_indexes.pop(header.producer_id, None)) is not None:
+                outcomes[index] = not read_marker(batch).aborted
+        elif header.is_transactional and header.producer_id not in open_indexes:
+            open_indexes[header.producer_id] = len(outcomes)
+            outcomes.append(0)
+    return outcomes
+
+
+def committed(batches: Iterable[RecordBatch], outcomes: Sequence[int]) -> Iterator[RecordBatch]:
+    """Yield the batches that a ``read_committed`` consumer gets, without their producers."""
+    next_outcomes = iter(outcomes)
+    open_outcomes: dict[int, int] = {}
+    for batch in batches:
+        header = batch.header
+        if header.is_control:
+            open_outcomes.pop(header.producer_id, None)
+            continue
+        if header.is_transactional:
+            if header.producer_id not in open_outcomes:
+                open_outcomes[header.producer_id] = next(next_outcomes)
+            if not open_outcomes[header.producer_id]:
+                continue
+        yield _without_producer(batch) if header.has_producer else batch
+
+
+def _without_producer(batch: RecordBatch) -> RecordBatch:
+    header = batch.header._replace(
+        attributes=batch.header.attributes & ~TRANSACTIONAL_BIT,
+        producer_id=NO_PRODUCER_ID,
+        producer_epoch=NO_PRODUCER_EPOCH,
+        base_sequence=NO_SEQUENCE,
+    )
+    return with_header(header, batch.records)
+
+
+def contiguous(batches: Iterable[RecordBatch], offsets: range) -> Iterator[RecordBatch]:
+    """Yield the batches, and empty ones for those of ``offsets`` that they do not cover."""
+    position = offsets.start
+    leader_epoch: int | None = None
+    for batch in batches:
+        header = batch.header
+        if position < header.base_offset:
+            epoch = header.partition_leader_epoch if leader_epoch is None else leader_epoch
+            yield from _gaps(position, header.base_offset, epoch)
+        yield batch
+        position, leader_epoch = header.next_offset, header.partition_leader_epoch
+    yield from _gaps(position, offsets.stop, leader_epoch or 0)
+
+
+def _gaps(offset: int, end_offset: int, leader_epoch: int) -> Iterator[RecordBatch]:
+    for start in range(offset, end_offset, RESTORED_OFFSETS_PER_REQUEST_MAX):
+        end = min(end_offset, start + RESTORED_OFFSETS_PER_REQUEST_MAX)
+        yield gap(start, end, leader_epoch=leader_epoch)
+
+
+def runs(batches: Iterable[RecordBatch]) -> Iterator[list[RecordBatch]]:
+    """Group contiguous batches so that each group can be appended at once."""
+    run: list[RecordBatch] = []
+    size_bytes = 0
+    for batch in batches:
+        if run and (
+            size_bytes + batch.view.nbytes > RUN_BYTES_MAX
+            or len(run) == RUN_BATCHES_MAX
+            or batch.header.next_offset - run[0].header.base_offset
+            > RESTORED_OFFSETS_PER_REQUEST_MAX
+        ):
+            yield run
+            run, size_bytes = [], 0
+        run.append(batch)
+        size_bytes += batch.view.nbytes
+    if run:
+        yield run
+
+
+def records_in(run: Iterable[RecordBatch]) -> int:
+    """Count the records of batches, without transaction markers."""
+    return sum(each.header.record_count for each in run if not each.header.is_control)

@@ -1,0 +1,173 @@
+"""Copies one partition into a backup, and reuses the chunks that still equal the log.
+
+A chunk of the previous backup is reused if all of this holds; otherwise its offsets are fetched:
+
+* The log still has the last batch of that backup. If not, it was truncated by an unclean election,
+  or restored, and may differ anywhere.
+* The chunk lies within the log. So the new backup lacks what retention or a deletion has removed.
+* In a compacted topic, the leader counts as many records in its offsets as the chunk has. So the
+  new backup lacks what compaction has removed, and cannot keep a value whose tombstone it missed.
+* Its file exists, and has the right size.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator, Sequence
+from functools import partial
+from typing import Final
+
+from msgspec import Struct
+
+from ottla.backup.batches import batches_in
+from ottla.backup.chunks import BackupFiles, ChunkWriter, identity_of
+from ottla.backup.leaders import Leaders
+from ottla.backup.maintenance import Advance
+from ottla.backup.manifest import Chunk, PartitionBackup
+from ottla.backup.store import BackupStore
+from ottla.client.addresses import Address
+from ottla.client.admin.logs import Logs
+from ottla.client.rpc import error_from_message
+from ottla.model.errors import OffsetNotAvailableError, OffsetOutOfRangeError
+from ottla.model.ids import TopicPartition
+from ottla.model.limits import FETCH_RESPONSE_BYTES_MAX, MIB
+from ottla.v1 import log_pb2
+
+SMALL_CHUNK_BYTES: Final = 1 * MIB
+"""A smaller last chunk is copied again with the new records, so that chunks do not multiply."""
+
+
+class Wanted(Struct, frozen=True, kw_only=True):
+    """One partition to copy."""
+
+    partition: TopicPartition
+    offsets: range
+    previous: PartitionBackup | None
+    new_from: int
+    """The end of the log when the backup began."""
+    old_records: int | None
+    """Of a compacted topic: how many records it had then."""
+
+
+class Copied(Struct, frozen=True):
+    """The copy of one partition."""
+
+    backup: PartitionBackup
+    is_complete: bool
+    """``False``: compaction has removed records since the backup began."""
+
+
+class PartitionCopier:
+    """Copies the partitions of one backup."""
+
+    def __init__(
+        self, store: BackupStore, files: BackupFiles, leaders: Leaders, advance: Advance
+    ) -> None:
+        self._store = store
+        self._files = files
+        self._leaders = leaders
+        self._advance = advance
+
+    async def copy(self, wanted: Wanted, logs: Logs) -> Copied:
+        """Copy; raises :exc:`OffsetOutOfRangeError` if the log no longer has all the offsets."""
+        offsets = wanted.offsets
+        chunks = await self._reusable(wanted, logs)
+        last_batch = wanted.previous.last_batch if wanted.previous and chunks else None
+        old_records, new_records = sum(chunk.records for chunk in chunks), 0
+        for missing in list(_uncovered(offsets, chunks)):
+            writer = ChunkWriter(self._files, missing, new_from=wanted.new_from)
+            await self._copy_range(wanted.partition, missing, writer)
+            chunks += writer.chunks
+            old_records += writer.old_records
+            new_records += writer.new_records
+            if missing.stop == offsets.stop:
+                last_batch = writer.last_batch or last_batch
+        backup = PartitionBackup(
+            start_offset=offsets.start,
+            end_offset=offsets.stop,
+            chunks=tuple(sorted(chunks, key=lambda chunk: chunk.start_offset)),
+            last_batch=last_batch,
+        )
+        expected = (wanted.old_records, offsets.stop - wanted.new_from)
+        return Copied(backup, wanted.old_records is None or expected == (old_records, new_records))
+
+    async def _reusable(self, wanted: Wanted, logs: Logs) -> list[Chunk]:
+        previous, offsets = wanted.previous, wanted.offsets
+        if previous is None or previous.end_offset > wanted.new_from:
+            return []
+        chunks = [chunk for chunk in previous.chunks if chunk.start_offset >= offsets.start]
+        has_grown = previous.end_offset < offsets.stop
+        if chunks and has_grown and chunks[-1].file.size_bytes < SMALL_CHUNK_BYTES:
+            del chunks[-1]
+        if not chunks or not await self._has_last_batch(wanted, previous):
+            return []
+        if wanted.old_records is not None:
+            chunks = [each for each in chunks if await _is_unchanged(wanted.partition, each, logs)]
+        return await self._files.run(lambda: [c for c in chunks if self._store.has(c.file)])
+
+    async def _has_last_batch(self, wanted: Wanted, previous: PartitionBackup) -> bool:
+        last = previous.last_batch
+        if last is None or last.last_offset < wanted.offsets.start:
+            return False
+        content, _ = await self._fetch(wanted.partition, last.last_offset, max_bytes=1)
+        return identity_of(next(batches_in(content)).header) == last
+
+    async def _copy_range(
+        self, partition: TopicPartition, offsets: range, writer: ChunkWriter
+    ) -> None:
+        """Fetch the next response while the previous one is written."""
+        fetch = partial(self._fetch, partition, max_bytes=FETCH_RESPONSE_BYTES_MAX)
+        fetching = asyncio.create_task(fetch(offsets.start))
+        try:
+            while True:
+                content, next_offset = await fetching
+                if next_offset < offsets.stop:
+                    fetching = asyncio.create_task(fetch(next_offset))
+                self._advance(*await self._files.run(partial(writer.add, content, next_offset)))
+                if next_offset >= offsets.stop:
+                    return
+        except OffsetOutOfRangeError:
+            await self._files.run(writer.abandon)
+            raise
+        finally:
+            fetching.cancel()
+            await asyncio.gather(fetching, return_exceptions=True)
+
+    async def _fetch(
+        self, partition: TopicPartition, offset: int, *, max_bytes: int
+    ) -> tuple[bytes, int]:
+        """Return at least one batch, from a committed offset, and the offset after the batches."""
+        requested = log_pb2.FetchPartition(
+            topic=partition.topic, partition=partition.partition, offset=offset, max_bytes=max_bytes
+        )
+        request = log_pb2.FetchRequest(partitions=[requested], max_bytes=max_bytes)
+
+        async def fetch_at(address: Address) -> tuple[bytes, int]:
+            session = self._leaders.session
+            (found,) = (await session.call_at(address, lambda b: b.log.Fetch, request)).partitions
+            if found.error.code:
+                raise error_from_message(found.error)
+            if found.next_offset <= offset:
+                raise OffsetNotAvailableError(
+                    f"{partition} ends at offset {found.high_watermark}, but had a record at "
+                    f"offset {offset} when the backup began; retry the backup"
+                )
+            return found.batches, found.next_offset
+
+        return await self._leaders.call(partition, fetch_at)
+
+
+async def _is_unchanged(partition: TopicPartition, chunk: Chunk, logs: Logs) -> bool:
+    offsets = range(chunk.start_offset, chunk.end_offset)
+    count = (await logs.count({partition: offsets}, with_aborted=True)).get(partition)
+    return count is not None and count.is_exact and count.records == chunk.records
+
+
+def _uncovered(offsets: range, chunks: Sequence[Chunk]) -> Iterator[range]:
+    position = offsets.start
+    for chunk in chunks:
+        if position < chunk.start_offset:
+            yield range(position, chunk.start_offset)
+        position = chunk.end_offset
+    if position < offsets.stop:
+        yield range(position, offsets.stop)

@@ -1,0 +1,34 @@
+"""Failures of backups and restores. They are never sent to a client, so they have no code."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from ottla.model.errors import OttlaError
+from ottla.runtime.file_errors import NO_ROOM
+
+
+class BackupError(OttlaError):
+    """A backup or a restore cannot be carried out."""
+
+
+class DamagedBackupError(BackupError):
+    """A file of a backup is missing, or does not match its checksum."""
+
+
+@contextmanager
+def using_files(directory: Path) -> Iterator[None]:
+    """Turn the :exc:`OSError` of an operation in ``directory`` into a :exc:`BackupError`."""
+    try:
+        yield
+    except OSError as error:
+        if error.errno in NO_ROOM:
+            raise BackupError(
+                f"the disk that holds {directory} is full; free some space and retry"
+            ) from error
+        raise BackupError(
+            f"cannot use {error.filename or directory}: {error.strerror}; check the path, its "
+            "permissions and its disk"
+        ) from error

@@ -1,0 +1,118 @@
+"""The manifest: everything that one backup consists of. ``docs/backup.md`` has the format.
+
+A manifest is complete by itself. It may refer to chunks that earlier backups wrote, but not to
+their manifests, so any backup can be pruned.
+
+These classes are a stored format. Add only fields that have a default and that older versions may
+ignore; anything else needs a new :data:`FORMAT_VERSION`, and the old one must stay readable.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from hashlib import sha256
+from typing import Annotated, Final
+from uuid import UUID
+
+import msgspec
+from msgspec import Meta, Struct
+
+FORMAT_VERSION: Final = 1
+
+_FileName = Annotated[str, Meta(pattern=r"^[0-9]+/[0-9]+\.(log|metadata)$")]
+
+
+class StoredFile(Struct, frozen=True, kw_only=True):
+    """A file below ``data/``. It never changes."""
+
+    name: _FileName
+    size_bytes: int
+    crc32c: int
+
+
+class Chunk(Struct, frozen=True, kw_only=True):
+    """The batches in a range of offsets, except those without records."""
+
+    file: StoredFile
+    start_offset: int
+    end_offset: int
+    records: int
+    """Including aborted records, but not transaction markers."""
+    max_timestamp_ms: int
+    has_transactions: bool
+    first_commit_ms: int | None
+    """The earliest time of its commit markers."""
+
+
+class LastBatch(Struct, frozen=True):
+    """Identifies a batch. If the cluster no longer has it, the logs may differ before it too."""
+
+    last_offset: int
+    leader_epoch: int
+    crc32c: int
+
+
+class PartitionBackup(Struct, frozen=True, kw_only=True):
+    """One partition. Its chunks cover its offsets without a hole."""
+
+    start_offset: int
+    end_offset: int
+    chunks: tuple[Chunk, ...] = ()
+    last_batch: LastBatch | None = None
+
+
+class TopicBackup(Struct, frozen=True, kw_only=True):
+    """One topic. Its settings are in the metadata."""
+
+    name: str
+    topic_id: UUID
+    is_compacted: bool
+    partitions: tuple[PartitionBackup, ...]
+
+    def chunks(self) -> Iterator[Chunk]:
+        """Yield the chunks of all partitions."""
+        for partition in self.partitions:
+            yield from partition.chunks
+
+
+class Manifest(Struct, frozen=True, kw_only=True):
+    """One backup."""
+
+    number: int
+    cluster_id: str
+    time_ms: int
+    """It has everything that was acknowledged, and the transactions committed, by this time."""
+    ottla_version: str
+    metadata: StoredFile
+    topics: tuple[TopicBackup, ...]
+
+    def topic(self, name: str) -> TopicBackup | None:
+        """Return the topic of this name, if the backup has one."""
+        return next((topic for topic in self.topics if topic.name == name), None)
+
+    def files(self) -> Iterator[StoredFile]:
+        """Yield every file that the backup needs."""
+        yield self.metadata
+        for topic in self.topics:
+            yield from (chunk.file for chunk in topic.chunks())
+
+
+def encode_manifest(manifest: Manifest) -> bytes:
+    """Return the file: a line with the SHA-256 of the rest, then one line of JSON."""
+    body = msgspec.json.encode(manifest) + b"\n"
+    return _checksum_line(body) + b"\n" + body
+
+
+def decode_manifest(content: bytes) -> Manifest:
+    """Read the file; :exc:`ValueError` with the reason if it is damaged."""
+    first_line, _, body = content.partition(b"\n")
+    if first_line != _checksum_line(body):
+        raise ValueError("it does not match its checksum")
+    try:
+        return msgspec.json.decode(body, type=Manifest)
+    except msgspec.DecodeError as error:
+        raise ValueError(str(error)) from error
+
+
+def _checksum_line(body: bytes) -> bytes:
+    return b"sha256=" + sha256(body).hexdigest().encode()

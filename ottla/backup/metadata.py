@@ -1,0 +1,147 @@
+"""Derives the metadata of a restored cluster from that of a backup. No I/O.
+
+The result is the state of a cluster whose brokers have all stopped cleanly: they are registered and
+fenced, every replica is in sync, and no partition has a leader. Each broker is registered with the
+id of its restored directory, so one that starts with an empty directory cannot be elected.
+
+Each server can restore its own broker, so the result must depend only on the backup and the
+options. The cluster id is derived from both: brokers of the source cluster, or of a restore with
+other options, cannot join.
+
+The voters, the controller and moves of replicas in progress belong to the source's brokers, and are
+not restored.
+
+``__transaction_state`` is not restored. No transaction is open in the restored logs, and a producer
+of the source cannot commit a transaction of which the backup has only a part.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+from uuid import UUID, uuid5
+
+from msgspec import Struct
+
+from ottla.backup.manifest import Manifest
+from ottla.controller.placement import place
+from ottla.controller.snapshot import decode_snapshot
+from ottla.controller.state import MetadataState
+from ottla.model.ids import (
+    NO_BROKER,
+    BrokerEpoch,
+    BrokerId,
+    LeaderEpoch,
+    MetadataOffset,
+    PartitionEpoch,
+    ProducerId,
+)
+from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
+from ottla.model.replacing import replace
+from ottla.storage.uuid_text import uuid_to_text
+
+PRODUCER_IDS_SKIPPED: Final = 10**9
+"""The source may have issued more producer ids after the backup, to producers that still run."""
+
+_NAMESPACE: Final = UUID("0b1c5a0e-6f57-4c58-9f0c-6f74746c6162")
+
+
+class Layout(Struct, frozen=True):
+    """The brokers of a restored cluster."""
+
+    brokers: frozenset[BrokerId]
+    voters: frozenset[BrokerId]
+
+
+def decode_metadata(snapshot: bytes) -> MetadataState:
+    """Read a snapshot; raises ``UnsupportedVersionError`` for the state of a newer version."""
+    return decode_snapshot(snapshot, empty=MetadataState(image=ClusterImage(cluster_id=""))).state
+
+
+def restored_metadata(
+    source: MetadataState,
+    manifest: Manifest,
+    layout: Layout,
+    *,
+    until_ms: int | None,
+    configs: Mapping[str, Mapping[str, str]],
+) -> MetadataState:
+    """Return the first state of the restored cluster; ``configs`` has each topic's settings."""
+    image = source.image
+    options = (
+        *(manifest.cluster_id, manifest.time_ms, until_ms),
+        *(sorted(layout.brokers), sorted(layout.voters)),
+        sorted((name, sorted(its.items())) for name, its in configs.items()),
+    )
+    cluster_id = uuid5(_NAMESPACE, repr(options))
+    version = source.version + 1
+    brokers = {
+        broker_id: BrokerImage(
+            broker_id=broker_id,
+            broker_epoch=BrokerEpoch(version),
+            host="",
+            grpc_port=0,
+            rack="",
+            incarnation_id=bytes(16),
+            fenced=True,
+            directory_id=uuid5(cluster_id, str(broker_id)).bytes,
+            metadata_level=image.metadata_level,
+            reports_logs=True,
+        )
+        for broker_id in sorted(layout.brokers)
+    }
+    topics = {}
+    for rotation, backup in enumerate(manifest.topics):
+        topic = image.topics[backup.name]
+        topic = replace(topic, partitions=topic.partitions[: len(backup.partitions)])
+        partitions = map(_stopped, topic.partitions, _replicas(topic, image, brokers, rotation))
+        topics[topic.name] = replace(topic, partitions=(*partitions,), configs=configs[topic.name])
+    restored = ClusterImage(
+        cluster_id=uuid_to_text(cluster_id),
+        metadata_offset=MetadataOffset(image.metadata_offset + 1),
+        brokers=brokers,
+        topics=topics,
+        topic_names={topic.topic_id: name for name, topic in topics.items()},
+        broker_configs={
+            owner: its
+            for owner, its in image.broker_configs.items()
+            if owner is None or owner in brokers
+        },
+        group_configs=image.group_configs,
+        client_quotas=image.client_quotas,
+        acls=image.acls,
+        user_credentials=image.user_credentials,
+        registry=image.registry,
+        metadata_level=image.metadata_level,
+    )
+    next_producer_id = ProducerId(source.next_producer_id + PRODUCER_IDS_SKIPPED)
+    return replace(source, image=restored, version=version, next_producer_id=next_producer_id)
+
+
+def _replicas(
+    topic: TopicImage, source: ClusterImage, brokers: Mapping[BrokerId, BrokerImage], rotation: int
+) -> Sequence[tuple[BrokerId, ...]]:
+    """Keep the placement, which may follow racks, if the brokers are the same."""
+    settled = [
+        tuple(each for each in partition.replicas if each not in partition.adding_replicas)
+        for partition in topic.partitions
+    ]
+    if brokers.keys() == source.brokers.keys() and brokers.keys() >= set().union(*settled):
+        return settled
+    return place(
+        (replace(broker, fenced=False) for broker in brokers.values()),
+        partitions=range(len(settled)),
+        replication_factor=min(len(brokers), max(map(len, settled))),
+        rotation=rotation,
+    )
+
+
+def _stopped(source: PartitionImage, replicas: tuple[BrokerId, ...]) -> PartitionImage:
+    return PartitionImage(
+        replicas=replicas,
+        in_sync_replicas=replicas,
+        eligible_leader_replicas=(),
+        leader=NO_BROKER,
+        leader_epoch=LeaderEpoch(source.leader_epoch + 1),
+        partition_epoch=PartitionEpoch(source.partition_epoch + 1),
+    )

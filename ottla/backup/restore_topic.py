@@ -1,0 +1,132 @@
+"""Restores one topic into a running cluster, as a new topic with the same offsets.
+
+The topic is created with ``restore.incomplete=true``, which keeps clients out, and removing that
+setting completes the restore in one step. It gets only the committed records, without producer ids
+(:func:`ottla.backup.batches.committed`): these ids may belong to other producers in this cluster.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator
+from concurrent.futures import Executor, ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from ottla.backup.batches import Cut, committed, contiguous, outcomes_of, records_in, runs
+from ottla.backup.errors import BackupError
+from ottla.backup.leaders import PARTITIONS_AT_ONCE, Leaders, for_each
+from ottla.backup.maintenance import Advance
+from ottla.backup.manifest import PartitionBackup
+from ottla.backup.selection import Selection
+from ottla.client.admin.admin import Admin
+from ottla.client.admin.session import session_of
+from ottla.client.admin.values import CreatedTopic, NewTopic
+from ottla.config.topic_settings import RESTORE_INCOMPLETE
+from ottla.model.administration import ConfigChange, ConfigOperation, ConfigResource
+from ottla.model.errors import OttlaError, TopicAlreadyExistsError
+from ottla.model.ids import TopicPartition
+from ottla.model.topic_names import INTERNAL_TOPICS
+from ottla.record.batch import RecordBatch
+from ottla.v1 import backups_pb2
+
+CLEAN_UP_TIMEOUT_S: Final = 5.0
+"""How long a failed restore tries to delete its topic, which stays marked otherwise."""
+
+
+async def restore_topic(admin: Admin, selection: Selection, name: str, *, advance: Advance) -> None:
+    """Create the topic ``name`` from the one topic of ``selection``."""
+    (topic,) = selection.topics
+    if internal := INTERNAL_TOPICS & {name, topic.name}:
+        raise BackupError(f"{min(internal)} is an internal topic; restore the whole cluster")
+    created = await _create(admin, selection, name)
+    leaders = Leaders(admin)
+
+    async def restore(number: int) -> None:
+        partition = topic.partitions[number]
+        cut = await asyncio.wrap_future(threads.submit(selection.cut, partition))
+        prepared = _runs_of(selection, partition, cut, reader)
+        while run := await asyncio.wrap_future(threads.submit(next, prepared, [])):
+            await _append(leaders, created, number, run)
+            advance(records_in(run), sum(batch.view.nbytes for batch in run))
+
+    is_complete = False
+    try:
+        with (
+            ThreadPoolExecutor(1, "ottla-restore-reader") as reader,
+            ThreadPoolExecutor(PARTITIONS_AT_ONCE, "ottla-restore") as threads,
+        ):
+            await for_each(range(len(topic.partitions)), restore)
+        await _check_is_ours(admin, created)
+        starts = {
+            TopicPartition(name, number): partition.start_offset
+            for number, partition in enumerate(topic.partitions)
+            if partition.start_offset
+        }
+        if starts:
+            await admin.delete_records(starts)
+        is_complete = True  # if the next response is lost, the topic may already be in use
+        unmark = ConfigChange(RESTORE_INCOMPLETE.key, operation=ConfigOperation.DELETE)
+        await admin.alter_configs({ConfigResource.topic(name): [unmark]})
+    finally:
+        if not is_complete:
+            with suppress(OttlaError, TimeoutError):
+                async with asyncio.timeout(CLEAN_UP_TIMEOUT_S):
+                    await _check_is_ours(admin, created)
+                    await admin.delete_topics([name])
+
+
+async def _create(admin: Admin, selection: Selection, name: str) -> CreatedTopic:
+    (topic,) = selection.topics
+    source = selection.metadata.image.topics[topic.name].partitions[0]
+    replicas = len(source.replicas) - len(source.adding_replicas)
+    configs = {**selection.configs_of(topic), RESTORE_INCOMPLETE.key: "true"}
+    if topic.is_compacted:  # perhaps only by the default of the source's brokers
+        configs.setdefault("cleanup.policy", "compact")
+    brokers = session_of(admin).metadata.snapshot.brokers
+    wanted = NewTopic(name, len(topic.partitions), min(replicas, len(brokers)), configs)
+    try:
+        (created,) = await admin.create_topics([wanted])
+    except TopicAlreadyExistsError:
+        raise BackupError(
+            f"topic {name!r} already exists, and a restore never overwrites data; specify another "
+            "name with --as, or delete the topic first"
+        ) from None
+    return created
+
+
+async def _check_is_ours(admin: Admin, created: CreatedTopic) -> None:
+    (found,) = await admin.describe_topics([created.name])
+    if found.topic_id != created.topic_id:
+        raise BackupError(
+            f"topic {created.name!r} was deleted and created again during its restore; restore it "
+            "under another name"
+        )
+
+
+def _runs_of(
+    selection: Selection, partition: PartitionBackup, cut: Cut, reader: Executor
+) -> Iterator[list[RecordBatch]]:
+    """Yield the batches for a new log, from offset 0. Chunks with transactions are read twice."""
+    transactional = [chunk for chunk in partition.chunks if chunk.has_transactions]
+    outcomes = outcomes_of(selection.batches(transactional, cut, reader))
+    batches = committed(selection.batches(partition.chunks, cut, reader), outcomes)
+    yield from runs(contiguous(batches, range(cut.end_offset)))
+
+
+async def _append(
+    leaders: Leaders, topic: CreatedTopic, partition: int, run: list[RecordBatch]
+) -> None:
+    request = backups_pb2.RestoreBatchesRequest(
+        topic=topic.name,
+        topic_id=topic.topic_id.bytes,
+        partition=partition,
+        batches=b"".join([batch.view for batch in run]),
+    )
+    await leaders.call(
+        TopicPartition(topic.name, partition),
+        partial(
+            leaders.session.call_at, method=lambda b: b.backups.RestoreBatches, request=request
+        ),
+    )

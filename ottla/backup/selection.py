@@ -1,0 +1,156 @@
+"""Chooses the backup to restore, warns of what it lacks, and reads its partitions."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from concurrent.futures import Executor, Future
+
+from ottla.backup.batches import Cut, batches_in, find_cut, up_to
+from ottla.backup.errors import BackupError, DamagedBackupError
+from ottla.backup.manifest import Chunk, Manifest, PartitionBackup, TopicBackup
+from ottla.backup.metadata import decode_metadata
+from ottla.backup.store import BackupStore
+from ottla.config.topic_settings import canonical_values, resolve_topic_settings
+from ottla.model.topic_names import INTERNAL_TOPICS
+from ottla.model.wording import duration, named
+from ottla.record.batch import RecordBatch
+
+
+class Selection:
+    """One backup, up to a point in time."""
+
+    def __init__(
+        self,
+        store: BackupStore,
+        *,
+        number: int | None = None,
+        topic: str | None = None,
+        until_ms: int | None = None,
+        configs: Mapping[str, str] | None = None,
+    ) -> None:
+        """Choose backup ``number``, else the first that reaches ``until_ms``, else the newest.
+
+        With a ``topic``, only backups that have it count. ``configs`` override topic settings.
+        """
+        self.store = store
+        self.until_ms = until_ms
+        self._configs = canonical_values(configs or {})
+        self.manifest, self._earlier = _choose(store, number, topic, until_ms)
+        self.topics: Sequence[TopicBackup] = [
+            each for each in self.manifest.topics if topic in (None, each.name)
+        ]
+        self._topic = topic
+        self.metadata = decode_metadata(store.read(self.manifest.metadata))
+
+    def configs_of(self, topic: TopicBackup) -> dict[str, str]:
+        """Return the settings that a topic is restored with."""
+        stored = self.metadata.image.topics[topic.name].configs
+        return {**stored, **({} if topic.name in INTERNAL_TOPICS else self._configs)}
+
+    def cut(self, partition: PartitionBackup) -> Cut:
+        """Return where a restored partition ends."""
+        return find_cut(
+            partition,
+            backup_ms=self.manifest.time_ms,
+            until_ms=self.until_ms,
+            read=lambda chunk: self.store.read(chunk.file),
+        )
+
+    def batches(self, chunks: Iterable[Chunk], cut: Cut, reader: Executor) -> Iterator[RecordBatch]:
+        """Yield the batches of a partition's chunks; ``reader`` reads one chunk ahead."""
+        return up_to(self._stored(chunks, cut, reader), cut)
+
+    def _stored(self, chunks: Iterable[Chunk], cut: Cut, reader: Executor) -> Iterator[RecordBatch]:
+        ahead: Future[bytes] | None = None
+        for chunk in chunks:
+            if chunk.start_offset < cut.end_offset:
+                current, ahead = ahead, reader.submit(self.store.read, chunk.file)
+                if current is not None:
+                    yield from batches_in(current.result())
+        if ahead is not None:
+            yield from batches_in(ahead.result())
+
+    def warnings(self, *, now_ms: int) -> Iterator[str]:
+        """Yield the reasons why the result may lack records that the user expects."""
+        number = self.manifest.number
+        if expired := [topic.name for topic in self.topics if self._has_expired(topic, now_ms)]:
+            yield (
+                f"records of {named(expired)} are older than retention.ms, so the brokers may "
+                "delete them within minutes; --config retention.ms=-1 keeps them"
+            )
+        if self.until_ms is None:
+            return
+        if self.until_ms > self.manifest.time_ms:
+            ends_ms = self.until_ms - self.manifest.time_ms
+            yield f"backup {number} was created {duration(ends_ms)} before the time of --until"
+            return
+        if compacted := [topic.name for topic in self.topics if _has_lost_history(topic)]:
+            yield (
+                f"compaction has removed records of {named(compacted)}, so keys that were written "
+                "again after the time of --until may be missing; an earlier backup has them"
+            )
+        if self._earlier is not None and (deleted := self._deleted_since(self._earlier)):
+            yield (
+                f"the records of {named(deleted)} were deleted before backup {number}; "
+                f"--backup {self._earlier.number} has them"
+            )
+
+    def _has_expired(self, topic: TopicBackup, now_ms: int) -> bool:
+        defaults = self.metadata.image.settings_of_broker(None, {})
+        settings = resolve_topic_settings(self.configs_of(topic), defaults)
+        if "delete" not in settings.cleanup_policy or settings.retention_ms < 0:
+            return False
+        oldest_ms = now_ms - settings.retention_ms
+        return any(0 <= chunk.max_timestamp_ms < oldest_ms for chunk in topic.chunks())
+
+    def _deleted_since(self, earlier: Manifest) -> list[str]:
+        """Return the topics with a partition that has lost all the records that it had then."""
+        by_id = {topic.topic_id: topic for topic in self.manifest.topics}
+        return [
+            was.name
+            for was in earlier.topics
+            if self._topic in (None, was.name)
+            and was.name not in INTERNAL_TOPICS
+            and (
+                was.topic_id not in by_id
+                or any(
+                    old.start_offset < old.end_offset <= new.start_offset
+                    for old, new in zip(
+                        was.partitions, by_id[was.topic_id].partitions, strict=False
+                    )
+                )
+            )
+        ]
+
+
+def _has_lost_history(topic: TopicBackup) -> bool:
+    """Whether a topic keeps only the latest state, and has fewer records than offsets."""
+    holds_state = topic.is_compacted or topic.name in INTERNAL_TOPICS
+    records = sum(chunk.records for chunk in topic.chunks())
+    return holds_state and records < sum(each.end_offset for each in topic.partitions)
+
+
+def _choose(
+    store: BackupStore, number: int | None, topic: str | None, until_ms: int | None
+) -> tuple[Manifest, Manifest | None]:
+    """Return the backup to restore and, if ``until_ms`` chose it, the one before it."""
+    numbers = store.numbers()
+    chosen: Manifest | None = None
+    for each in reversed(numbers) if number is None else (number,):
+        try:
+            manifest = store.manifest(each)
+        except DamagedBackupError as error:
+            raise DamagedBackupError(f"{error}; choose another backup with --backup") from error
+        if topic is not None and manifest.topic(topic) is None:
+            continue
+        if until_ms is None:
+            return manifest, None
+        if manifest.time_ms < until_ms:
+            return (manifest, None) if chosen is None else (chosen, manifest)
+        chosen = manifest
+    if chosen is not None:
+        return chosen, None
+    if not numbers:
+        raise BackupError(f"{store.directory} has no complete backup; check the path")
+    where = f"no backup in {store.directory} has a" if number is None else f"backup {number} has no"
+    raise BackupError(f"{where} topic {topic!r}; check the name")

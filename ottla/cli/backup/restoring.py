@@ -1,0 +1,121 @@
+"""Implements ``ottla restore``."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from msgspec import Struct
+
+from ottla.backup.metadata import Layout
+from ottla.backup.restore_cluster import restore_cluster
+from ottla.backup.restore_topic import restore_topic
+from ottla.backup.selection import Selection
+from ottla.backup.store import BackupStore
+from ottla.cli.admin_call import with_admin
+from ottla.cli.backup.run import as_time, private_files
+from ottla.cli.confirmation import warn
+from ottla.cli.connection import Connection
+from ottla.cli.failure import CommandError
+from ottla.cli.server.local_cluster_plan import voters_of
+from ottla.cli.status_line import Progress
+from ottla.controller.registration import BROKER_ID_MAX
+from ottla.model.ids import BrokerId
+from ottla.model.image import ClusterImage
+from ottla.runtime.open_files import OpenFiles
+from ottla.runtime.posix import PosixFileSystem, open_files_limit
+from ottla.runtime.read_only import ReadOnlyFileSystem
+from ottla.runtime.system_clock import SystemClock
+from ottla.storage.directory.quorum_voters import as_text
+
+
+class Target(Struct, frozen=True, kw_only=True):
+    """The options that say where a whole cluster is restored."""
+
+    data: Path | None
+    log_dir: Path | None
+    node_id: int | None
+    broker_ids: Sequence[int]
+    voter_ids: Sequence[int]
+
+
+def select(
+    directory: Path,
+    number: int | None,
+    topic: str | None,
+    *,
+    until_ms: int | None,
+    configs: Mapping[str, str],
+) -> Selection:
+    """Choose the backup to restore."""
+    store = BackupStore(directory, file_system=ReadOnlyFileSystem())
+    return Selection(store, number=number, topic=topic, until_ms=until_ms, configs=configs)
+
+
+def topic(connection: Connection, selection: Selection, name: str, *, yes: bool) -> None:
+    """Restore one topic as ``name``."""
+    warn(list(selection.warnings(now_ms=SystemClock().wall_ms())), yes=yes)
+    with Progress("restored") as progress:
+        with_admin(
+            connection,
+            lambda admin: restore_topic(admin, selection, name, advance=progress.advance),
+        )
+    print(f"Restored topic {name} from {_described(selection)}: {progress.summary()}.")
+
+
+def cluster(selection: Selection, target: Target, *, yes: bool) -> None:
+    """Restore the directories of all brokers, or of one."""
+    layout, now_ms = _layout(selection.metadata.image, target), SystemClock().wall_ms()
+    directories = _directories(layout, target)
+    warn(list(selection.warnings(now_ms=now_ms)), yes=yes)
+    file_system = OpenFiles(PosixFileSystem(), descriptors_max=max(1, open_files_limit() // 2))
+    with private_files(), Progress("restored") as progress:
+        cluster_id = restore_cluster(
+            selection,
+            layout,
+            directories,
+            file_system=file_system,
+            now_ms=now_ms,
+            advance=progress.advance,
+        )
+    print(f"Restored {as_text(directories)} from {_described(selection)}: {progress.summary()}.")
+    print(f"The new cluster has the id {cluster_id}; its voters are {as_text(layout.voters)}.")
+    count = len(layout.brokers)
+    if target.node_id is None and layout.brokers == set(range(count)):
+        data = shlex.quote(str(target.data))
+        print(f"Start it with: ottla up --data {data} --brokers {count}")
+
+
+def _described(selection: Selection) -> str:
+    manifest, until_ms = selection.manifest, selection.until_ms
+    time_ms = manifest.time_ms if until_ms is None else min(until_ms, manifest.time_ms)
+    return f"backup {manifest.number}, up to {as_time(time_ms)}"
+
+
+def _layout(source: ClusterImage, target: Target) -> Layout:
+    brokers = frozenset(map(BrokerId, target.broker_ids or source.brokers))
+    if invalid := [each for each in brokers if not 0 <= each <= BROKER_ID_MAX]:
+        raise CommandError(f"--broker-ids has {invalid[0]}; specify ids from 0 to {BROKER_ID_MAX}")
+    voters = frozenset(map(BrokerId, target.voter_ids or source.voters))
+    can_found = bool(voters) and voters <= brokers and len(voters_of(len(voters))) == len(voters)
+    if target.voter_ids and not can_found:
+        raise CommandError(
+            f"--voter-ids names {as_text(voters)}; specify one, three or five of {as_text(brokers)}"
+        )
+    if not target.voter_ids and not (can_found and brokers == source.brokers.keys()):
+        voters = frozenset(sorted(brokers)[: len(voters_of(len(brokers)))])
+    return Layout(brokers, voters)
+
+
+def _directories(layout: Layout, target: Target) -> dict[BrokerId, Path]:
+    if target.node_id is not None and target.node_id not in layout.brokers:
+        raise CommandError(
+            f"--node-id is {target.node_id}, but the cluster has {as_text(layout.brokers)}; "
+            "specify one of them, or other brokers with --broker-ids"
+        )
+    return {
+        broker_id: target.log_dir or Path(target.data or "") / f"broker-{broker_id}"
+        for broker_id in sorted(layout.brokers)
+        if target.node_id in (None, broker_id)
+    }

@@ -1,0 +1,43 @@
+"""What backups and restores need from a broker; see ``proto/ottla/v1/backups.proto``."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Protocol
+
+from msgspec import Struct
+
+from ottla.model.ids import MetadataOffset, TopicPartition
+from ottla.record.batch import RecordBatch
+
+
+class Settled(Struct, frozen=True):
+    """The state of one broker after it has settled its transactions."""
+
+    now_ms: int
+    """The latest time on the clocks of the broker and of its coordinators."""
+    partitions: Sequence[int]
+    """The partitions of ``__transaction_state`` that were settled."""
+    metadata_offset: MetadataOffset
+
+
+class ExportedMetadata(Struct, frozen=True):
+    """The cluster's whole metadata."""
+
+    snapshot: bytes
+    compacted_topics: Sequence[str]
+
+
+class BackupsService(Protocol):
+    """Serves ``ottla backup`` and ``ottla restore``."""
+
+    async def settle_transactions(self, time_ms: int) -> Settled:
+        """Return when every commit that is decided here up to ``time_ms`` has all its markers."""
+
+    async def export_metadata(self, min_metadata_offset: int) -> ExportedMetadata:
+        """Return the metadata at that offset of the metadata log, or at a later one."""
+
+    async def restore_batches(
+        self, topic_partition: TopicPartition, topic_id: bytes, batches: Sequence[RecordBatch]
+    ) -> None:
+        """Append batches at their own offsets, unless the log has them; wait for their commit."""

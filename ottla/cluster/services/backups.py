@@ -1,0 +1,199 @@
+"""A broker's part in backups and restores. :mod:`ottla.backup.capture` explains how it is used.
+
+A topic that is being restored has ``restore.incomplete=true``. Its leaders then serve no producer
+and no consumer, and accept batches at given offsets instead. These batches have no producer id, so
+they cannot disturb the state of a producer or a transaction in this cluster.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from concurrent.futures import Executor
+from typing import Final
+
+from ottla.cluster.api.access import AccessService
+from ottla.cluster.api.backups import ExportedMetadata, Settled
+from ottla.cluster.coordinator.shards import CoordinatorShards
+from ottla.cluster.metadata_cache import MetadataCache
+from ottla.cluster.partitions.commit_waiters import REACHED, CommitWaiters
+from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.partitions.replica_manager import ReplicaManager
+from ottla.cluster.partitions.settings import SettingsOf
+from ottla.cluster.services.produce import PRODUCE_TIMEOUT_DEFAULT_MS
+from ottla.cluster.transactions.shard import HostedTransactions
+from ottla.config.topic_settings import RESTORE_INCOMPLETE
+from ottla.controller.recent_responses import RecentResponses
+from ottla.controller.snapshot import encode_snapshot
+from ottla.controller.state import MetadataState
+from ottla.model.acls import CLUSTER, Operation, Resource, ResourceType
+from ottla.model.errors import (
+    CorruptMessageError,
+    InvalidRecordError,
+    InvalidTopicError,
+    MessageTooLargeError,
+    OffsetOutOfRangeError,
+    OttlaError,
+    PolicyViolationError,
+    RequestTimedOutError,
+    UnknownTopicIdError,
+    UnsupportedVersionError,
+)
+from ottla.model.ids import TopicPartition
+from ottla.model.limits import BATCH_BYTES_MAX, RESTORED_OFFSETS_PER_REQUEST_MAX
+from ottla.model.metadata_levels import RESTORED_TOPICS
+from ottla.model.topic_names import INTERNAL_TOPICS
+from ottla.record.batch import CONTROL_BIT, TRANSACTIONAL_BIT, RecordBatch, crc_matches
+from ottla.replication.leader import ACKS_ALL
+from ottla.runtime.clock import Clock
+
+BACKUP_WAIT_MAX_MS: Final = 5_000
+"""How long a request waits for markers or for metadata. Both usually take milliseconds."""
+
+
+class BrokerBackupsService:
+    """See :class:`~ottla.cluster.api.backups.BackupsService`."""
+
+    def __init__(
+        self,
+        partitions: ReplicaManager,
+        *,
+        transactions: CoordinatorShards[HostedTransactions],
+        metadata: MetadataCache,
+        state: Callable[[], MetadataState],
+        settings_of: SettingsOf,
+        access: AccessService,
+        commits: CommitWaiters,
+        workers: Executor,
+        clock: Clock,
+    ) -> None:
+        self._partitions = partitions
+        self._transactions = transactions
+        self._metadata = metadata
+        self._state = state
+        self._settings_of = settings_of
+        self._access = access
+        self._commits = commits
+        self._workers = workers
+        self._clock = clock
+
+    async def settle_transactions(self, time_ms: int) -> Settled:
+        self._access.check(Operation.ALTER, CLUSTER)
+        shards = dict(self._transactions.shards)
+        try:
+            async with asyncio.timeout(BACKUP_WAIT_MAX_MS / 1000):
+                times_ms = [await shard.settle(time_ms) for shard in shards.values()]
+        except TimeoutError:
+            raise RequestTimedOutError(
+                f"transactions that were committed up to time {time_ms} are not complete after "
+                f"{BACKUP_WAIT_MAX_MS} ms; check that every partition is writable, and that the "
+                "brokers' clocks agree"
+            ) from None
+        now_ms = max([self._clock.wall_ms(), *times_ms])
+        return Settled(now_ms, sorted(shards), self._metadata.image.metadata_offset)
+
+    async def export_metadata(self, min_metadata_offset: int) -> ExportedMetadata:
+        self._access.check(Operation.ALTER, CLUSTER)
+        await self._metadata.wait_for(
+            lambda image: image.metadata_offset >= min_metadata_offset,
+            timeout_ms=BACKUP_WAIT_MAX_MS,
+            what=f"offset {min_metadata_offset} of the metadata log",
+        )
+        loop = asyncio.get_running_loop()
+        return await loop.run_in_executor(self._workers, self._exported, self._state())
+
+    def _exported(self, state: MetadataState) -> ExportedMetadata:
+        image = state.image
+        compacted = [
+            name
+            for name, topic in image.topics.items()
+            if self._settings_of(topic.configs, image).is_compacted
+        ]
+        return ExportedMetadata(encode_snapshot(state, RecentResponses()), compacted)
+
+    async def restore_batches(
+        self, topic_partition: TopicPartition, topic_id: bytes, batches: Sequence[RecordBatch]
+    ) -> None:
+        for operation in (Operation.WRITE, Operation.ALTER_CONFIGS):
+            self._access.check(operation, Resource(ResourceType.TOPIC, topic_partition.topic))
+        partition = self._being_restored(topic_partition, topic_id)
+        _check_batches(batches)
+        self._commits.check_capacity(1)
+        log_end_offset = partition.log.log_end_offset
+        if new := [batch for batch in batches if batch.header.next_offset > log_end_offset]:
+            if new[0].header.base_offset != log_end_offset:
+                raise OffsetOutOfRangeError(
+                    f"the next offset of {topic_partition} is {log_end_offset}, but the batch to "
+                    f"restore begins at {new[0].header.base_offset}; restore the topic again"
+                )
+            partition.append(new, acks=ACKS_ALL)
+        await self._committed(partition, batches[-1].header.next_offset)
+
+    def _being_restored(self, topic_partition: TopicPartition, topic_id: bytes) -> Partition:
+        name = topic_partition.topic
+        if self._metadata.image.metadata_level < RESTORED_TOPICS:
+            raise UnsupportedVersionError(
+                f"restoring a topic needs metadata level {RESTORED_TOPICS}; finish the upgrade of "
+                "the cluster first"
+            )
+        if name in INTERNAL_TOPICS:
+            raise InvalidTopicError(f"{name} is an internal topic; only brokers write to it")
+        partition = self._partitions.led(topic_partition)
+        if partition.topic_id.bytes != topic_id:
+            raise UnknownTopicIdError(
+                f"topic {name!r} was deleted and created again during its restore; restore it "
+                "under another name"
+            )
+        if not partition.settings.is_being_restored:
+            raise PolicyViolationError(
+                f"topic {name!r} does not have {RESTORE_INCOMPLETE.key}=true; restore into a new "
+                "topic"
+            )
+        return partition
+
+    async def _committed(self, partition: Partition, end_offset: int) -> None:
+        if partition.high_watermark >= end_offset:
+            return
+        deadline_ms = self._clock.now_ms() + PRODUCE_TIMEOUT_DEFAULT_MS
+        outcome = await self._commits.outcome(partition.topic_partition, end_offset, deadline_ms)
+        if isinstance(outcome, OttlaError):
+            raise outcome
+        if outcome is not REACHED:
+            raise RequestTimedOutError(
+                f"the batches were appended to {partition.topic_partition} but not committed "
+                f"within {PRODUCE_TIMEOUT_DEFAULT_MS} ms; retry"
+            )
+
+
+def _check_batches(batches: Sequence[RecordBatch]) -> None:
+    if not batches:
+        raise InvalidRecordError("the request has no batches; send at least one")
+    first_offset = next_offset = batches[0].header.base_offset
+    for batch in batches:
+        header = batch.header
+        if not crc_matches(batch):
+            raise CorruptMessageError(
+                f"the batch at offset {header.base_offset} does not match its checksum; retry"
+            )
+        if (
+            header.base_offset != next_offset
+            or header.last_offset_delta < 0
+            or not 0 <= header.record_count <= header.last_offset_delta + 1
+            or header.has_producer
+            or header.attributes & (TRANSACTIONAL_BIT | CONTROL_BIT)
+        ):
+            raise InvalidRecordError(
+                f"{batch!r} cannot be restored; it must begin at offset {next_offset}, have at "
+                "most one record per offset, and belong to no producer or transaction"
+            )
+        _ = header.codec  # raises for an unknown codec
+        next_offset = header.next_offset
+    size_bytes = sum(batch.header.size_bytes for batch in batches)
+    if (
+        next_offset - first_offset > RESTORED_OFFSETS_PER_REQUEST_MAX
+        or size_bytes > BATCH_BYTES_MAX
+    ):
+        raise MessageTooLargeError(
+            f"the batches have {next_offset - first_offset} offsets and {size_bytes} bytes; send "
+            f"at most {RESTORED_OFFSETS_PER_REQUEST_MAX} offsets and {BATCH_BYTES_MAX} bytes"
+        )

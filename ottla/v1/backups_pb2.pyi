@@ -1,0 +1,53 @@
+from google.protobuf.internal import containers as _containers
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from collections.abc import Iterable as _Iterable
+from typing import ClassVar as _ClassVar, Optional as _Optional
+
+DESCRIPTOR: _descriptor.FileDescriptor
+
+class SettleTransactionsRequest(_message.Message):
+    __slots__ = ("time_ms",)
+    TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    time_ms: int
+    def __init__(self, time_ms: _Optional[int] = ...) -> None: ...
+
+class SettleTransactionsResponse(_message.Message):
+    __slots__ = ("now_ms", "partitions", "metadata_offset")
+    NOW_MS_FIELD_NUMBER: _ClassVar[int]
+    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    METADATA_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    now_ms: int
+    partitions: _containers.RepeatedScalarFieldContainer[int]
+    metadata_offset: int
+    def __init__(self, now_ms: _Optional[int] = ..., partitions: _Optional[_Iterable[int]] = ..., metadata_offset: _Optional[int] = ...) -> None: ...
+
+class ExportMetadataRequest(_message.Message):
+    __slots__ = ("min_metadata_offset",)
+    MIN_METADATA_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    min_metadata_offset: int
+    def __init__(self, min_metadata_offset: _Optional[int] = ...) -> None: ...
+
+class ExportMetadataResponse(_message.Message):
+    __slots__ = ("snapshot", "compacted_topics")
+    SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
+    COMPACTED_TOPICS_FIELD_NUMBER: _ClassVar[int]
+    snapshot: bytes
+    compacted_topics: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, snapshot: _Optional[bytes] = ..., compacted_topics: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class RestoreBatchesRequest(_message.Message):
+    __slots__ = ("topic", "topic_id", "partition", "batches")
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    BATCHES_FIELD_NUMBER: _ClassVar[int]
+    topic: str
+    topic_id: bytes
+    partition: int
+    batches: bytes
+    def __init__(self, topic: _Optional[str] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., batches: _Optional[bytes] = ...) -> None: ...
+
+class RestoreBatchesResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...

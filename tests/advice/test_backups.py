@@ -1,0 +1,25 @@
+"""Advice on backups and restores works."""
+
+import pytest
+
+from ottla.testing.broker_process import BrokerProcess
+
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(120)]
+
+
+def test_damaged_backup_is_replaced_and_the_restored_cluster_starts(user, tmp_path):
+    backups = tmp_path / "my backups"
+    with BrokerProcess() as source:
+        user.connect_to(source.grpc_address)
+        user.run("topic", "create", "web")
+        user.run("backup", "create", backups)
+        next(backups.rglob("*.metadata")).unlink()
+        damaged = user.run("backup", "verify", backups, status=1)
+        user.follow("cli/backup/run.py", "backup create --full", damaged)
+
+    restored = user.run("restore", backups, "--data", tmp_path / "restored")
+
+    up = user.copy("cli/backup/restoring.py", "up --data --brokers", restored)
+    with BrokerProcess(subcommand=up, data_directory=tmp_path / "restored") as broker:
+        user.connect_to(broker.grpc_address)
+        assert "web" in user.run("topic", "list")
