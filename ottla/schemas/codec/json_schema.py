@@ -1,0 +1,88 @@
+"""The codec of JSON Schema: the body is JSON.
+
+Only encoding validates. A schema's patterns can take exponential time, and a reader that is shown
+invalid data is better off than one that is shown nothing.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable
+from functools import cached_property
+from typing import Any, Final
+
+import msgspec
+
+from ottla.schemas import parsing
+from ottla.schemas.codec.base import VALUE_BYTES, Budget, DecodingLimitError, SchemaMismatchError
+from ottla.schemas.errors import InvalidSchemaError
+from ottla.schemas.model import ResolvedSchema, SchemaType
+
+REASON_CHARACTERS_MAX: Final = 300
+"""The validator's messages quote the whole value."""
+
+
+class JsonCodec:
+    """See :class:`~ottla.schemas.codec.base.Codec`."""
+
+    type: Final = SchemaType.JSON
+
+    def __init__(self, schema: ResolvedSchema) -> None:
+        self._schema = schema
+
+    def decode(self, body: bytes) -> object:
+        return parse_json(body)
+
+    def to_json(self, body: bytes, size_max_bytes: int | None = None) -> bytes:
+        Budget(body, size_max_bytes).spend(VALUE_BYTES * sum(map(body.count, (b",", b"[", b"{"))))
+        parse_json(body)
+        return msgspec.json.format(body, indent=-1)  # numbers keep their spelling
+
+    def encode(self, value: object) -> bytes:
+        return self.from_json(json_of(value))
+
+    def from_json(self, text: bytes) -> bytes:
+        value = parse_json(text)
+        try:
+            errors = list(self._validator.iter_errors(value))
+        except RecursionError:
+            raise DecodingLimitError("the value is nested too deeply to be validated") from None
+        except re.error as error:
+            raise InvalidSchemaError(
+                f"the schema's pattern {error.pattern!r} is not a Python regular expression "
+                f"({error.msg}), so values cannot be validated; rewrite the pattern"
+            ) from None
+        if not errors:
+            return text.strip()
+        from jsonschema.exceptions import best_match  # noqa: PLC0415 -- decoding does not need it
+
+        best = best_match(errors)
+        mismatch = SchemaMismatchError(best.message[:REASON_CHARACTERS_MAX])
+        for step in reversed(best.absolute_path):
+            mismatch.inside(step)
+        raise mismatch
+
+    @cached_property
+    def _validator(self) -> Any:  # noqa: ANN401 -- the library has no types
+        return parsing.parse_json(self._schema)
+
+
+def parse_json(text: bytes, parse_float: Callable[[str], object] | None = None) -> object:
+    """Return the value of JSON text; raises :exc:`SchemaMismatchError`."""
+    try:
+        if parse_float is None:
+            return msgspec.json.decode(text)
+        return json.loads(text.decode(), parse_float=parse_float)
+    except RecursionError:
+        raise DecodingLimitError("the JSON is nested too deeply") from None
+    except (ValueError, ArithmeticError) as error:
+        raise SchemaMismatchError(f"the data is not valid JSON ({error})") from None
+
+
+def json_of(value: object) -> bytes:
+    """Return a value as JSON text; raises :exc:`SchemaMismatchError`."""
+    try:
+        return msgspec.json.encode(value)
+    except (TypeError, ValueError, RecursionError) as error:
+        raise SchemaMismatchError(f"the value cannot be written as JSON ({error})") from None

@@ -1,0 +1,299 @@
+"""The codec of Protobuf: the body is a message path and a serialized message.
+
+The ``protobuf`` library parses and serializes. It allocates space for all fields of every message,
+however few bytes the message has, so the data is first scanned to charge that to the budget.
+
+Values follow Protobuf's JSON mapping, with three differences that help to search and to convert
+them: fields keep the names that the schema gives them, 64-bit integers are numbers, and a field
+without presence is included even if it has its default.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any, Final, TypeAlias
+
+from google.protobuf import json_format
+from google.protobuf.descriptor import FieldDescriptor
+from google.protobuf.message import DecodeError, EncodeError
+from google.protobuf.message_factory import GetMessageClass
+
+from ottla.schemas.codec.base import (
+    VALUE_BYTES,
+    Budget,
+    SchemaMismatchError,
+    check_depth,
+    json_number,
+    unexpected,
+)
+from ottla.schemas.codec.framing import encode_message_path, split_message_path
+from ottla.schemas.codec.json_schema import REASON_CHARACTERS_MAX, json_of, parse_json
+from ottla.schemas.errors import InvalidSchemaError
+from ottla.schemas.model import SchemaType
+
+Descriptor: TypeAlias = Any
+"""Of a file, message or field. Their classes and attributes vary with the library's version."""
+Message: TypeAlias = Any
+
+_VARINT, _FIXED64, _LENGTH, _GROUP_START, _GROUP_END, _FIXED32 = range(6)
+_FIXED_BYTES: Final = {_FIXED64: 8, _FIXED32: 4}
+_TEXT_TYPES: Final = (FieldDescriptor.TYPE_STRING, FieldDescriptor.TYPE_BYTES)
+_FLOAT_TYPES: Final = (FieldDescriptor.TYPE_FLOAT, FieldDescriptor.TYPE_DOUBLE)
+
+_ANY: Final = "google.protobuf.Any"
+_WRAPPERS: Final = "google/protobuf/wrappers.proto"
+_MAPPED_BY_LIBRARY: Final = frozenset(
+    f"google/protobuf/{name}.proto" for name in ("timestamp", "duration", "field_mask", "struct")
+)
+_FAILED_FIELD: Final = re.compile(r"Failed to parse (\w+) field: ")
+_LIBRARY_ERRORS: Final = (
+    json_format.Error,
+    ValueError,
+    TypeError,
+    AttributeError,
+    LookupError,
+    OverflowError,
+)
+
+
+class ProtobufCodec:
+    """See :class:`~ottla.schemas.codec.base.Codec`."""
+
+    type: Final = SchemaType.PROTOBUF
+
+    def __init__(self, file: Descriptor, message: str | None = None) -> None:
+        """Raise :exc:`InvalidSchemaError` if the file has no such message."""
+        self._file = file
+        self._messages = {
+            path: each for path, each in messages_of(file) if not each.GetOptions().map_entry
+        }
+        self._sizes_bytes: dict[Descriptor, int] = {}
+        self._path: tuple[int, ...] = (0,)
+        if message is not None:
+            self._path = self._path_of(message)
+
+    def decode(self, body: bytes) -> object:
+        return self._read(body, _Reading(Budget(body), self._sizes_bytes, as_json=False))
+
+    def to_json(self, body: bytes, size_max_bytes: int | None = None) -> bytes:
+        reading = _Reading(Budget(body, size_max_bytes), self._sizes_bytes, as_json=True)
+        return json_of(self._read(body, reading))
+
+    def encode(self, value: object) -> bytes:
+        return self.from_json(json_of(value))
+
+    def from_json(self, text: bytes) -> bytes:
+        descriptor, value = self._message_at(self._path), parse_json(text)
+        if not isinstance(value, dict):
+            raise unexpected(f"an object ({descriptor.name})", value)
+        message = GetMessageClass(descriptor)()
+        try:
+            json_format.ParseDict(value, message, descriptor_pool=self._file.pool)
+            return encode_message_path(self._path) + message.SerializeToString()
+        except (*_LIBRARY_ERRORS, EncodeError) as error:
+            reason = " ".join(_FAILED_FIELD.sub("", str(error)).split()).rstrip(".")
+            field = ".".join(_FAILED_FIELD.findall(str(error)))
+            raise SchemaMismatchError(reason[:REASON_CHARACTERS_MAX], field) from None
+
+    def _read(self, body: bytes, reading: _Reading) -> object:
+        path, data = split_message_path(body)
+        return reading.parse(self._message_at(tuple(path)), data, 0)
+
+    def _message_at(self, path: tuple[int, ...]) -> Descriptor:
+        if path not in self._messages:
+            raise SchemaMismatchError(f"the schema has no message at the path {list(path)}")
+        return self._messages[path]
+
+    def _path_of(self, name: str) -> tuple[int, ...]:
+        names = {message.full_name: path for path, message in self._messages.items()}
+        path = names.get(name) or names.get(f"{self._file.package}.{name}")
+        if path is None:
+            raise InvalidSchemaError(
+                f"the schema has no message {name!r}; specify one of {', '.join(names)}"
+            )
+        return path
+
+
+def messages_of(file: Descriptor) -> Iterator[tuple[tuple[int, ...], Descriptor]]:
+    """Yield every message of a file with its path."""
+    found: list[tuple[tuple[int, ...], Descriptor]] = [
+        ((index,), message) for index, message in enumerate(file.message_types_by_name.values())
+    ]
+    for path, message in found:
+        yield path, message
+        found += [((*path, index), each) for index, each in enumerate(message.nested_types)]
+
+
+class _Reading:
+    """Decodes one key or value."""
+
+    def __init__(
+        self, budget: Budget, sizes_bytes: dict[Descriptor, int], *, as_json: bool
+    ) -> None:
+        self._budget = budget
+        self._sizes_bytes = sizes_bytes
+        self._as_json = as_json
+
+    def parse(self, descriptor: Descriptor, data: bytes, depth: int) -> object:
+        self._scan(descriptor, memoryview(data), 0, depth)
+        try:
+            message = GetMessageClass(descriptor).FromString(data)
+        except (DecodeError, UnicodeDecodeError):
+            raise SchemaMismatchError(f"the data is not a valid {descriptor.full_name}") from None
+        return self._message(message, depth)
+
+    # --- Before parsing ---------------------------------------------------------------------
+
+    def _scan(self, descriptor: Descriptor, data: memoryview, position: int, depth: int) -> int:
+        """Charge for a message, or an unknown group if there is no descriptor; return its end."""
+        check_depth(depth)
+        self._budget.spend(VALUE_BYTES if descriptor is None else self._size_of(descriptor))
+        while position < len(data):
+            tag, position = _unsigned(data, position)
+            if tag & 7 == _GROUP_END:
+                break
+            field = None if descriptor is None else _field_of(descriptor, tag >> 3)
+            try:
+                position = self._scan_field(field, tag & 7, data, position, depth)
+            except SchemaMismatchError as error:
+                raise error if field is None else error.inside(field.name) from None
+        return position
+
+    def _scan_field(
+        self, field: Descriptor, wire_type: int, data: memoryview, position: int, depth: int
+    ) -> int:
+        self._budget.spend(VALUE_BYTES)
+        inner = None if field is None else field.message_type
+        if wire_type == _VARINT:
+            return _unsigned(data, position)[1]
+        if wire_type == _GROUP_START:
+            return self._scan(inner, data, position, depth + 1)
+        if wire_type == _LENGTH:
+            length, position = _unsigned(data, position)
+        elif wire_type in _FIXED_BYTES:
+            length = _FIXED_BYTES[wire_type]
+        else:
+            raise SchemaMismatchError(f"the wire type {wire_type} does not exist")
+        end = position + length
+        if end > len(data):
+            raise SchemaMismatchError(
+                f"the length is {length}, but {len(data) - position} bytes are left"
+            )
+        if wire_type == _LENGTH and inner is not None:
+            self._scan(inner, data[position:end], 0, depth + 1)
+        elif wire_type == _LENGTH and field is not None and field.type not in _TEXT_TYPES:
+            self._budget.spend(length * VALUE_BYTES)  # packed: up to one number per byte
+        return end
+
+    def _size_of(self, descriptor: Descriptor) -> int:
+        if descriptor not in self._sizes_bytes:
+            if descriptor.GetOptions().message_set_wire_format:
+                raise SchemaMismatchError("the wire format of message sets is not supported")
+            self._sizes_bytes[descriptor] = VALUE_BYTES + sum(
+                VALUE_BYTES + len(field.name) for field in descriptor.fields
+            )
+        return self._sizes_bytes[descriptor]
+
+    # --- After parsing ----------------------------------------------------------------------
+
+    def _message(self, message: Message, depth: int) -> object:
+        descriptor = message.DESCRIPTOR
+        if descriptor.file.name == _WRAPPERS and "value" in descriptor.fields_by_name:
+            return self._field(descriptor.fields_by_name["value"], message.value, depth)
+        if descriptor.file.name in _MAPPED_BY_LIBRARY:
+            try:
+                return json_format.MessageToDict(message)
+            except _LIBRARY_ERRORS as error:
+                raise SchemaMismatchError(str(error)[:REASON_CHARACTERS_MAX]) from None
+        present = dict(message.ListFields())
+        values = {}
+        for field in (*descriptor.fields, *(each for each in present if each.is_extension)):
+            name = f"[{field.full_name}]" if field.is_extension else field.name
+            try:
+                if field in present:
+                    values[name] = self._field(field, present[field], depth)
+                elif not field.has_presence:
+                    values[name] = self._absent(field, depth)
+            except SchemaMismatchError as error:
+                raise error.inside(name) from None
+        if descriptor.full_name == _ANY:
+            return self._unpacked(descriptor, values, depth)
+        return values
+
+    def _unpacked(self, descriptor: Descriptor, packed: Mapping[str, Any], depth: int) -> object:
+        """Return the content of an ``Any``, or its bytes if the schema does not have its type."""
+        url, data = packed.get("type_url"), packed.get("value")
+        if not isinstance(url, str) or not isinstance(data, bytes):
+            return packed
+        try:
+            inner = descriptor.file.pool.FindMessageTypeByName(url.rpartition("/")[2])
+        except KeyError:
+            return {"@type": url, "value": data}
+        self._budget.spend(len(data))
+        content = self.parse(inner, data, depth + 1)
+        is_mapped = inner.full_name == _ANY or inner.file.name in {_WRAPPERS, *_MAPPED_BY_LIBRARY}
+        if isinstance(content, dict) and not is_mapped:
+            return {"@type": url, **content}
+        return {"@type": url, "value": content}
+
+    def _absent(self, field: Descriptor, depth: int) -> object:
+        if _is_map(field):
+            return {}
+        return [] if _is_repeated(field) else self._single(field, field.default_value, depth)
+
+    def _field(self, field: Descriptor, value: Any, depth: int) -> object:  # noqa: ANN401
+        if _is_map(field):
+            of_values = field.message_type.fields_by_name["value"]
+            return {_key_text(key): self._single(of_values, value[key], depth) for key in value}
+        if _is_repeated(field):
+            return [self._single(field, each, depth) for each in value]
+        return self._single(field, value, depth)
+
+    def _single(self, field: Descriptor, value: Any, depth: int) -> object:  # noqa: ANN401
+        if field.message_type is not None:
+            check_depth(depth + 1)
+            return self._message(value, depth + 1)
+        if field.enum_type is not None and value in field.enum_type.values_by_number:
+            name = field.enum_type.values_by_number[value].name
+            self._budget.spend(len(name))
+            return name
+        if self._as_json and field.type in _FLOAT_TYPES:
+            return json_number(value, is_single=field.type == FieldDescriptor.TYPE_FLOAT)
+        return value
+
+
+def _unsigned(data: memoryview, position: int) -> tuple[int, int]:
+    """Read a varint without zigzag; return it with the position after it."""
+    number = 0
+    for index, byte in enumerate(data[position : position + 10]):
+        number |= (byte & 0x7F) << 7 * index
+        if not byte & 0x80:
+            return number, position + index + 1
+    raise SchemaMismatchError("a number in the data does not end")
+
+
+def _field_of(descriptor: Descriptor, number: int) -> Descriptor:
+    if number >= 2**29:
+        raise SchemaMismatchError(f"the field number {number} is too large")
+    field = descriptor.fields_by_number.get(number)
+    if field is None and descriptor.is_extendable:
+        try:
+            return descriptor.file.pool.FindExtensionByNumber(descriptor, number)
+        except KeyError:
+            return None
+    return field
+
+
+def _is_map(field: Descriptor) -> bool:
+    return field.message_type is not None and bool(field.message_type.GetOptions().map_entry)
+
+
+def _is_repeated(field: Descriptor) -> bool:
+    if hasattr(field, "is_repeated"):
+        return bool(field.is_repeated)
+    return bool(field.label == field.LABEL_REPEATED)  # before protobuf 6
+
+
+def _key_text(key: object) -> str:
+    return str(key).lower() if isinstance(key, bool) else str(key)
