@@ -19,11 +19,13 @@ from ottla.client.settings import (
     ConnectionSettings,
     ConsumerSettings,
     ProducerSettings,
+    SchemaSettings,
     WorkerSettings,
 )
 
 SECTIONS = {
     "Settings of every client": ConnectionSettings,
+    "Settings of `Producer`, `Consumer` and `Worker`": SchemaSettings,
     "Settings of `Producer`": ProducerSettings,
     "Settings of `Consumer`": ConsumerSettings,
     "Settings of `Worker`": WorkerSettings,
@@ -45,7 +47,7 @@ def _generated() -> Iterator[str]:
                 if field.name not in inherited
             ),
         )
-        inherited |= {field.name for field in fields(ConnectionSettings)}
+        inherited |= {field.name for field in fields(kind) if issubclass(SchemaSettings, kind)}
 
 
 def _described(kind: type[ConnectionSettings]) -> dict[str, str]:

@@ -77,7 +77,7 @@ class TokenAuthorization:
     async def begin(self) -> None:
         """See :class:`Authorization`. Raises what the supply of tokens raises."""
         if not self.header:
-            until_next_s = await self._renew()
+            until_next_s = await self.renew()
             if self._renewal is None:
                 self._renewal = asyncio.create_task(self._keep_new(until_next_s))
 
@@ -89,7 +89,7 @@ class TokenAuthorization:
             renewal.cancel()
             await asyncio.gather(renewal, return_exceptions=True)
 
-    async def _renew(self) -> float:
+    async def renew(self) -> float:
         """Take the next token; return after how many seconds to ask for another."""
         try:
             async with asyncio.timeout(SUPPLY_TIME_MAX_S):
@@ -111,7 +111,7 @@ class TokenAuthorization:
         while True:
             await asyncio.sleep(until_next_s)
             # The application's function may raise anything.
-            (renewed,) = await asyncio.gather(self._renew(), return_exceptions=True)
+            (renewed,) = await asyncio.gather(self.renew(), return_exceptions=True)
             if isinstance(renewed, BaseException):
                 # Its name and no more: the message of an HTTP library may have a secret.
                 _log.warning(

@@ -20,6 +20,7 @@ from ottla.client.addresses import parse_addresses
 from ottla.client.errors import DeserializationError
 from ottla.client.partitioners import Partitioner
 from ottla.client.profile import PROFILE_VARIABLE, load_profile
+from ottla.client.schemas.urls import parse_urls
 from ottla.model.errors import InvalidConfigError
 from ottla.model.limits import (
     BATCH_BYTES_MAX,
@@ -48,6 +49,8 @@ Serializer = Callable[[Any], bytes | None]
 Deserializer = Callable[[bytes], Any]
 """Converts bytes to an application's value. It is not called for null."""
 
+SchemaFormat = Literal["avro", "json", "protobuf", "latest"] | None
+
 OnDeserializationError = Literal["raise", "skip"] | Callable[[DeserializationError], object] | None
 
 REQUEST_RECORDS_BYTES_MAX: Final = BATCH_BYTES_MAX
@@ -64,6 +67,10 @@ REQUIRED_ACKS: Final[Mapping[object, int]] = {
     1: 1,
     "1": 1,
 }
+
+
+class RegistryClient:
+    """The base of :class:`~ottla.client.SchemaRegistry`, by which a setting can name it."""
 
 
 class _DefaultValue(str):
@@ -100,7 +107,13 @@ class ConnectionOptions(TypedDict, total=False):
     profile: str | None
 
 
-class ProducerOptions(ConnectionOptions, total=False):
+class SchemaOptions(ConnectionOptions, total=False):
+    """Keyword arguments of the clients of records; :class:`SchemaSettings` documents them."""
+
+    schema_registry: str | RegistryClient | None
+
+
+class ProducerOptions(SchemaOptions, total=False):
     """Keyword arguments of a producer; :class:`ProducerSettings` documents them."""
 
     acks: int | str
@@ -117,10 +130,12 @@ class ProducerOptions(ConnectionOptions, total=False):
     partitioner: Partitioner | None
     key_serializer: Serializer | None
     value_serializer: Serializer | None
+    key_schema: SchemaFormat
+    value_schema: SchemaFormat
     allow_auto_create_topics: bool
 
 
-class ConsumerOptions(ConnectionOptions, total=False):
+class ConsumerOptions(SchemaOptions, total=False):
     """Keyword arguments of a consumer; :class:`ConsumerSettings` documents them."""
 
     group_id: str | None
@@ -148,7 +163,7 @@ class ConsumerOptions(ConnectionOptions, total=False):
     allow_auto_create_topics: bool
 
 
-class WorkerOptions(ConnectionOptions, total=False):
+class WorkerOptions(SchemaOptions, total=False):
     """Keyword arguments of a worker; :class:`WorkerSettings` documents them."""
 
     slots: int
@@ -253,7 +268,23 @@ class ConnectionSettings:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ProducerSettings(ConnectionSettings):
+class SchemaSettings(ConnectionSettings):
+    """Where the schemas of records are."""
+
+    schema_registry: str | RegistryClient | None = field(default=None, repr=False)
+    """Another [schema registry](schemas.md) than the cluster's: its URL, or a
+    :class:`~ottla.client.SchemaRegistry`. It does not get this client's credentials.
+    """
+
+    def validate(self) -> None:
+        """Raise :exc:`InvalidConfigError` on the first invalid value."""
+        ConnectionSettings.validate(self)
+        if not isinstance(self.schema_registry, RegistryClient | None):
+            parse_urls(str(self.schema_registry))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProducerSettings(SchemaSettings):
     """How records are collected and sent."""
 
     acks: int | str = "all"
@@ -326,6 +357,15 @@ class ProducerSettings(ConnectionSettings):
     values as JSON.
     """
 
+    key_schema: SchemaFormat = None
+    """Encodes keys by a schema of the subject ``TOPIC-key``; see ``value_schema``."""
+
+    value_schema: SchemaFormat = None
+    """Encodes values by a [schema](schemas.md#python) of the subject ``TOPIC-value``. ``"avro"``,
+    ``"json"`` or ``"protobuf"``: register the schema of each value's class. ``"latest"``: use the
+    subject's latest version, and register nothing.
+    """
+
     allow_auto_create_topics: bool = True
     """Whether a missing topic is created automatically, if the brokers allow that."""
 
@@ -358,7 +398,14 @@ class ProducerSettings(ConnectionSettings):
 
     def validate(self) -> None:
         """Raise :exc:`InvalidConfigError` on the first invalid value."""
-        ConnectionSettings.validate(self)
+        SchemaSettings.validate(self)
+        for part in ("key", "value"):
+            chosen = getattr(self, f"{part}_schema")
+            _check_member(f"{part}_schema", chosen, (None, "avro", "json", "protobuf", "latest"))
+            if None not in (chosen, getattr(self, f"{part}_serializer")):
+                raise InvalidConfigError(
+                    f"{part}_schema and {part}_serializer are mutually exclusive; specify only one"
+                )
         _check_member("acks", self.acks, tuple(REQUIRED_ACKS))
         _check_member("compression_type", self.compression_type, tuple(COMPRESSION_CODECS))
         _check_range("linger_ms", self.linger_ms, 0, DAY_MS)
@@ -401,7 +448,7 @@ class ProducerSettings(ConnectionSettings):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ConsumerSettings(ConnectionSettings):
+class ConsumerSettings(SchemaSettings):
     """How records are fetched."""
 
     group_id: str | None = None
@@ -493,7 +540,8 @@ class ConsumerSettings(ConnectionSettings):
     value_type: object = None
     """The type of values, instead of ``value_deserializer``. ``str``: UTF-8 text. Any other type is
     read from JSON and validated: ``dict``, ``list[int]``, a dataclass, a ``msgspec.Struct``, a
-    pydantic model, or ``object`` for any JSON.
+    pydantic model, or ``object`` for any JSON. Records with a [schema](schemas.md#python) are
+    decoded by it first. A Protobuf class reads its messages.
     """
 
     on_deserialization_error: OnDeserializationError = None
@@ -547,7 +595,7 @@ class ConsumerSettings(ConnectionSettings):
 
     def validate(self) -> None:
         """Raise :exc:`InvalidConfigError` on the first invalid value."""
-        ConnectionSettings.validate(self)
+        SchemaSettings.validate(self)
         if self.group_id is not None and not self.group_id:
             raise InvalidConfigError("group_id is empty; specify a name, or omit it")
         if self.group_instance_id is not None and not self.group_instance_id:
@@ -581,7 +629,7 @@ class ConsumerSettings(ConnectionSettings):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class WorkerSettings(ConnectionSettings):
+class WorkerSettings(SchemaSettings):
     """How jobs are run."""
 
     slots: int = 1
@@ -611,7 +659,7 @@ class WorkerSettings(ConnectionSettings):
 
     def validate(self) -> None:
         """Raise :exc:`InvalidConfigError` on the first invalid value."""
-        ConnectionSettings.validate(self)
+        SchemaSettings.validate(self)
         _check_range("slots", self.slots, 1, SLOTS_MAX)
         if not isinstance(self.slots, int):
             raise InvalidConfigError(f"slots is {self.slots!r}; it takes a whole number")

@@ -2,6 +2,10 @@
 
 A search over millions of records decodes few of them. The filter first looks for its text in the
 bytes of a whole batch, and only a batch that contains the text is decoded.
+
+That shortcut does not hold for records with a schema, whose bytes contain neither field names nor
+numbers as text. A caller that decodes them asks with ``decoding=True``, and passes their JSON along
+with each record.
 """
 
 from __future__ import annotations
@@ -14,13 +18,15 @@ from typing import Final, Protocol
 
 from msgspec import Struct
 
-from ottla.record.varint import encode
+from ottla.model.errors import InvalidRecordError
+from ottla.record.varint import encode, read_varint, read_varlong
 
 Spellings = tuple[bytes, ...]
 """The bytes that a text may be: as it is, or as encoders of JSON escape it."""
 
 _NEVER_ESCAPED: Final = re.compile("[A-Za-z0-9 _.:-]+")
 _BINARY: Final = "0x"
+_SIGNS_OF_SCHEMAS: Final = (b"\0\0\0", b"\0\0\1", b"_schema_id")
 _WORDS: Final = {True: "true", False: "false", None: "null"}
 
 
@@ -58,23 +64,27 @@ class RecordFilter(Struct, frozen=True):
     def __bool__(self) -> bool:
         return bool(self.key or self.text or self.header or self.field or self.until_ms is not None)
 
-    def may_be_in(self, payload: bytes) -> bool:
+    def may_be_in(self, payload: bytes, *, decoding: bool = False) -> bool:
         """Return whether a batch with these bytes may have such a record."""
+        if not all(part.encode() in payload for part in self.header.split("=", 1)):
+            return False
         pattern = _pattern(self.field)
         return (
-            all(_has(payload, spellings) for spellings in self._needed())
+            (not self.key or any(encode(len(key)) + key in payload for key in _keys(self.key)))
             and (not self.text or self._has_text(payload))
             and (pattern is None or pattern.search(payload) is not None)
-        )
+        ) or (decoding and _may_name_schemas(payload))
 
-    def matches(self, record: Content) -> bool:
-        """Return whether a record is selected."""
+    def matches(
+        self, record: Content, *, key_json: bytes | None = None, value_json: bytes | None = None
+    ) -> bool:
+        """Return whether a record is selected, by its bytes or by their decoded form."""
         return (
             (self.until_ms is None or record.timestamp_ms <= self.until_ms)
-            and (not self.key or record.key in _keys(self.key))
-            and (not self.text or any(map(self._has_text, _parts(record))))
+            and (not self.key or record.key in _keys(self.key) or _is_key(key_json, self.key))
+            and (not self.text or any(map(self._has_text, _parts(record, key_json, value_json))))
             and (not self.header or _has_header(record, self.header))
-            and (not self.field or _has_field(record.value, self.field))
+            and (not self.field or _has_field(value_json or record.value, self.field))
         )
 
     def _has_text(self, data: bytes | None) -> bool:
@@ -82,13 +92,33 @@ class RecordFilter(Struct, frozen=True):
             return _has(data, _spellings(self.text))
         return _in_any_case(self.text).search(data.lower()) is not None
 
-    def _needed(self) -> Iterable[Spellings]:
-        if self.key:
-            yield tuple(encode(len(key)) + key for key in _keys(self.key))
-        if self.header:
-            name, _, value = self.header.partition("=")
-            yield (name.encode(),)
-            yield (value.encode(),)
+
+def _may_name_schemas(payload: bytes) -> bool:
+    """Return whether a key or value in a batch may name a schema, without visiting each record.
+
+    The first record is examined. After it, a search finds the headers that name a schema and every
+    id below 131,072. So only a higher id in a batch that begins with plain data is missed.
+    """
+    try:
+        _, position = read_varint(payload, 0)
+        _, position = read_varlong(payload, position + 1)
+        _, position = read_varint(payload, position)
+        for _ in ("key", "value"):
+            length, position = read_varint(payload, position)
+            if length > 0 and not payload[position]:
+                return True
+            position += max(length, 0)
+    except (IndexError, InvalidRecordError):
+        return True
+    is_tombstone = length < 0
+    return is_tombstone or any(payload.find(sign, position) >= 0 for sign in _SIGNS_OF_SCHEMAS)
+
+
+def _is_key(key_json: bytes | None, text: str) -> bool:
+    """Return whether a decoded key is this JSON, or this string."""
+    if key_json is None:
+        return False
+    return key_json == text.encode() or (key_json[:1] == b'"' and json.loads(key_json) == text)
 
 
 def _keys(text: str) -> Spellings:
@@ -156,7 +186,8 @@ def _has(data: bytes | None, spellings: Spellings) -> bool:
     return data is not None and any(each in data for each in spellings)
 
 
-def _parts(record: Content) -> Iterable[bytes | None]:
+def _parts(record: Content, *decoded: bytes | None) -> Iterable[bytes | None]:
+    yield from filter(None, decoded)
     yield record.value
     yield record.key
     for name, value in record.headers:

@@ -62,11 +62,20 @@ def server_context(
     return context
 
 
-def client_context(*, certificate: Path, key: Path, ca: Path) -> ssl.SSLContext:
-    """Return the other side of :func:`server_context`. Raises as that does."""
+def client_context(
+    *, certificate: Path | None, key: Path | None, ca: Path | None
+) -> ssl.SSLContext:
+    """Return the other side of :func:`server_context`. Raises as that does.
+
+    Without ``ca``, the system's authorities are trusted.
+    """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    _checked_pair(certificate, key, context)
-    _checked_authorities(ca, context)
+    if certificate is not None and key is not None:
+        _checked_pair(certificate, key, context)
+    if ca is None:
+        context.load_default_certs()
+    else:
+        _checked_authorities(ca, context)
     return context
 
 

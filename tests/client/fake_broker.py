@@ -134,6 +134,7 @@ class FakeCluster:
     """Brokers that share one memory, and the switches of what goes wrong."""
 
     def __init__(self, *, brokers: int = 1, auto_create: bool = False) -> None:
+        self.schema_registry_url = ""
         self.topics: dict[str, list[FakePartition]] = {}
         self.brokers = [FakeBroker(self, number) for number in range(1, brokers + 1)]
         self.auto_create = auto_create
@@ -269,7 +270,12 @@ class FakeCluster:
 
     def describe_brokers(self) -> list[cluster_pb2.Broker]:
         return [
-            cluster_pb2.Broker(id=broker.id, host="127.0.0.1", port=broker.port)
+            cluster_pb2.Broker(
+                id=broker.id,
+                host="127.0.0.1",
+                port=broker.port,
+                schema_registry_url=self.schema_registry_url,
+            )
             for broker in self.brokers
         ]
 

@@ -17,6 +17,8 @@ from ottla.client.settings import (
     ConsumerSettings,
     ProducerOptions,
     ProducerSettings,
+    SchemaOptions,
+    SchemaSettings,
     WorkerOptions,
     WorkerSettings,
     read_settings,
@@ -26,6 +28,7 @@ from ottla.record.compression import Codec
 
 PAIRS = [
     (ConnectionSettings, ConnectionOptions),
+    (SchemaSettings, SchemaOptions),
     (ProducerSettings, ProducerOptions),
     (ConsumerSettings, ConsumerOptions),
     (WorkerSettings, WorkerOptions),
@@ -64,7 +67,7 @@ def test_every_setting_is_documented(kind: type[Any]) -> None:
         and isinstance(following.value, ast.Constant)
     }
 
-    inherited = {field.name for field in fields(ConnectionSettings)} - documented
+    inherited = {field.name for field in fields(SchemaSettings)} - documented
     assert {field.name for field in fields(kind)} - inherited == documented
 
 
@@ -83,6 +86,9 @@ def test_group_without_a_name_is_refused() -> None:
     [
         ({"acks": "some"}, "acks"),
         ({"acks": 2}, "acks"),
+        ({"value_schema": "xml"}, "value_schema"),
+        ({"key_schema": "avro", "key_serializer": bytes}, "key_schema and key_serializer"),
+        ({"schema_registry": "registry:8081"}, "URL 'registry:8081' is not valid"),
         ({"compression_type": "rar"}, "compression_type"),
         ({"linger_ms": -1}, "linger_ms"),
         ({"linger_ms": "5"}, "linger_ms"),

@@ -138,9 +138,10 @@ class Producer(BlockingClient):
         """
         session = self._usable()
         accumulator = session.accumulator
-        queues = accumulator.topic(topic)
-        if queues is None:
-            queues = self._call(session.load_topic, topic)
+        queues = accumulator.topic(topic) or self._call(session.load_topic, topic)
+        if (schemas := session.schemas) is not None:
+            encoded = schemas.try_encode(topic, key, value)
+            key, value = encoded or self._call(schemas.encode, topic, key, value)
         if key is not None or self._key_serializer is not None:
             key = to_bytes("key", key, self._key_serializer)
         if type(value) is not bytes or self._value_serializer is not None:

@@ -236,7 +236,8 @@ class Consumer:
 
         Authentication and authorization errors (``AuthenticationError``, ``AccessDeniedError``,
         ``TopicAuthorizationError``, ``GroupAuthorizationError``) are raised once, and then every 30
-        s while they last. The consumer retries automatically and resumes at its position.
+        s while they last. The consumer retries automatically and resumes at its position. The same
+        holds for a ``SchemaRegistryError`` while a record's schema cannot be loaded.
         """
         fetcher = self._usable()
         records_max = self._settings.max_poll_records if max_records is None else max_records

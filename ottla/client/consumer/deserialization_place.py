@@ -11,12 +11,13 @@ from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.record.batch import TimestampType
 from ottla.record.records import Record
+from ottla.schemas.codec.base import SchemaMismatchError
 
 
 class DeserializationPlace:
     """A context that turns a deserializer's exception into a :exc:`DeserializationError`.
 
-    Set ``record`` as the records go by. Errors of our own pass through.
+    Set ``record`` as the records go by. Errors of our own pass through, except a mismatch.
     """
 
     def __init__(self, topic_partition: TopicPartition, timestamp_type: TimestampType) -> None:
@@ -33,7 +34,8 @@ class DeserializationPlace:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        if self.record and isinstance(error, Exception) and not isinstance(error, OttlaError):
+        is_ours = isinstance(error, OttlaError) and not isinstance(error, SchemaMismatchError)
+        if self.record and isinstance(error, Exception) and not is_ours:
             offset, timestamp_ms, key, value, headers = self.record
             raise DeserializationError(
                 f"a deserializer failed on the record of {self._topic_partition} at offset "

@@ -12,7 +12,8 @@ belongs. It is called whenever the partition's state changes, and leaves the par
     * paused, or blocked by an error until the application seeks elsewhere.
 
 An authentication or authorization error does not block a partition: it backs off, and the
-application gets the error through :mod:`ottla.client.consumer.rejections`.
+application gets the error through :mod:`ottla.client.consumer.rejections`. Likewise, a partition
+waits for a schema that cannot be loaded, while the others continue.
 
 After an error from a follower, the partition returns to its leader, which decides whether the
 offset is out of range or a disk has failed. Each continues where the other ended, so no record is
@@ -47,6 +48,7 @@ from ottla.client.errors import ACCESS_REFUSALS, LogTruncatedError, error_of_tas
 from ottla.client.metadata import MetadataCache, patience_ms
 from ottla.client.offset_lookup import OffsetLookup
 from ottla.client.rpc import error_from_message
+from ottla.client.schemas.reading import TypedRecords
 from ottla.client.settings import ConsumerSettings
 from ottla.model.errors import (
     CorruptMessageError,
@@ -109,6 +111,9 @@ class Fetcher:
         self._connections = connections
         self._metadata = metadata
         self._settings = settings
+        has_types = settings.key_type is not None or settings.value_type is not None
+        self._typed = TypedRecords(settings) if has_types else None
+        self._awaiting_schemas: set[PartitionReader] = set()
         self._streams: dict[int, FetchStream] = {}
         self._stream_of: dict[PartitionReader, FetchStream] = {}
         self._turns: OrderedDict[PartitionReader, None] = OrderedDict()
@@ -150,12 +155,14 @@ class Fetcher:
             task.cancel()
         if tasks:
             await asyncio.wait(tasks)
+        if self._typed is not None:
+            await self._typed.lookups.stop()
 
     # --- What is read -----------------------------------------------------------------------
 
     def add(self, partition: TopicPartition, *, begin: int | None = None) -> PartitionReader:
         """Read a partition, from ``begin`` (earliest or latest) or else by the policy."""
-        reader = self.readers[partition] = PartitionReader(partition, self._settings)
+        reader = self.readers[partition] = PartitionReader(partition, self._settings, self._typed)
         self.positions.find(reader, begin=begin)
         return reader
 
@@ -301,7 +308,27 @@ class Fetcher:
         if reader.blocked_by is not None and reader not in self._blocked:
             # It could not be decoded: fetching on would only bring what must not be handed out.
             self.route(reader)
+        if reader.awaited_schema is not None and reader not in self._awaiting_schemas:
+            self._awaiting_schemas.add(reader)
+            self.spawn(self._load_schema(reader), name="ottla-consumer-schema")
         return records
+
+    async def _load_schema(self, reader: PartitionReader) -> None:
+        """Retry until the partition has its schema, or no longer needs it."""
+        assert self._typed is not None, "only typed records need schemas"
+        while (schema_id := reader.awaited_schema) is not None and self.readers.get(
+            reader.topic_partition
+        ) is reader:
+            try:
+                await self._typed.lookups.load(schema_id)
+            except OttlaError as error:
+                self.note_refusal(reader, error)
+                await asyncio.sleep(self._settings.retry_backoff_max_ms / 1000)
+            else:
+                reader.awaited_schema = None
+        self._awaiting_schemas.discard(reader)
+        self.refusals.clear(reader)
+        self._tell()
 
     # --- Where a partition belongs --------------------------------------------------------------
 

@@ -157,6 +157,8 @@ class Producer:
         session = self._usable()
         accumulator = session.accumulator
         queues = accumulator.topic(topic) or await session.load_topic(topic)
+        if session.schemas is not None:
+            key, value = await session.schemas.encode(topic, key, value)
         if type(key) is not bytes or self._key_serializer is not None:
             key = to_bytes("key", key, self._key_serializer)
         if type(value) is not bytes or self._value_serializer is not None:
@@ -220,6 +222,13 @@ class Producer:
                 f"the partitions of topic {topic!r} are not known yet; "
                 f"'await producer.partitions_for({topic!r})' before send_nowait"
             )
+        if session.schemas is not None:
+            if (encoded := session.schemas.encode_now(topic, key, value)) is None:
+                raise TopicNotLoadedError(
+                    f"the schemas of this record are not known yet for topic {topic!r}; send the "
+                    "first record of each class with 'await producer.send(...)'"
+                )
+            key, value = encoded
         if key is not None or self._key_serializer is not None:
             key = to_bytes("key", key, self._key_serializer)
         if type(value) is not bytes or self._value_serializer is not None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from dataclasses import dataclass
-from typing import Generic
+from typing import TYPE_CHECKING, Generic
 
 from ottla.client.any_broker import call_any_broker
 from ottla.client.clock import monotonic_ms
@@ -28,6 +28,17 @@ from ottla.model.topic_names import check_topic_name
 from ottla.model.transactions import ProducerIdentity
 from ottla.record.builder import Headers, size_upper_bound
 from ottla.v1 import log_pb2
+
+if TYPE_CHECKING:
+    from ottla.client.schemas.writing import SchemaWriter
+
+
+def _schema_writer(settings: ProducerSettings) -> SchemaWriter | None:
+    if settings.key_schema is None and settings.value_schema is None:
+        return None
+    from ottla.client.schemas.writing import SchemaWriter  # noqa: PLC0415 -- rarely needed
+
+    return SchemaWriter(settings)
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +67,7 @@ class ProducerSession(Generic[Handle]):
         self.accumulator = Accumulator(
             settings, wake=self._wake, settled=self._settled, handle_type=handle_type
         )
+        self.schemas = _schema_writer(settings)
         self._sender = Sender(self.accumulator, self._connections, self._metadata, settings)
         self.transactions = (
             None

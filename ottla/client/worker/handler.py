@@ -6,6 +6,7 @@
 | raises                      | released, with the exception as the cause                  |
 | calls ``retry``, ``reject`` | as it asked                                                |
 | cannot get a decoded value  | rejected without being called, because no retry would help |
+| cannot get the schema yet   | returned without being called, which uses no attempt       |
 """
 
 from __future__ import annotations
@@ -15,20 +16,29 @@ import inspect
 import logging
 import traceback
 from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext
+from concurrent.futures import CancelledError
+from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
 from types import SimpleNamespace
 from typing import Any, Final, get_type_hints
 
+from ottla.client.clock import monotonic_ms
+from ottla.client.consumer.rejections import REPEAT_MS
+from ottla.client.schemas.reading import SchemaLookups, SchemaPendingError, TypedReader
 from ottla.client.serialization import deserializer_for
 from ottla.client.settings import WorkerSettings
 from ottla.client.tracing import client_spans
-from ottla.client.worker.delivery import ACCEPTED, Delivery, Outcome, rejected, released
+from ottla.client.worker.delivery import ACCEPTED, RETURNED, Delivery, Outcome, rejected, released
 from ottla.client.worker.job import Job, chosen_outcome
-from ottla.model.errors import InvalidConfigError
+from ottla.model.errors import InvalidConfigError, OttlaError
+from ottla.record.builder import Headers
+from ottla.schemas.codec.framing import SchemaId
 
 JobFunction = Callable[[Any], object] | Callable[[Any, Job], object]
 """Takes a record's value and, optionally, the job. It may be a coroutine function."""
+
+SCHEMA_WAIT_S: Final = 2.0
+"""How long a job waits for its schema. Then it is returned, so another worker can take it."""
 
 _POSITIONAL: Final = (inspect.Parameter.POSITIONAL_ONLY, inspect.Parameter.POSITIONAL_OR_KEYWORD)
 _UNTRACED: Final = nullcontext()
@@ -46,18 +56,36 @@ class Handler:
         self.is_async = inspect.iscoroutinefunction(target)
         self._function: Callable[..., Any] = function
         value, self._takes_job = _parameters(function)
-        if settings.value_deserializer is not None:
-            self._decode: Callable[[bytes], Any] | None = settings.value_deserializer
-        elif settings.value_type is not None:
-            self._decode = deserializer_for(settings.value_type)
+        self._lookups = SchemaLookups(settings)
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._decode: Callable[[bytes, Headers], Any] | None = None
+        if (own := settings.value_deserializer) is not None:
+            self._decode = lambda content, _: own(content)
         else:
-            name = f"the annotation of {_name(target)}'s first parameter"
-            self._decode = deserializer_for(_annotation(target, value), name)
+            kind, name = settings.value_type, "value_type"
+            if kind is None:
+                kind = _annotation(target, value)
+                name = f"the annotation of {_name(target)}'s first parameter"
+            if (plain := deserializer_for(kind, name)) is not None:
+                self._decode = TypedReader(kind, "value", plain, self._lookups)
+        self._next_warning_ms = 0.0
         self._spans = client_spans(settings.client_id, settings.group_id or queue)
+
+    def start(self) -> None:
+        """Load schemas on the running event loop from now on."""
+        self._loop = asyncio.get_running_loop()
+
+    async def stop(self) -> None:
+        """Stop loading schemas."""
+        self._loop = None
+        await self._lookups.stop()
 
     def run(self, delivery: Delivery) -> Outcome:
         """Run a job on this thread."""
-        arguments = self._arguments(delivery)
+        try:
+            arguments = self._arguments(delivery)
+        except SchemaPendingError as pending:
+            return self.run(delivery) if self._wait_for_schema(pending.schema_id) else RETURNED
         if isinstance(arguments, Outcome):
             return arguments
         try:
@@ -69,7 +97,11 @@ class Handler:
 
     async def run_async(self, delivery: Delivery) -> Outcome:
         """Run a job in the current task."""
-        arguments = self._arguments(delivery)
+        try:
+            arguments = self._arguments(delivery)
+        except SchemaPendingError as pending:
+            is_loaded = await self._load_schema(pending.schema_id)
+            return await self.run_async(delivery) if is_loaded else RETURNED
         if isinstance(arguments, Outcome):
             return arguments
         try:
@@ -84,11 +116,35 @@ class Handler:
             return _outcome(delivery, arguments, error)
         return _outcome(delivery, arguments, None)
 
+    def _wait_for_schema(self, schema_id: SchemaId) -> bool:
+        if (loop := self._loop) is not None:
+            with suppress(RuntimeError, TimeoutError, CancelledError):  # the worker has stopped
+                loading = asyncio.run_coroutine_threadsafe(self._load_schema(schema_id), loop)
+                return loading.result(2 * SCHEMA_WAIT_S)
+        return False
+
+    async def _load_schema(self, schema_id: SchemaId) -> bool:
+        """Return whether the look-up has finished. Otherwise take ``SCHEMA_WAIT_S``."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(SCHEMA_WAIT_S):
+                try:
+                    await self._lookups.load(schema_id)
+                except OttlaError as error:
+                    if monotonic_ms() >= self._next_warning_ms:
+                        self._next_warning_ms = monotonic_ms() + REPEAT_MS
+                        _log.warning("jobs wait for schema %s: %s", schema_id, error)
+                    await asyncio.sleep(SCHEMA_WAIT_S)
+                else:
+                    return True
+        return False
+
     def _arguments(self, delivery: Delivery) -> list[Any] | Outcome:
         value = delivery.record.value
         if self._decode is not None and value is not None:
             try:
-                value = self._decode(value)
+                value = self._decode(value, delivery.record.headers)
+            except SchemaPendingError:
+                raise
             except Exception as error:  # noqa: BLE001 -- the application's deserializer
                 reason = f"the value cannot be decoded: {_describe(error)}"
                 _log.warning("%s becomes a dead letter: %s", name_of(delivery), reason)

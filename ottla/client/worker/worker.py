@@ -159,6 +159,7 @@ class Worker:
     async def _serve(self) -> None:
         if self._is_stop_requested:
             return
+        self._handler.start()
         dispatcher = self._dispatcher = Dispatcher(
             self._queue, self._handler, self._settings, self._crashed
         )
@@ -175,6 +176,7 @@ class Worker:
             stopping.cancel()
             await asyncio.gather(starting, stopping, return_exceptions=True)
             await dispatcher.stop()
+            await self._handler.stop()
         if self._failure is not None:
             raise self._failure
 

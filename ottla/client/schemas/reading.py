@@ -1,0 +1,193 @@
+"""Reads keys and values that name a schema as the application's ``key_type`` and ``value_type``.
+
+A record is decoded with the schema that it was written with, and then converted to the type: fields
+that the type lacks are ignored, and its defaults fill the fields that the record lacks. A Protobuf
+class is its own schema, so it needs no registry.
+
+Reading never waits. It raises :exc:`SchemaPendingError`; the caller awaits
+:meth:`SchemaLookups.load` and reads the record again. Only a definite response from the registry
+makes a record undecodable: an outage, a denied request or a missing library fails ``load`` instead.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, Final
+
+from ottla.client.clock import monotonic_ms
+from ottla.client.schemas.cache import Cache
+from ottla.client.schemas.errors import NoSchemaRegistryError, SchemaNotFoundError
+from ottla.client.serialization import converter_for, protobuf_class
+from ottla.client.settings import (
+    ConsumerSettings,
+    Deserializer,
+    SchemaSettings,
+    connection_options,
+)
+from ottla.model.errors import OttlaError
+from ottla.record.builder import Headers
+from ottla.runtime.futures import may_go_unretrieved
+from ottla.schemas.codec.base import Codec, SchemaMismatchError
+from ottla.schemas.codec.framing import (
+    Part,
+    SchemaId,
+    frame_of,
+    looks_like_json,
+    split_message_path,
+)
+from ottla.schemas.errors import InvalidSchemaError
+from ottla.schemas.model import SchemaType
+
+if TYPE_CHECKING:
+    from ottla.client.schemas.registry import SchemaRegistry
+
+UNKNOWN_IDS_MAX: Final = 10_000
+UNKNOWN_ID_MS: Final = 10_000
+"""How many unknown ids are remembered, and for how long: an import may still add them."""
+
+TEXT_ID_MAX: Final = 2**24 - 1
+"""Valid text may begin with a zero byte. With ``str``, only two of them start a look-up."""
+
+
+class SchemaPendingError(OttlaError):
+    """A record's schema must be loaded first. Applications never see this error."""
+
+    def __init__(self, schema_id: SchemaId) -> None:
+        super().__init__(f"schema {schema_id} is not loaded yet")
+        self.schema_id = schema_id
+
+
+def registry_of(settings: SchemaSettings) -> SchemaRegistry:
+    """Return the registry that a client uses. This sends nothing."""
+    from ottla.client.schemas.registry import SchemaRegistry  # noqa: PLC0415 -- rarely needed
+
+    given = settings.schema_registry
+    if given is None:
+        return SchemaRegistry.of_cluster(settings.bootstrap_servers, **connection_options(settings))
+    if isinstance(given, SchemaRegistry):
+        return given
+    return SchemaRegistry(str(given), request_timeout_ms=settings.request_timeout_ms)
+
+
+@dataclass(slots=True)
+class _Unknown:
+    reason: str
+    first_use_ms: float | None = None
+    """It expires only after it was used, however rarely the application asks for records."""
+
+
+class SchemaLookups:
+    """The codecs of one client. :meth:`codec` is thread-safe."""
+
+    def __init__(self, settings: SchemaSettings) -> None:
+        self._settings = settings
+        self._registry: SchemaRegistry | None = None
+        self._unknown: Cache[SchemaId, _Unknown] = Cache(UNKNOWN_IDS_MAX)
+        self._loading: dict[SchemaId, asyncio.Task[None]] = {}
+
+    def codec(self, schema_id: SchemaId) -> Codec:
+        """Return a codec; raises :exc:`SchemaPendingError` or :exc:`SchemaMismatchError`."""
+        if self._registry is not None and (codec := self._registry.cached_codec(schema_id)):
+            return codec
+        if (unknown := self._unknown.get(schema_id)) is not None:
+            unknown.first_use_ms = unknown.first_use_ms or monotonic_ms()
+            if monotonic_ms() < unknown.first_use_ms + UNKNOWN_ID_MS:
+                raise SchemaMismatchError(f"the data names schema {schema_id}: {unknown.reason}")
+        raise SchemaPendingError(schema_id)
+
+    async def load(self, schema_id: SchemaId) -> None:
+        """Look a schema up, once for all callers. If they are cancelled, the look-up continues."""
+        if schema_id not in self._loading:
+            task = self._loading[schema_id] = may_go_unretrieved(
+                asyncio.create_task(self._load(schema_id), name=f"ottla-schema-{schema_id}")
+            )
+            task.add_done_callback(lambda _: self._loading.pop(schema_id))
+        await asyncio.shield(self._loading[schema_id])
+
+    async def stop(self) -> None:
+        """Cancel the look-ups."""
+        if tasks := list(self._loading.values()):
+            for task in tasks:
+                task.cancel()
+            await asyncio.wait(tasks)
+
+    async def _load(self, schema_id: SchemaId) -> None:
+        self._registry = self._registry or registry_of(self._settings)
+        try:
+            await self._registry.codec(schema_id)
+        except (SchemaNotFoundError, NoSchemaRegistryError, InvalidSchemaError) as error:
+            self._unknown.put(schema_id, _Unknown(str(error)))
+
+
+class TypedReader:
+    """Reads keys or values as ``kind``. ``plain`` reads those that name no schema."""
+
+    def __init__(
+        self, kind: object, part: Part, plain: Deserializer, lookups: SchemaLookups
+    ) -> None:
+        self._kind = kind
+        self._part: Part = part
+        self._plain = plain
+        self._lookups = lookups
+        self._is_protobuf = protobuf_class(kind) is not None
+        self._is_text = plain is bytes.decode
+
+    def __call__(self, content: bytes, headers: Headers) -> Any:  # noqa: ANN401 -- ``kind``
+        """Raise :exc:`SchemaPendingError`, or whatever makes the record undecodable."""
+        frame = frame_of(content, headers, self._part)
+        if frame is None:
+            return self._plain(content)
+        schema_id, body = frame
+        if self._is_protobuf:
+            return self._plain(split_message_path(body)[1])
+        if looks_like_json(content):
+            with suppress(ValueError):
+                return self._plain(content)
+        if self._is_text:
+            return self._text(content, schema_id, body)
+        codec = self._lookups.codec(schema_id)
+        if codec.type is SchemaType.JSON:
+            return self._plain(body)
+        return self._convert(codec.decode(body))
+
+    def _text(self, content: bytes, schema_id: SchemaId, body: bytes) -> str:
+        """Return a decoded string, other decoded values as JSON, or else the bytes as text."""
+        if not isinstance(schema_id, int) or schema_id <= TEXT_ID_MAX:
+            with suppress(SchemaMismatchError):
+                codec = self._lookups.codec(schema_id)
+                value = codec.decode(body)
+                return value if isinstance(value, str) else codec.to_json(body).decode()
+        return content.decode()
+
+    @cached_property
+    def _convert(self) -> Any:  # noqa: ANN401
+        return converter_for(self._kind)
+
+
+class TypedRecords:
+    """Reads the key and the value of a consumer's records."""
+
+    def __init__(self, settings: ConsumerSettings) -> None:
+        self.lookups = SchemaLookups(settings)
+        self._key = self._reader(settings.key_type, "key", settings.key_deserializer)
+        self._value = self._reader(settings.value_type, "value", settings.value_deserializer)
+
+    def read(self, key: bytes | None, value: bytes | None, headers: Headers) -> tuple[Any, Any]:
+        """Return the key and the value; raises as :class:`TypedReader`."""
+        return (
+            None if key is None else self._key(key, headers),
+            None if value is None else self._value(value, headers),
+        )
+
+    def _reader(
+        self, kind: object, part: Part, plain: Deserializer | None
+    ) -> Callable[[bytes, Headers], Any]:
+        if plain is None:
+            return lambda content, _: content
+        if kind is None:
+            return lambda content, _: plain(content)
+        return TypedReader(kind, part, plain, self.lookups)

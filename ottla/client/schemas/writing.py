@@ -1,0 +1,181 @@
+"""Encodes a producer's keys and values as ``key_schema`` and ``value_schema`` specify.
+
+The first value of a class in a topic registers the class's schema under ``TOPIC-value`` or
+``TOPIC-key``. After that, encoding needs no request. A dictionary has no schema of its own, so it
+is encoded by the subject's latest version, which is fetched again when a value does not match it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+from collections.abc import Callable, Mapping
+from typing import Any, Final, TypeAlias
+
+from google.protobuf.json_format import MessageToDict
+
+from ottla.client.schemas.cache import Cache
+from ottla.client.schemas.deriving import avro_schema, json_schema
+from ottla.client.schemas.errors import (
+    SchemaNotFoundError,
+    SchemaRegistryUnavailableError,
+)
+from ottla.client.schemas.reading import registry_of
+from ottla.client.serialization import deserializer_for, protobuf_class, to_json, to_plain
+from ottla.client.settings import ProducerSettings
+from ottla.model.errors import InvalidConfigError
+from ottla.schemas.codec.base import SchemaMismatchError
+from ottla.schemas.codec.formats import codec_for
+from ottla.schemas.codec.framing import Part, encode_message_path, prefix_of
+from ottla.schemas.codec.protobuf import Descriptor, messages_of
+from ottla.schemas.model import Reference, ResolvedSchema, Schema, SchemaType
+from ottla.schemas.parsing import is_built_in_import
+
+Encode: TypeAlias = Callable[[Any], bytes]
+
+ENCODERS_MAX: Final = 10_000
+"""Combinations of topic and class that are remembered."""
+
+_UNCHANGED: Final = (bytes, bytearray, memoryview, type(None))
+_WITHOUT_SCHEMA: Final = (Mapping, list, tuple, set, frozenset)
+
+
+class SchemaWriter:
+    """See above. Only :meth:`encode` needs the event loop; the other methods are thread-safe."""
+
+    def __init__(self, settings: ProducerSettings) -> None:
+        self._settings = settings
+        self._formats = {"key": settings.key_schema, "value": settings.value_schema}
+        self._registry = registry_of(settings)
+        self._encoders: Cache[tuple[str, Part, type], Encode] = Cache(ENCODERS_MAX)
+        self._lock = asyncio.Lock()
+
+    def encode_now(self, topic: str, key: object, value: object) -> tuple[Any, Any] | None:
+        """Return key and value, or ``None`` if that needs the registry.
+
+        Raises :exc:`SchemaMismatchError`.
+        """
+        encode_key = self._encoder(topic, "key", key)
+        encode_value = self._encoder(topic, "value", value)
+        if encode_key is None or encode_value is None:
+            return None
+        return encode_key(key), encode_value(value)
+
+    def try_encode(self, topic: str, key: object, value: object) -> tuple[Any, Any] | None:
+        """Like :meth:`encode_now`, but leaves a mismatch to :meth:`encode`."""
+        try:
+            return self.encode_now(topic, key, value)
+        except SchemaMismatchError:
+            return None
+
+    async def encode(self, topic: str, key: object, value: object) -> tuple[Any, Any]:
+        """Return key and value, after registering or fetching their schemas if necessary."""
+        if (encoded := self.try_encode(topic, key, value)) is not None:
+            return encoded
+        timeout_ms = max(self._settings.max_block_ms, self._settings.request_timeout_ms)
+        try:
+            async with asyncio.timeout(timeout_ms / 1000), self._lock:
+                return (
+                    await self._encode(topic, "key", key),
+                    await self._encode(topic, "value", value),
+                )
+        except TimeoutError:
+            raise SchemaRegistryUnavailableError(
+                f"the schemas of topic {topic!r} were not available within {timeout_ms} ms; check "
+                "that the schema registry is reachable"
+            ) from None
+
+    def _encoder(self, topic: str, part: Part, content: object) -> Callable[[Any], Any] | None:
+        if self._formats[part] is None or isinstance(content, _UNCHANGED):
+            return _unchanged
+        return self._encoders.get((topic, part, type(content)))
+
+    async def _encode(self, topic: str, part: Part, content: object) -> object:
+        kind, subject = type(content), f"{topic}-{part}"
+        uses_latest = self._formats[part] == "latest" or isinstance(content, _WITHOUT_SCHEMA)
+        if (known := self._encoder(topic, part, content)) is not None:
+            try:
+                return known(content)
+            except SchemaMismatchError:
+                if not uses_latest:
+                    raise
+        encode = await (self._latest if uses_latest else self._own)(subject, part, kind)
+        self._encoders.put((topic, part, kind), encode)
+        return encode(content)
+
+    async def _latest(self, subject: str, part: Part, kind: type) -> Encode:
+        try:
+            latest = await self._registry.version(subject)
+        except SchemaNotFoundError as error:
+            raise SchemaNotFoundError(
+                f"subject {subject!r} has no schema to encode a {kind.__name__} with; register one "
+                "first",
+                error.error_code,
+            ) from None
+        prefix, message = prefix_of(latest.id), protobuf_class(kind)
+        if message is not None:
+            codec = await self._registry.codec(latest.id, message=message.DESCRIPTOR.full_name)
+            return lambda each: prefix + codec.encode(MessageToDict(each))
+        codec = await self._registry.codec(latest.id)
+        if codec.type is SchemaType.AVRO:
+            return lambda each: prefix + codec.encode(to_plain(each, part))
+        return lambda each: prefix + codec.from_json(to_json(each, part))
+
+    async def _own(self, subject: str, part: Part, kind: type) -> Encode:
+        chosen, message = self._formats[part], protobuf_class(kind)
+        if (chosen == "protobuf") != (message is not None):
+            raise InvalidConfigError(
+                f"{part}_schema is {chosen!r}, but the {part} is a {kind.__name__}; use 'protobuf' "
+                "for Protobuf messages, and 'avro' or 'json' for other classes"
+            )
+        if message is not None:
+            descriptor = message.DESCRIPTOR
+            schema_id = await self._register(subject, await self._file_schema(descriptor.file, {}))
+            path = next(
+                path
+                for path, each in messages_of(descriptor.file)
+                if each.full_name == descriptor.full_name
+            )
+            prefix = prefix_of(schema_id) + encode_message_path(path)
+            return lambda each: prefix + each.SerializeToString(deterministic=part == "key")
+        if chosen == "json":
+            validate = None if kind is str else deserializer_for(kind)
+            prefix = prefix_of(await self._register(subject, json_schema(kind)))
+            return lambda each: prefix + _validated(to_json(each, part), validate)
+        schema = avro_schema(kind)
+        codec = await asyncio.to_thread(codec_for, ResolvedSchema(schema))
+        prefix = prefix_of(await self._register(subject, schema))
+        return lambda each: prefix + codec.encode(to_plain(each, part))
+
+    async def _file_schema(self, file: Descriptor, registered: dict[str, Reference]) -> Schema:
+        """Return a Protobuf file's schema, after registering each import under its path."""
+        imports = [each for each in file.dependencies if not is_built_in_import(each.name)]
+        for each in imports:
+            if each.name not in registered:
+                schema = await self._file_schema(each, registered)
+                await self._register(each.name, schema)
+                version = (await self._registry.look_up(each.name, schema)).version
+                registered[each.name] = Reference(each.name, each.name, version)
+        text = base64.b64encode(file.serialized_pb).decode()
+        return Schema(SchemaType.PROTOBUF, text, tuple(registered[each.name] for each in imports))
+
+    async def _register(self, subject: str, schema: Schema) -> int:
+        """Return the schema's id. One that is registered already needs no right to write."""
+        try:
+            return (await self._registry.look_up(subject, schema)).id
+        except SchemaNotFoundError:
+            return await self._registry.register(subject, schema)
+
+
+def _unchanged(content: object) -> object:
+    return content
+
+
+def _validated(text: bytes, validate: Callable[[bytes], object] | None) -> bytes:
+    """Check JSON against the class's annotations, which a dataclass does not enforce."""
+    try:
+        if validate is not None:
+            validate(text)
+    except ValueError as error:
+        raise SchemaMismatchError(str(error)) from None
+    return text
