@@ -15,13 +15,16 @@ from quixstreams.dataframe import StreamingDataFrame
 from quixstreams.dataframe.windows.session import SessionWindow
 from quixstreams.dataframe.windows.time_based import FixedTimeWindow
 from quixstreams.kafka import ConnectionConfig
-from quixstreams.models import TopicManager
+from quixstreams.models import SchemaRegistryClientConfig, Topic, TopicManager
 
+from ottla.client.profile import load_profile
+from ottla.client.schemas.registry import SchemaRegistry
 from ottla.config.sources import default_data_directory
 from ottla.model.limits import BATCH_BYTES_MAX
 from ottla.streams.connection import RESPONSE_LIMIT, connection
 from ottla.streams.instance import take_instance
 from ottla.streams.progress import Progress
+from ottla.streams.schemas import SchemaDeserializer, Schemas, SchemaSerializer
 from ottla.streams.topics import ClusterTopics
 from ottla.streams.windows import WindowCloser, times_of
 
@@ -62,13 +65,16 @@ class Application(QuixApplication):
         state_dir: str | Path | None = None,
         consumer_extra_config: dict[str, Any] | None = None,
         producer_extra_config: dict[str, Any] | None = None,
+        schema_registry: str | SchemaRegistry | None = None,
         **settings: Any,
     ) -> None:
         """Take the arguments of Quix Streams' ``Application``.
 
         ``consumer_group`` names the application, its state and its internal topics. ``profile``
         says how to reach the brokers, and as whom; an address outranks its own.
+        ``schema_registry`` is another registry than the cluster's.
         """
+        chosen = load_profile(profile) if broker_address is None else None
         if not isinstance(broker_address, ConnectionConfig):
             broker_address = connection(broker_address, profile)
         self._closes_windows = False
@@ -85,6 +91,40 @@ class Application(QuixApplication):
                 **(producer_extra_config or {}),
             },
             **{**DEFAULTS, **settings},
+        )
+        kafka = self.config.broker_address.as_librdkafka_dict()
+        self._schemas = Schemas(schema_registry, chosen, kafka)
+
+    @property
+    def schema_registry(self) -> SchemaRegistryClientConfig:
+        """The ``schema_registry_client_config`` for the serializers of Quix Streams."""
+        return self._schemas.client_config()
+
+    def topic(
+        self,
+        name: str,
+        value_deserializer: Any = "schema",
+        key_deserializer: Any = "bytes",
+        value_serializer: Any = "json",
+        key_serializer: Any = "bytes",
+        *arguments: Any,
+        **settings: Any,
+    ) -> Topic:
+        """Define a topic. Serializers and deserializers may also be ``"schema"``.
+
+        That deserializer decodes records with a schema, and reads others as JSON. That serializer
+        encodes by the latest schema of the topic's subject.
+        """
+        reader, writer = SchemaDeserializer(self._schemas), SchemaSerializer(self._schemas)
+        return super().topic(
+            name,
+            *(
+                reader if each == "schema" else each
+                for each in (value_deserializer, key_deserializer)
+            ),
+            *(writer if each == "schema" else each for each in (value_serializer, key_serializer)),
+            *arguments,
+            **settings,
         )
 
     def final(self, window: FixedTimeWindow | SessionWindow) -> StreamingDataFrame:

@@ -1,0 +1,194 @@
+"""Finds the cluster's schema registry, and reads and writes topics by its schemas.
+
+With a gRPC address, which a profile or the default has, any broker gives the registry's URLs. With
+only a Kafka address, they are read from the brokers' settings, which needs DESCRIBE_CONFIGS on the
+cluster. Nothing is asked before the first record with a schema.
+
+Values are the same as those of a JSON topic, so they can be kept in state and repartitioned:
+timestamps and decimals are strings, and bytes are base64.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Coroutine, Mapping
+from contextlib import suppress
+from functools import cached_property
+from typing import Any, Final, TypeVar
+
+from confluent_kafka import KafkaException
+from confluent_kafka.admin import AdminClient, ConfigResource
+from quixstreams.models import (
+    Deserializer,
+    JSONDeserializer,
+    SchemaRegistryClientConfig,
+    SerializationContext,
+    SerializationError,
+    Serializer,
+)
+
+from ottla.client.loop_thread import LoopThread
+from ottla.client.profile import Profile
+from ottla.client.schemas.errors import (
+    NoSchemaRegistryError,
+    SchemaNotFoundError,
+    SchemaRegistryUnavailableError,
+)
+from ottla.client.schemas.registry import SchemaRegistry
+from ottla.client.schemas.writing import SchemaWriter
+from ottla.client.settings import ProducerSettings
+from ottla.config.registry_settings import REGISTRY_ADVERTISED, parse_urls
+from ottla.model.errors import InvalidConfigError
+from ottla.schemas.codec.base import SchemaMismatchError
+from ottla.schemas.codec.framing import frame_of, looks_like_json
+
+T = TypeVar("T")
+
+TIMEOUT_MS: Final = 60_000
+"""How long a record waits for the registry. Then the application stops, and resumes there."""
+
+DESCRIBE_TIMEOUT_S: Final = 10
+
+_GRPC_DEFAULT: Final = "127.0.0.1:7092,127.0.0.1:7093,127.0.0.1:7094"
+_TLS_FILES: Final = ("ssl.ca.location", "ssl.certificate.location", "ssl.key.location")
+
+
+class Schemas:
+    """The registry of one application."""
+
+    def __init__(
+        self, given: str | SchemaRegistry | None, profile: Profile | None, kafka: Mapping[str, Any]
+    ) -> None:
+        """``profile`` is the one that chose the brokers; ``kafka`` is librdkafka's connection."""
+        self._given = given
+        self._profile = profile
+        self._kafka = kafka
+
+    @cached_property
+    def registry(self) -> SchemaRegistry:
+        """Ottla's client of the registry."""
+        if isinstance(self._given, SchemaRegistry):
+            return self._given
+        if self._given is not None:
+            return SchemaRegistry(self._given, request_timeout_ms=TIMEOUT_MS)
+        if self._profile is not None:
+            values = self._profile.values
+            if "bootstrap_servers" in values or "kafka_bootstrap_servers" not in values:
+                options = {"bootstrap_servers": _GRPC_DEFAULT, **self._profile.options()}
+                return SchemaRegistry.of_cluster(**options, request_timeout_ms=TIMEOUT_MS)
+        kafka, next_token = self._kafka, self._kafka.get("oauth_cb")
+        return SchemaRegistry(
+            ",".join(_advertised_urls(kafka)),
+            username=kafka.get("sasl.username"),
+            password=kafka.get("sasl.password"),
+            token=None if next_token is None else lambda: str(next_token("")[0]),
+            request_timeout_ms=TIMEOUT_MS,
+            **self._tls_files(),
+        )
+
+    @cached_property
+    def writer(self) -> SchemaWriter:
+        """Encodes by the latest versions."""
+        return SchemaWriter(
+            ProducerSettings(
+                schema_registry=self.registry, key_schema="latest", value_schema="latest"
+            )
+        )
+
+    def client_config(self) -> SchemaRegistryClientConfig:
+        """Return the same connection for the serializers of Quix Streams."""
+        if isinstance(self._given, str):
+            return SchemaRegistryClientConfig(url=self._given)
+        if self._given is not None or "oauth_cb" in self._kafka:
+            raise InvalidConfigError(
+                "the serializers of Quix Streams cannot use a token or a SchemaRegistry object; "
+                "use the serializer 'schema', or specify schema_registry as a URL"
+            )
+        user, password = self._kafka.get("sasl.username"), self._kafka.get("sasl.password")
+        return SchemaRegistryClientConfig(
+            url=",".join(_call(self.registry.urls())),
+            basic_auth_user_info=None if user is None else f"{user}:{password}",
+            **self._tls_files(),
+        )
+
+    def _tls_files(self) -> dict[str, Any]:
+        return {name.replace(".", "_"): self._kafka.get(name) for name in _TLS_FILES}
+
+
+class SchemaDeserializer(Deserializer):
+    """Decodes what names a schema, and reads everything else as JSON."""
+
+    def __init__(self, schemas: Schemas) -> None:
+        super().__init__()
+        self._schemas = schemas
+        self._json = JSONDeserializer()
+
+    def __call__(self, value: bytes, ctx: SerializationContext) -> object:
+        frame = frame_of(value, ctx.headers or (), ctx.field)
+        if frame is None:
+            return self._json(value, ctx)
+        if looks_like_json(value):
+            with suppress(SerializationError):
+                return self._json(value, ctx)
+        try:
+            registry = self._schemas.registry
+            codec = registry.cached_codec(frame.schema_id) or _call(registry.codec(frame.schema_id))
+            return self._json(codec.to_json(frame.body), ctx)
+        except (SchemaNotFoundError, NoSchemaRegistryError, SchemaMismatchError) as error:
+            raise SerializationError(f"the data names schema {frame.schema_id}: {error}") from error
+
+
+class SchemaSerializer(Serializer):
+    """Encodes by the latest version of the subject ``TOPIC-key`` or ``TOPIC-value``."""
+
+    def __init__(self, schemas: Schemas) -> None:
+        self._schemas = schemas
+
+    def __call__(self, value: object, ctx: SerializationContext) -> bytes:
+        writer, is_key = self._schemas.writer, ctx.field == "key"
+        record = (ctx.topic, value, None) if is_key else (ctx.topic, None, value)
+        try:
+            key, content = writer.try_encode(*record) or _call(writer.encode(*record))
+        except SchemaMismatchError as error:
+            subject = f"{ctx.topic}-{'key' if is_key else 'value'}"
+            raise SerializationError(f"the data does not match {subject}: {error}") from error
+        encoded: bytes = key if is_key else content
+        return encoded
+
+
+def _advertised_urls(kafka: Mapping[str, Any]) -> list[str]:
+    scheme = "https" if "ssl" in str(kafka.get("security.protocol")).lower() else "http"
+    admin = AdminClient(dict(kafka))
+    admin.poll(0)  # asks for a token, if that is how it logs in
+    urls: list[str] = []
+    reason = "no broker serves one"
+    try:
+        brokers = admin.list_topics(timeout=DESCRIBE_TIMEOUT_S).brokers
+    except KafkaException as error:
+        raise SchemaRegistryUnavailableError(
+            f"cannot ask the brokers for the schema registry: {error.args[0].str()}"
+        ) from error
+    for broker in brokers.values():
+        resource = ConfigResource("broker", str(broker.id))
+        described = admin.describe_configs([resource], request_timeout=DESCRIBE_TIMEOUT_S)
+        try:
+            entry = described[resource].result().get(REGISTRY_ADVERTISED)
+        except KafkaException as error:
+            reason = error.args[0].str()
+            continue
+        advertised = parse_urls(entry.value or "" if entry else "").values()
+        urls += [url if "://" in url else f"{scheme}://{url}" for url in advertised]
+    if not urls:
+        raise InvalidConfigError(
+            f"cannot find the schema registry through the Kafka address ({reason}); use a profile "
+            "with bootstrap_servers, or specify schema_registry"
+        )
+    # Of several listeners, prefer those that are encrypted like the application's.
+    return [url for url in urls if url.startswith(f"{scheme}:")] or urls
+
+
+def _call(work: Coroutine[Any, Any, T]) -> T:
+    thread = LoopThread.acquire()
+    try:
+        return thread.call(work)
+    finally:
+        thread.release()

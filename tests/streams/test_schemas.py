@@ -1,0 +1,156 @@
+"""Ottla's clients and confluent-kafka's serializers read each other's records, and so do streams.
+
+This environment has the libraries that those serializers need.
+"""
+
+import json
+from dataclasses import asdict, dataclass
+from datetime import UTC, datetime
+from decimal import Decimal
+
+import pytest
+
+pytestmark = [pytest.mark.streams, pytest.mark.integration]
+pytest.importorskip("quixstreams")
+
+from ottla.streams import Application  # noqa: E402 -- first, for it silences a warning
+
+# isort: split
+from confluent_kafka import schema_registry as confluent  # noqa: E402
+from confluent_kafka.schema_registry import avro, json_schema, protobuf  # noqa: E402
+from confluent_kafka.serialization import SerializationContext  # noqa: E402
+from quixstreams.models.serializers.avro import AvroSerializer  # noqa: E402
+
+from ottla.client import blocking  # noqa: E402
+from ottla.testing.broker_process import BrokerProcess  # noqa: E402
+from ottla.v1.topics_pb2 import DescribeTopicsResponse  # noqa: E402
+
+
+@dataclass
+class Order:
+    id: int
+    at: datetime
+    price: Decimal
+    note: str | None = None
+
+
+@dataclass
+class User:
+    name: str
+    age: int
+
+
+ORDER = Order(7, datetime(2026, 1, 31, 12, tzinfo=UTC), Decimal("12.50"))
+ORDER_SCHEMA = {
+    "type": "record",
+    "name": "Order",
+    "fields": [
+        {"name": "id", "type": "int"},
+        {"name": "at", "type": {"type": "long", "logicalType": "timestamp-millis"}},
+        {
+            "name": "price",
+            "type": {"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2},
+        },
+        {"name": "note", "type": ["null", "string"], "default": None},
+    ],
+}
+USER = User("ann", 30)
+USER_SCHEMA = {"title": "User", "type": "object", "properties": {"age": {"type": "integer"}}}
+Nested = DescribeTopicsResponse.Topic
+"""A nested message, in a file with imports."""
+MESSAGE = Nested(name="web")
+
+
+@pytest.fixture(scope="module")
+def broker():
+    with BrokerProcess() as started:
+        yield started
+
+
+@pytest.fixture
+def registry(broker):
+    with confluent.SchemaRegistryClient({"url": broker.schema_registry_url}) as client:
+        yield client
+
+
+@pytest.fixture
+def topic(request):
+    return "".join(filter(str.isalnum, request.node.name))
+
+
+def send(broker, topic, value, headers=(), **options):
+    with blocking.Producer(broker.grpc_address, **options) as producer:
+        producer.send_and_wait(topic, value, headers=headers)
+
+
+def first(broker, topic, **options):
+    with blocking.Consumer(
+        topic, bootstrap_servers=broker.grpc_address, auto_offset_reset="earliest", **options
+    ) as consumer:
+        return consumer.getone().value
+
+
+@pytest.mark.parametrize("schema", ["avro", "json", "protobuf"])
+def test_confluent_reads_what_ottla_writes(broker, registry, topic, schema):
+    value, expected, deserialize = {
+        "avro": (ORDER, asdict(ORDER), avro.AvroDeserializer(registry)),
+        "json": (USER, asdict(USER), json_schema.JSONDeserializer(None, None, registry)),
+        "protobuf": (MESSAGE, MESSAGE, protobuf.ProtobufDeserializer(Nested, {}, registry)),
+    }[schema]
+
+    send(broker, topic, value, value_schema=schema)
+
+    assert deserialize(first(broker, topic), SerializationContext(topic, "value")) == expected
+
+
+@pytest.mark.parametrize("place", ["prefix", "header"])
+@pytest.mark.parametrize("schema", ["avro", "json", "protobuf"])
+def test_ottla_reads_what_confluent_writes(broker, registry, topic, schema, place):
+    conf = {"schema.id.serializer": getattr(confluent, f"{place}_schema_id_serializer")}
+    value, serialize = {
+        "avro": (ORDER, avro.AvroSerializer(registry, json.dumps(ORDER_SCHEMA), conf=conf)),
+        "json": (USER, json_schema.JSONSerializer(json.dumps(USER_SCHEMA), registry, conf=conf)),
+        "protobuf": (MESSAGE, protobuf.ProtobufSerializer(Nested, registry, conf)),
+    }[schema]
+    context = SerializationContext(topic, "value", [])
+
+    content = serialize(value if value is MESSAGE else asdict(value), context)
+    send(broker, topic, content, context.headers)
+
+    assert first(broker, topic, value_type=type(value)) == value
+    assert first(broker, topic, value_type=dict)
+
+
+@pytest.mark.parametrize("address", ["profile", "kafka"])
+def test_application_finds_the_registry(broker, topic, address, tmp_path):
+    send(broker, topic, ORDER, value_schema="avro")
+    send(broker, f"{topic}.a", ORDER, value_schema="avro")
+    profile = tmp_path / "profile.toml"
+    profile.write_text(
+        f'bootstrap_servers = "{broker.grpc_address}"\n'
+        f'kafka_bootstrap_servers = "{broker.kafka_address}"\n'
+    )
+    given = {
+        "profile": {"profile": str(profile)},
+        "kafka": {"broker_address": broker.kafka_address},
+    }
+    app = Application(consumer_group=topic, state_dir=tmp_path, **given[address])
+    of_quix = AvroSerializer(
+        {"type": "record", "name": "Id", "fields": [{"name": "id", "type": "long"}]},
+        schema_registry_client_config=app.schema_registry,
+    )
+    orders = app.dataframe(app.topic(topic))
+    orders = orders.apply(lambda order: {**order, "id": order["id"] + 1})
+    orders.to_topic(app.topic(f"{topic}.a", value_serializer="schema"))
+    orders[["id"]].to_topic(app.topic(f"{topic}.b", value_serializer=of_quix))
+
+    app.run(count=1, timeout=30)
+
+    assert first(broker, f"{topic}.b", value_type=dict) == {"id": 8}
+    with blocking.Consumer(
+        f"{topic}.a",
+        bootstrap_servers=broker.grpc_address,
+        auto_offset_reset="earliest",
+        value_type=Order,
+    ) as consumer:
+        assert {consumer.getone().value.id for _ in range(2)} == {7, 8}
