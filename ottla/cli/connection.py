@@ -94,8 +94,9 @@ class Connection:
         return load_profile(self.profile, given=given)
 
 
+@functools.cache
 def _password_of(user: str) -> str:
-    """Ask a person for a password.
+    """Ask a person for a password, once for all clients of a command.
 
     There is no option for it: other users of the machine see the arguments of a command. Without
     a terminal the prompt would read standard input, and send a line of the data as the password.

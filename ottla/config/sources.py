@@ -29,6 +29,8 @@ CLIENT_VARIABLES: Final = frozenset(
         *("OTTLA_BOOTSTRAP", "OTTLA_KAFKA_BOOTSTRAP", "OTTLA_CERTS", "OTTLA_SSL", "OTTLA_PROFILE"),
         *("OTTLA_USER", "OTTLA_PASSWORD", "OTTLA_NEW_PASSWORD", "OTTLA_TOKEN"),
         "OTTLA_TOKEN_LOCATION",
+        *(f"OTTLA_SCHEMA_REGISTRY{each}" for each in ("", "_USER", "_PASSWORD", "_TOKEN")),
+        *(f"OTTLA_SCHEMA_REGISTRY_SSL_{each}_LOCATION" for each in ("CA", "CERTIFICATE", "KEY")),
     }
 )
 """Variables of the client commands, which a broker's environment may hold as well."""

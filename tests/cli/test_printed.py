@@ -72,7 +72,7 @@ async def test_ctrl_c_commits_up_to_the_last_printed_record(cluster):
     await fill(cluster)
     written = []
     task = asyncio.create_task(
-        consume(cluster, write=lambda records: written.extend(records) or b"", key="job")
+        consume(cluster, write=lambda records, _: written.extend(records) or b"", key="job")
     )
     await until(lambda: len(written) == 2)
 
@@ -83,7 +83,7 @@ async def test_ctrl_c_commits_up_to_the_last_printed_record(cluster):
 
 
 async def test_records_that_could_not_be_written_are_not_committed(cluster):
-    def full_disk(records):
+    def full_disk(records, decodings):
         raise CommandError("no space left")
 
     await fill(cluster)

@@ -60,7 +60,7 @@ def test_headers_are_listed() -> None:
 @pytest.mark.parametrize(("template", "field"), [("%q", "%q"), ("%v %", "%"), ("%é", "%")])
 def test_unknown_field_is_refused_with_the_known_ones(template: str, field: str) -> None:
     with pytest.raises(
-        ValueError, match="the fields are %v, %k, %o, %p, %t, %T, %h, %%"
+        ValueError, match="the fields are %v, %k, %o, %p, %t, %T, %h, %V, %K, %%"
     ) as refused:
         format_writer(template)
 

@@ -11,13 +11,14 @@ import click
 
 from ottla.cli.arguments import AtOffset, AtTime, Beginning, End, StartingPoint, time_option
 from ottla.cli.connection import Connection, connection_options
-from ottla.cli.records.format import Writer, format_writer, json_writer, values_writer
+from ottla.cli.records.format import Template, format_writer, json_writer, values_writer
+from ottla.cli.schema_registry import schema_registry_option
 from ottla.record.filters import RecordFilter
 
 
 def _parse_format(
     context: click.Context, parameter: click.Parameter, text: str | None
-) -> Writer | None:
+) -> Template | None:
     del context, parameter
     try:
         return None if text is None else format_writer(text)
@@ -64,7 +65,13 @@ def _parse_format(
     metavar="TEXT",
     callback=_parse_format,
     help=r"Output format for each record: %v value, %k key, %o offset, %p partition, %t topic, %T "
-    r"timestamp, %h headers, %% percent; \n, \t.  [default: '%v']",
+    r"timestamp, %h headers, %% percent; \n, \t. %V and %K decode by a schema.  [default: '%V']",
+)
+@click.option(
+    "--raw",
+    "is_raw",
+    is_flag=True,
+    help="Print the bytes of records that have a schema, instead of decoding them to JSON.",
 )
 @click.option(
     "--json",
@@ -94,8 +101,8 @@ def _parse_format(
     "--field",
     metavar="PATH=VALUE",
     default="",
-    help="Print only records whose JSON value has this field, e.g. customer.id=17; PATH alone "
-    "matches any value.",
+    help="Print only records whose JSON or decoded value has this field, e.g. customer.id=17; "
+    "PATH alone matches any value.",
 )
 @click.option("--ignore-case", is_flag=True, help="Match --containing in any letter case.")
 @click.option(
@@ -115,6 +122,7 @@ def _parse_format(
     help="Join this consumer group: share partitions with its members, resume at its committed "
     "offsets, and commit.",
 )
+@schema_registry_option
 @connection_options
 def consume(
     topic: str,
@@ -125,7 +133,8 @@ def consume(
     partition: int | None,
     records_max: int | None,
     follow: bool,
-    template: Writer | None,
+    template: Template | None,
+    is_raw: bool,
     as_json: bool,
     committed: bool,
     key: str,
@@ -136,13 +145,14 @@ def consume(
     until: AtTime | None,
     rack: str | None,
     group: str | None,
+    schema_registry: str | None,
     connection: Connection,
 ) -> int:
     """Print the records of TOPIC, by default one value per line.
 
     With --from-beginning, --offset or --from-timestamp, the command stops at the current end of the
     topic, unless you add --follow. Without them, it prints new records until Ctrl-C. Records are in
-    order within a partition, but not across partitions.
+    order within a partition, but not across partitions. Records with a schema are printed as JSON.
 
     With --group, it resumes at the committed offsets and runs until Ctrl-C or --max;
     --from-beginning applies to partitions without a commit. It commits each partition up to the
@@ -150,17 +160,7 @@ def consume(
     much the reader of a pipe has processed, so use --max instead of 'head'.
     """
     starts = _starts(Beginning() if from_beginning else None, offset, from_timestamp)
-    if offset is not None and offset >= 0 and partition is None:
-        raise click.UsageError(
-            "--offset needs --partition, because each partition has its own offsets"
-        )
-    if group is not None and (
-        partition is not None or any(start != Beginning() for start in starts)
-    ):
-        raise click.UsageError(
-            "--group cannot be combined with --partition, --offset or --from-timestamp; to move "
-            "a group, use 'ottla group reset-offsets'"
-        )
+    _check_place(starts, offset, partition, group)
     if as_json and template is not None:
         raise click.UsageError("--json and --format cannot be combined")
     start: StartingPoint = starts[0] if starts else End()
@@ -173,6 +173,8 @@ def consume(
         follow=follow or not starts or group is not None,
         records_max=records_max,
         write=json_writer if as_json else template or values_writer,
+        prints_decoded=not is_raw and (template is None or template.needs_decoding),
+        registry_url=schema_registry,
         committed=committed,
         rack=rack,
         group=group,
@@ -197,3 +199,19 @@ def _starts(
     if len(starts) > 1:
         raise click.UsageError("--from-beginning, --offset and --from-timestamp cannot be combined")
     return starts
+
+
+def _check_place(
+    starts: list[StartingPoint], offset: int | None, partition: int | None, group: str | None
+) -> None:
+    if offset is not None and offset >= 0 and partition is None:
+        raise click.UsageError(
+            "--offset needs --partition, because each partition has its own offsets"
+        )
+    if group is not None and (
+        partition is not None or any(start != Beginning() for start in starts)
+    ):
+        raise click.UsageError(
+            "--group cannot be combined with --partition, --offset or --from-timestamp; to move "
+            "a group, use 'ottla group reset-offsets'"
+        )

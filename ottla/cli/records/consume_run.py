@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import select
 import sys
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, field
 from typing import Final, Literal, assert_never
@@ -20,6 +20,8 @@ from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.group.run import partitions_text
 from ottla.cli.output import say, write_output
+from ottla.cli.records.decoding import Decoding
+from ottla.cli.records.format import Decodings, Writer
 from ottla.cli.records.printed import PrintedRecords
 from ottla.cli.status_line import Progress
 from ottla.client.admin.admin import Admin
@@ -27,12 +29,16 @@ from ottla.client.admin.logs import CHANGE_RETRY_S, Logs
 from ottla.client.consumer.consumer import Consumer
 from ottla.client.consumer.rebalance_listener import RebalanceListener
 from ottla.client.consumer.record import ConsumerRecord
+from ottla.client.schemas.decoder import has_frames
 from ottla.model.ids import TopicPartition
 from ottla.model.wording import counted
 from ottla.record.filters import RecordFilter
 
 RECORDS_AT_ONCE: Final = 10_000
 """Written with one system call, a few megabytes at most."""
+
+DECODED_AT_ONCE: Final = 200
+"""Decoded records are larger and slower, and a group's heartbeats must get their turn."""
 
 WAIT_MS: Final = 1_000
 """How long to wait for records before looking whether the output still has a reader."""
@@ -52,7 +58,10 @@ class Reading:
     start: StartingPoint
     follow: bool
     records_max: int | None
-    write: Callable[[Iterable[ConsumerRecord]], bytes]
+    write: Writer
+    prints_decoded: bool = False
+    registry_url: str | None = None
+    """``None``: the cluster's schema registry."""
     committed: bool = False
     """Leave out transactions that are not committed."""
     rack: str | None = None
@@ -71,13 +80,16 @@ def run_reading(reading: Reading, connection: Connection) -> int:
 class _Reader:
     def __init__(self, reading: Reading) -> None:
         self._reading = reading
+        self._decoding: Decoding | None = None
         self._progress = Progress("read")
         self._ends: dict[TopicPartition, int] = {}
         """End offsets of the partitions that are still being read; empty when following."""
         self._printed = PrintedRecords(_is_reader_gone)
 
     async def run(self, connection: Connection) -> int:
-        reading = self._reading
+        reading, wanted = self._reading, self._reading.wanted
+        if reading.prints_decoded or wanted.key or wanted.text or wanted.field:
+            self._decoding = Decoding(connection, reading.registry_url)
         topics = (reading.topic,) if reading.partition is None and reading.group is None else ()
         # Records that retention takes away while we read are gone; what is left is read on.
         reset: Literal["latest", "earliest"] = (
@@ -177,16 +189,45 @@ class _Reader:
                 timeout_ms=WAIT_FOR_END_MS if self._ends else WAIT_MS, max_records=at_once
             )
             for partition, records in taken.items():
-                wanted = self._before_end(partition, records)
-                if reading.wanted:
-                    wanted = [record for record in wanted if reading.wanted.matches(record)][:left]
-                self._write(wanted)
-                self._printed.printed(wanted, of_fetched=records)
-                left = None if left is None else left - len(wanted)
+                async for piece, decodings in self._pieces(partition, records):
+                    wanted = self._matching(piece, decodings)[:left]
+                    self._write(wanted, decodings)
+                    self._printed.printed(wanted, of_fetched=records)
+                    left = None if left is None else left - len(wanted)
             if (reading.wanted or not taken) and left != 0 and _is_reader_gone():
                 raise BrokenPipeError
             for partition in taken or tuple(self._ends):
                 await self._stop_at_end(consumer, partition)
+
+    async def _pieces(
+        self, partition: TopicPartition, fetched: list[ConsumerRecord]
+    ) -> AsyncIterator[tuple[list[ConsumerRecord], Decodings]]:
+        """Yield records with their decoded forms, while the group leaves us their partition."""
+        records = self._before_end(partition, fetched)
+        if self._decoding is None or not has_frames(records):
+            if not self._was_revoked(partition):
+                yield records, {}
+            return
+        for start in range(0, len(records), DECODED_AT_ONCE):
+            piece = records[start : start + DECODED_AT_ONCE]
+            await asyncio.sleep(0)
+            decodings = await self._decoding.decode(piece)
+            if self._was_revoked(partition):
+                return
+            yield piece, decodings
+
+    def _was_revoked(self, partition: TopicPartition) -> bool:
+        return self._reading.group is not None and not self._printed.has_fetched(partition)
+
+    def _matching(
+        self, records: list[ConsumerRecord], decodings: Decodings
+    ) -> list[ConsumerRecord]:
+        wanted = self._reading.wanted
+        if not wanted:
+            return records
+        if decodings:
+            return [each for each in records if decodings[each.offset].matches(each, wanted)]
+        return [record for record in records if wanted.matches(record)]
 
     def _before_end(
         self, partition: TopicPartition, records: list[ConsumerRecord]
@@ -202,8 +243,8 @@ class _Reader:
             del self._ends[partition]
             consumer.pause(partition)
 
-    def _write(self, records: list[ConsumerRecord]) -> None:
-        content = self._reading.write(records)
+    def _write(self, records: list[ConsumerRecord], decodings: Decodings) -> None:
+        content = self._reading.write(records, decodings if self._reading.prints_decoded else {})
         write_output(content)
         self._progress.advance(len(records), len(content))
 

@@ -145,8 +145,7 @@ class CsvRecords(LineRecords):
             stripped = [cell.strip() for cell in cells]
             if any(stripped) and stripped != layout.header:
                 record = self._record(layout, stripped if layout.is_padded else cells, number)
-                self._note(record, number)
-                records.append(record)
+                records.append(self._finished(record, number))
                 self._total_line = number if _looks_like_a_total(stripped) else 0
         return records
 

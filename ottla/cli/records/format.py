@@ -5,6 +5,7 @@ r"""The output format of ``consume --format``.
 %k    key                         %p    partition
 %o    offset                      %h    headers, ``name=value,name=value``
 %T    timestamp, milliseconds     %%    a percent sign
+%V    value, decoded by a schema  %K    key, decoded by a schema
 ====  ==========================  ====  =========================================
 
 Bytes are written as they are; null is nothing. ``\n``, ``\t``, ``\r``, ``\0``, ``\\`` and ``\xHH``
@@ -15,16 +16,24 @@ with ``\n`` or ``\0``.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable
-from typing import Final
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from types import MappingProxyType
+from typing import TYPE_CHECKING, Final
 
 from ottla.cli.arguments import unescape
 from ottla.cli.records.record_json import encode_record
 from ottla.client.consumer.record import ConsumerRecord
 
+if TYPE_CHECKING:
+    from ottla.client.schemas.decoder import Decoded, DecodedRecord
+
+Decodings = Mapping[int, "DecodedRecord"]
+"""The decoded form of records by offset: of all of them, or empty."""
 Part = Callable[[ConsumerRecord], bytes]
-Writer = Callable[[Iterable[ConsumerRecord]], bytes]
+Writer = Callable[[Iterable[ConsumerRecord], Decodings], bytes]
 """Turns records into what is written for them."""
+
+_NONE: Final[Decodings] = MappingProxyType({})
 
 
 def _headers(record: ConsumerRecord) -> bytes:
@@ -40,19 +49,27 @@ _PARTS: Final[dict[bytes, Part]] = {
     b"T": lambda record: b"%d" % record.timestamp_ms,
     b"h": _headers,
 }
-FIELDS: Final = ", ".join(f"%{name.decode()}" for name in (*_PARTS, b"%"))
+_DECODED_PARTS: Final = (b"V", b"K")
+FIELDS: Final = ", ".join(f"%{name.decode()}" for name in (*_PARTS, *_DECODED_PARTS, b"%"))
 
 _FIELD = re.compile(rb"%(.?)", re.DOTALL)
 
 
-def values_writer(records: Iterable[ConsumerRecord]) -> bytes:
-    """Write values, one a line: what ``--format '%v'`` does, faster."""
-    values = [record.value or b"" for record in records]
+def _readable(content: bytes | None, decoded: Decoded | None) -> bytes:
+    return (decoded.json if decoded else None) or content or b""
+
+
+def values_writer(records: Iterable[ConsumerRecord], decodings: Decodings = _NONE) -> bytes:
+    """Write values, one a line: what ``--format '%V'`` does, faster."""
+    if decodings:
+        values = [_readable(each.value, decodings[each.offset].value) for each in records]
+    else:
+        values = [record.value or b"" for record in records]
     values.append(b"")
     return b"\n".join(values)
 
 
-def json_writer(records: Iterable[ConsumerRecord]) -> bytes:
+def json_writer(records: Iterable[ConsumerRecord], decodings: Decodings = _NONE) -> bytes:
     """Write records as :mod:`ottla.cli.records.record_json` has them."""
     return "".join(
         encode_record(
@@ -63,24 +80,48 @@ def json_writer(records: Iterable[ConsumerRecord]) -> bytes:
             key=record.key,
             value=record.value,
             headers=record.headers,
+            decoded=decodings.get(record.offset),
         )
         + "\n"
         for record in records
     ).encode()
 
 
-def format_writer(template: str) -> Writer:
+class Template:
+    """A :data:`Writer` of bytes, parts of records, and the decoded ``"key"`` or ``"value"``."""
+
+    def __init__(self, pieces: Sequence[bytes | str | Part]) -> None:
+        self._pieces = pieces
+        self.needs_decoding = any(isinstance(piece, str) for piece in pieces)
+
+    def __call__(self, records: Iterable[ConsumerRecord], decodings: Decodings = _NONE) -> bytes:
+        written = []
+        for record in records:
+            for piece in self._pieces:
+                if isinstance(piece, bytes):
+                    written.append(piece)
+                elif isinstance(piece, str):
+                    decoded = getattr(decodings.get(record.offset), piece, None)
+                    written.append(_readable(getattr(record, piece), decoded))
+                else:
+                    written.append(piece(record))
+        return b"".join(written)
+
+
+def format_writer(template: str) -> Template:
     """Return what writes records by ``template``; :exc:`ValueError` for an unknown field."""
     content = unescape(template)
     if not content.endswith((b"\n", b"\0")):
         content += b"\n"
-    pieces: list[bytes | Part] = []
+    pieces: list[bytes | str | Part] = []
     position = 0
     for match in _FIELD.finditer(content):
         pieces.append(content[position : match.start()])
         position = match.end()
         if match[1] == b"%":
             pieces.append(b"%")
+        elif match[1] in _DECODED_PARTS:
+            pieces.append("value" if match[1] == b"V" else "key")
         elif (part := _PARTS.get(match[1])) is not None:
             pieces.append(part)
         else:
@@ -90,13 +131,4 @@ def format_writer(template: str) -> Writer:
             )
     pieces.append(content[position:])
 
-    def write(records: Iterable[ConsumerRecord]) -> bytes:
-        return b"".join(
-            [
-                piece if isinstance(piece, bytes) else piece(record)
-                for record in records
-                for piece in pieces
-            ]
-        )
-
-    return write
+    return Template(pieces)

@@ -8,6 +8,7 @@ import sys
 from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import PurePath
 from typing import Final
 
@@ -16,6 +17,7 @@ from ottla.cli.records.csv_layout import CsvOptions
 from ottla.cli.records.csv_records import CsvRecords
 from ottla.cli.records.line_records import (
     BadLineError,
+    Encode,
     LineRecords,
     Parse,
     as_tombstones,
@@ -60,6 +62,8 @@ class InputFormat:
     key_field: str | None = None
     empty_is_tombstone: bool = False
     deletes: bool = False
+    with_schemas: tuple[str, ...] = ()
+    """The parts that are encoded by a schema: key, value."""
 
     @property
     def has_keys(self) -> bool:
@@ -87,12 +91,12 @@ class InputFormat:
     def _line_parser(self) -> Parse | None:
         parse = key_parser(self.key_separator, empty_is_tombstone=self.empty_is_tombstone)
         if self.is_json:
-            parse = decode_record
+            parse = partial(decode_record, with_schemas=self.with_schemas)
         if self.key_field is not None:
             parse = with_key_from(self.key_field, parse or parse_value)
         if self.deletes:
             return parse_key if parse is None else as_tombstones(parse)
-        return parse
+        return parse or (parse_value if self.with_schemas else None)
 
 
 class Input:
@@ -136,9 +140,11 @@ class Input:
         """The bytes that the last pass removed from the text, in words; empty if none."""
         return "" if self._reader is None else self._reader.left_out
 
-    def parser(self) -> LineRecords:
+    def parser(self, encode: Encode | None = None) -> LineRecords:
         """Return a new parser for one pass."""
-        return self._format.parser(self._path)
+        parser = self._format.parser(self._path)
+        parser.encode = encode
+        return parser
 
     def stop(self) -> None:
         """End the current pass after the lines that are already read."""

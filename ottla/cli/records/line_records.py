@@ -16,6 +16,9 @@ Parse = Callable[[bytes], InputRecord | None]
 """Returns a line's record, or ``None`` for a blank line. The message of a :exc:`ValueError`
 continues the words "line N"."""
 
+Encode = Callable[[InputRecord], InputRecord]
+"""Encodes a record by schemas; raises like a :data:`Parse`."""
+
 
 class BadLineError(Exception):
     """A line that cannot be sent; the message continues the words "line N"."""
@@ -38,6 +41,7 @@ class LineRecords:
     def __init__(self, parse: Parse | None) -> None:
         """Without ``parse``, each line is the value of a record."""
         self._parse = parse
+        self.encode: Encode | None = None
         self.lines_read = 0
         self.size_bytes = Demand(0, 0)
         """Key and value of the largest record."""
@@ -77,8 +81,7 @@ class LineRecords:
             except ValueError as error:
                 raise BadLineError(number, str(error)) from None
             if record is not None:
-                self._note(record, number)
-                records.append(record)
+                records.append(self._finished(record, number))
         self.lines_read += len(lines)
         return records
 
@@ -86,12 +89,18 @@ class LineRecords:
         """Return the records that were held back until the end; raises :exc:`BadLineError`."""
         return []
 
-    def _note(self, record: InputRecord, number: int) -> None:
+    def _finished(self, record: InputRecord, number: int) -> InputRecord:
+        """Return the record as it is sent, and note its demands."""
+        try:
+            record = record if self.encode is None else self.encode(record)
+        except ValueError as error:
+            raise BadLineError(number, str(error)) from None
         size_bytes = len(record.value or b"") + len(record.key or b"")
         if size_bytes > self.size_bytes.amount:
             self.size_bytes = Demand(size_bytes, number)
         if record.partition is not None and record.partition > self.partition.amount:
             self.partition = Demand(record.partition, number)
+        return record
 
 
 def key_parser(separator: bytes | None, *, empty_is_tombstone: bool = False) -> Parse | None:

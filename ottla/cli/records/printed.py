@@ -48,6 +48,10 @@ class PrintedRecords(DeliveredRecords):
             if last is of_fetched[-1]:
                 self._unprinted.discard(last.topic_partition)
 
+    def has_fetched(self, partition: TopicPartition) -> bool:
+        """Return whether records were fetched since the partition was last assigned."""
+        return partition in self._next
+
     def finish(self) -> None:
         """Allow a last commit even if the reader has exited: ``--max`` or Ctrl-C ends both."""
         self._is_finished = True
@@ -67,7 +71,7 @@ class PrintedRecords(DeliveredRecords):
         return {partition: self._next[partition] for partition in self._unprinted}
 
     async def settle(self, partitions: Iterable[TopicPartition]) -> None:
-        """Return at once: records are printed before the event loop runs again, or never."""
+        """Return at once: records that are not printed yet are left to the next member."""
 
     async def settle_all(self) -> None:
         """Return at once, like :meth:`settle`."""

@@ -12,6 +12,7 @@ from ottla.cli.arguments import unescape
 from ottla.cli.connection import Connection, connection_options
 from ottla.cli.records.csv_layout import CsvOptions
 from ottla.cli.records.inputs import STANDARD_INPUT, InputFormat
+from ottla.cli.records.schema_choice import SchemaChoice, schema_options
 from ottla.config.points_in_time import duration_ms_of
 from ottla.record.builder import Headers
 
@@ -34,6 +35,7 @@ _HELP: Final = """Send each line of the FILEs, or of standard input, to TOPIC as
 ottla produce web access.log
 ottla produce orders orders.csv --key-field id
 ottla produce users users.jsonl --key-field user.id
+ottla produce orders orders.jsonl --schema
 echo alice | ottla produce users --delete-keys
 
 Files named *.csv or *.tsv are read as CSV. Each row becomes a JSON object with the header's names
@@ -233,6 +235,7 @@ def _parse_delay(
     is_flag=True,
     help="Split only at LF and send all other bytes unchanged, including CR and a byte order mark.",
 )
+@schema_options
 @connection_options
 def produce(
     topic: str,
@@ -247,6 +250,7 @@ def produce(
     delimiter: str | None,
     header_line: int | None,
     columns: tuple[str, ...],
+    schemas: SchemaChoice | None,
     connection: Connection,
     **format_options: Any,  # noqa: ANN401 -- the fields of InputFormat, typed there
 ) -> int:
@@ -256,7 +260,9 @@ def produce(
         if format_options["is_csv"] is False:
             raise click.UsageError("--no-csv excludes --delimiter, --header-line and --columns")
         format_options["is_csv"] = True
-    input_format = InputFormat(csv=csv, **format_options)
+    input_format = InputFormat(
+        csv=csv, with_schemas=schemas.parts if schemas else (), **format_options
+    )
     names = files or (STANDARD_INPUT,)
     _check(input_format, names)
     from ottla.cli.records.produce_run import Sending, run_sending  # noqa: PLC0415 -- imports gRPC
@@ -271,6 +277,7 @@ def produce(
         delay_ms=delay_ms,
         acks=acks,
         compression=compression,
+        schemas=schemas,
     )
     return run_sending(sending, connection)
 
@@ -290,6 +297,8 @@ def _check(options: InputFormat, names: Sequence[str]) -> None:
             raise click.UsageError(f"{first} and {second} cannot be combined")
     if names.count(STANDARD_INPUT) > 1:
         raise click.UsageError("standard input (-) can be read only once")
+    if "key" in options.with_schemas and not options.has_keys:
+        raise click.UsageError("--key-schema needs --key-field, --key-separator or --json")
     if options.key_field == "":
         raise click.UsageError("--key-field needs the name of a field")
     for is_csv in {options.reads_csv(name) for name in names}:

@@ -8,7 +8,11 @@
 Bytes that are not UTF-8 are written as ``key_base64`` and ``value_base64``, so copying a topic
 loses nothing. ``null`` is distinct from the empty string.
 
-On input only ``value`` or ``value_base64`` is required. ``topic`` and ``offset`` are ignored.
+A key or value with a schema also has ``key_schema_id`` and ``key_decoded``, or ``value_schema_id``
+and ``value_decoded``.
+
+On input only ``value`` or ``value_base64`` is required. ``topic`` and ``offset`` are ignored, and
+so is a decoded form, unless it is to be encoded by a schema.
 
 Users often pass ``--json`` for lines that are JSON values rather than records, so the errors
 explain how to send those unchanged.
@@ -20,20 +24,26 @@ import base64
 import binascii
 import codecs
 import json
-from collections.abc import Mapping
-from typing import Final, NamedTuple
+from collections.abc import Collection, Mapping
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+import msgspec
 
 from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.record.builder import Headers
+
+if TYPE_CHECKING:
+    from ottla.client.schemas.decoder import DecodedRecord
 
 TIMESTAMP_MS_MAX: Final = 2**63 - 1
 PARTITION_MAX: Final = 2**31 - 1
 
 _FIELDS: Final = frozenset({
     "topic", "partition", "offset", "timestamp_ms", "key", "key_base64", "value", "value_base64",
-    "headers",
+    "headers", "key_schema_id", "key_decoded", "value_schema_id", "value_decoded",
 })  # fmt: skip
 _HEADER_FIELDS: Final = frozenset({"key", "value", "value_base64"})
+_TEXTS: Final = dict[str, msgspec.Raw]
 _AS_IT_IS: Final = "omit --json to send each line as a value"
 
 
@@ -56,6 +66,7 @@ def encode_record(
     key: bytes | None,
     value: bytes | None,
     headers: Headers,
+    decoded: DecodedRecord | None = None,
 ) -> str:
     """Return the JSON of a record that was read."""
     document: dict[str, object] = {
@@ -65,7 +76,16 @@ def encode_record(
         "timestamp_ms": timestamp_ms,
         **encode_fields(key, value, headers),
     }
-    return json.dumps(document, ensure_ascii=False)
+    text = json.dumps(document, ensure_ascii=False)
+    for name, part in (("key", decoded.key), ("value", decoded.value)) if decoded else ():
+        if part is not None and part.json is not None:
+            schema_id = json.dumps(part.schema_id, default=str)
+            # Inserted as text, so that numbers keep all their digits.
+            text = (
+                f'{text[:-1]}, "{name}_schema_id": {schema_id}, '
+                f'"{name}_decoded": {part.json.decode()}}}'
+            )
+    return text
 
 
 def encode_fields(key: bytes | None, value: bytes | None, headers: Headers) -> dict[str, object]:
@@ -77,15 +97,21 @@ def encode_fields(key: bytes | None, value: bytes | None, headers: Headers) -> d
     return document
 
 
-def decode_record(line: bytes) -> InputRecord | None:
+def decode_record(line: bytes, with_schemas: Collection[str] = ()) -> InputRecord | None:
     """Return the record to send, nothing for a blank line.
 
+    Of the parts ``with_schemas``, key or value, the decoded form is returned if there is one.
     Raises :exc:`ValueError` if ``line`` is not a record.
     """
     if not line.strip():
         return None
     document = _document(line)
     _check_fields(document, _FIELDS)
+    for name in with_schemas:
+        if f"{name}_decoded" in document:
+            texts = msgspec.json.decode(line.removeprefix(codecs.BOM_UTF8), type=_TEXTS)
+            document[name] = bytes(texts[f"{name}_decoded"]).decode()
+            document.pop(f"{name}_base64", None)
     if "value" not in document and "value_base64" not in document:
         raise ValueError(f'has no "value"; add one (null for a tombstone), or {_AS_IT_IS}')
     headers = document.get("headers", [])

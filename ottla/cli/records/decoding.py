@@ -1,0 +1,59 @@
+"""Decodes the records of ``ottla consume``, and reports once why some are printed as bytes.
+
+The cluster's own registry is optional, so its failure is only a warning: a script that reads binary
+records keeps working where the registry's port is closed. A registry that the user named must work.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Sequence
+from typing import Final
+
+from ottla.cli.connection import Connection
+from ottla.cli.output import say
+from ottla.cli.schema_registry import REQUEST_TIMEOUT_MS, open_registry
+from ottla.client.consumer.record import ConsumerRecord
+from ottla.client.schemas.decoder import Decoded, DecodedRecord, RecordDecoder
+from ottla.client.schemas.errors import NoSchemaRegistryError
+
+OPTIONAL_TIMEOUT_MS: Final = 4_000
+"""How long records wait for a registry that the user did not ask for."""
+
+
+class Decoding:
+    """See above."""
+
+    def __init__(self, connection: Connection, url: str | None) -> None:
+        self._is_required = url is not None
+        timeout_ms = REQUEST_TIMEOUT_MS if self._is_required else OPTIONAL_TIMEOUT_MS
+        self._decoder = RecordDecoder(open_registry(connection, url, request_timeout_ms=timeout_ms))
+        self._reported: set[str] = set()
+
+    async def decode(self, records: Sequence[ConsumerRecord]) -> dict[int, DecodedRecord]:
+        """Return the decoded form of one partition's records, by offset."""
+        decoded = {}
+        for record in records:
+            parts = decoded[record.offset] = await self._decoder.decode(record)
+            for name, part in (("key", parts.key), ("value", parts.value)):
+                if part is not None and part.json is None:
+                    place = f"The {name} of {record.topic_partition} at offset {record.offset}"
+                    self._report(place, part)
+        return decoded
+
+    def _report(self, place: str, part: Decoded) -> None:
+        is_known = part.schema_type is not None
+        failure = None if is_known else self._decoder.failure
+        if failure is not None and self._is_required:
+            raise failure
+        if is_known:
+            kind = "mismatch"
+        elif part.is_forbidden or (failure and not isinstance(failure, NoSchemaRegistryError)):
+            kind = "failure"
+        elif self._is_required or sys.stderr.isatty():
+            kind = "unknown"
+        else:
+            return  # the bytes may only look as if they had a schema
+        if kind not in self._reported:
+            self._reported.add(kind)
+            say(f"{place} is not decoded, and others may not be: {part.problem}")

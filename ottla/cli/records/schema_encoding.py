@@ -1,0 +1,79 @@
+"""Encodes the JSON keys and values of ``ottla produce`` by the schemas of their subjects."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import dataclass
+
+from ottla.cli.connection import Connection
+from ottla.cli.failure import CommandError
+from ottla.cli.records.line_records import Encode
+from ottla.cli.records.record_json import InputRecord
+from ottla.cli.records.schema_choice import SchemaChoice
+from ottla.cli.schema_registry import open_registry
+from ottla.client.schemas.errors import SchemaNotFoundError
+from ottla.client.schemas.registry import RegisteredSchema, SchemaRegistry
+from ottla.schemas.codec.base import Codec, SchemaMismatchError
+from ottla.schemas.codec.framing import ID_HEADERS, Part, prefix_of
+
+
+@dataclass(frozen=True, slots=True)
+class _Encoder:
+    part: Part
+    registered: RegisteredSchema
+    codec: Codec
+
+    def encode(self, text: bytes) -> bytes:
+        """Raise a :exc:`ValueError` whose message continues the words "line N"."""
+        prefix = prefix_of(self.registered.id)
+        try:
+            return prefix + self.codec.from_json(text)
+        except SchemaMismatchError as error:
+            if self.part == "key":  # a string needs no quotes here
+                with suppress(SchemaMismatchError, UnicodeDecodeError):
+                    return prefix + self.codec.encode(text.decode())
+            raise ValueError(
+                f"has a {self.part} that does not match version {self.registered.version} of "
+                f"subject {self.registered.subject}: {error}"
+            ) from None
+
+
+async def load_encoding(choice: SchemaChoice, connection: Connection) -> Encode:
+    """Fetch the schemas, and return the function that encodes a record."""
+    registry = open_registry(connection, choice.registry_url)
+    key = await _encoder(registry, "key", choice.key_subject)
+    value = await _encoder(registry, "value", choice.value_subject, choice.version, choice.message)
+    # A copied header would outrank the new prefix.
+    outdated = {ID_HEADERS[each.part] for each in (key, value) if each is not None}
+
+    def encode(record: InputRecord) -> InputRecord:
+        return record._replace(
+            key=record.key if key is None or record.key is None else key.encode(record.key),
+            value=(
+                record.value
+                if value is None or record.value is None
+                else value.encode(record.value)
+            ),
+            headers=tuple(header for header in record.headers if header[0] not in outdated),
+        )
+
+    return encode
+
+
+async def _encoder(
+    registry: SchemaRegistry,
+    part: Part,
+    subject: str | None,
+    version: int | None = None,
+    message: str | None = None,
+) -> _Encoder | None:
+    if subject is None:
+        return None
+    try:
+        registered = await registry.version(subject, version or "latest")
+    except SchemaNotFoundError:
+        wanted = "no schema" if version is None else f"no version {version}"
+        raise CommandError(
+            f"subject {subject!r} has {wanted} to encode {part}s with; register it first"
+        ) from None
+    return _Encoder(part, registered, await registry.codec(registered.id, message=message))
