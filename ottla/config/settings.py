@@ -25,6 +25,7 @@ from msgspec import Struct
 from ottla.config.access_settings import ACCESS_ROWS
 from ottla.config.broker_setting import BrokerSetting, Section, canonical_text
 from ottla.config.compaction_settings import COMPACTION_ROWS
+from ottla.config.fill_settings import FILL_ROWS
 from ottla.config.group_settings import GROUP_ROWS
 from ottla.config.http_api_settings import HTTP_API_ROWS
 from ottla.config.inert_settings import INERT_ROWS, RENAMED
@@ -385,6 +386,7 @@ _OWN_ROWS: Final = (
         default="1",
         documentation="Default replication factor of a new topic. It cannot exceed the number of "
         "brokers.",
+        dynamic=True,
     ),
     BrokerSetting(
         key="broker.session.timeout.ms",
@@ -528,6 +530,7 @@ SETTINGS: Final[Mapping[str, BrokerSetting]] = {
     row.key: row
     for row in (
         *_OWN_ROWS,
+        *FILL_ROWS,
         *HTTP_API_ROWS,
         *REGISTRY_ROWS,
         *COMPACTION_ROWS,

@@ -40,6 +40,7 @@ from ottla.model.image import (
     RegistryUrl,
 )
 from ottla.model.metadata_levels import FIRST_LEVEL, METADATA_FEATURE, VERSIONS, WRITTEN_FROM
+from ottla.model.moves import MoveGoal, MoveGoalKind
 from ottla.model.users import ScramCredential, ScramMechanism, UserMechanism
 from ottla.v1 import metadata_record_pb2 as pb
 from ottla.v1 import types_pb2
@@ -130,6 +131,22 @@ def broker_draining_changed(broker_id: BrokerId, *, draining: bool) -> pb.Metada
     """The broker gets no new replicas any more (draining), or may again."""
     return pb.MetadataRecord(
         broker_draining_changed=pb.BrokerDrainingChanged(broker_id=broker_id, draining=draining)
+    )
+
+
+def move_goal_changed(goal: MoveGoal, *, removed: bool = False) -> pb.MetadataRecord:
+    """The goal replaces the one with its key; or, ``removed``, there is none with that key."""
+    return pb.MetadataRecord(
+        move_goal_changed=pb.MoveGoalChanged(
+            kind=goal.kind,
+            brokers=goal.brokers,
+            topic=goal.topic,
+            replication_factor=goal.replication_factor,
+            at_once=goal.at_once,
+            absent_brokers=goal.absent_brokers,
+            has_started=goal.has_started,
+            removed=removed,
+        )
     )
 
 
@@ -320,6 +337,19 @@ def partition_in(record: pb.PartitionChanged) -> PartitionImage:
         unclean_epoch=LeaderEpoch(record.unclean_epoch),
         uncounted_holders=tuple(map(BrokerId, record.uncounted_holders)),
         deleted_before=record.deleted_before,
+    )
+
+
+def move_goal_in(record: pb.MoveGoalChanged) -> MoveGoal:
+    """Return the goal that the record sets or removes."""
+    return MoveGoal(
+        MoveGoalKind(record.kind),
+        brokers=tuple(record.brokers),
+        topic=record.topic,
+        replication_factor=record.replication_factor,
+        at_once=record.at_once,
+        absent_brokers=tuple(record.absent_brokers),
+        has_started=record.has_started,
     )
 
 

@@ -40,6 +40,7 @@ from ottla.controller.elections import (
     after_unclean_restart,
     available_brokers,
 )
+from ottla.controller.move_goals import goals_of_new_broker
 from ottla.controller.partition_steps import partition_steps
 from ottla.controller.requests import RegisterBroker
 from ottla.controller.state import MetadataState
@@ -124,6 +125,8 @@ def register_broker(
     last: list[MetadataRecord] = []
     if broker != known:
         last.append(records.broker_registered(broker, clean_shutdown=request.clean_shutdown))
+    if known is None:
+        last.extend(goals_of_new_broker(state.image, request.broker_id))
     if request.voter and state.image.voters.get(request.broker_id) != request.directory_id:
         last.append(records.voter_admitted(request.broker_id, request.directory_id))
     steps: list[Step] = []

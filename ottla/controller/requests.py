@@ -16,7 +16,7 @@ from typing import Generic, NamedTuple, TypeVar
 from msgspec import Struct, field
 
 from ottla.model.acls import Acl, AclFilter
-from ottla.model.administration import ConfigChange
+from ottla.model.administration import ConfigChange, PlannedMove
 from ottla.model.errors import OttlaError
 from ottla.model.ids import (
     BrokerEpoch,
@@ -31,6 +31,7 @@ from ottla.model.ids import (
 from ottla.model.image import BrokerListener, GrpcEndpoint, QuotaEntity, RegistryUrl
 from ottla.model.log_condition import LogCondition
 from ottla.model.metadata_levels import LATEST_LEVEL
+from ottla.model.moves import MoveGoal, MovesDescription
 from ottla.model.registry import SchemaContent
 from ottla.model.users import ScramCredential, ScramMechanism
 
@@ -373,6 +374,38 @@ class Reassign(TypedRequest["tuple[PartitionResult, ...]"], frozen=True, kw_only
     """Refuse a partition that would have more replicas, or fewer."""
 
 
+class StartMoves(TypedRequest[None], frozen=True, kw_only=True):
+    """Move replicas towards a goal, a few partitions at a time. Answer: ``None``.
+
+    Refused: ``BROKER_ID_NOT_REGISTERED``, ``UNKNOWN_TOPIC_OR_PARTITION``, ``INVALID_REQUEST``,
+    ``INVALID_REPLICATION_FACTOR``, ``UNSUPPORTED_VERSION`` (the upgrade is not finished).
+    """
+
+    goal: MoveGoal
+
+
+class CancelMoves(TypedRequest[None], frozen=True, kw_only=True):
+    """Give up all move goals; reassignments in progress continue. Answer: ``None``."""
+
+
+class DescribeMoves(TypedRequest[MovesDescription], frozen=True, kw_only=True):
+    """Describe the move goals and the reassignments in progress. Changes nothing."""
+
+
+class AdvanceMoves(TypedRequest["tuple[PartitionResult, ...]"], frozen=True, kw_only=True):
+    """One step towards the move goals. Answer: a :class:`PartitionResult` for each move.
+
+    Refused: ``INVALID_UPDATE_VERSION``, if the goals or a partition's replicas have changed.
+    """
+
+    goals: tuple[MoveGoal, ...]
+    """All goals, as the step saw them."""
+    moves: tuple[PlannedMove, ...] = ()
+    started: tuple[MoveGoal, ...] = ()
+    """Goals to fill a broker, which is throttled from now on."""
+    reached: tuple[MoveGoal, ...] = ()
+
+
 class ElectLeaders(TypedRequest["tuple[PartitionResult, ...]"], frozen=True, kw_only=True):
     """Elect the preferred leaders, or, ``unclean``, any. Answer: a :class:`PartitionResult` each.
 
@@ -610,6 +643,10 @@ Request = (
     | ReportLogs
     | ListReportedLogs
     | Reassign
+    | StartMoves
+    | CancelMoves
+    | DescribeMoves
+    | AdvanceMoves
     | ElectLeaders
     | EstablishCluster
     | ReadmitVoter

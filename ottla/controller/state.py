@@ -23,6 +23,7 @@ from ottla.controller.records import (
     acl_in,
     broker_in,
     credential_in,
+    move_goal_in,
     partition_in,
     quota_entity_in,
     topic_id_in,
@@ -100,6 +101,7 @@ class Replay:
         self._broker_configs = state.image.broker_configs
         self._group_configs = state.image.group_configs
         self._acls = state.image.acls
+        self._move_goals = state.image.move_goals
         self._user_credentials = state.image.user_credentials
         self._client_quotas: dict[QuotaEntity, Mapping[str, float]] | None = None
         self._registry: RegistryReplay | None = None
@@ -111,6 +113,7 @@ class Replay:
             "broker_fencing_changed": self._broker_fencing_changed,
             "broker_shutting_down": self._broker_shutting_down,
             "broker_draining_changed": self._broker_draining_changed,
+            "move_goal_changed": self._move_goal_changed,
             "broker_unregistered": self._broker_unregistered,
             "broker_config_changed": self._broker_config_changed,
             "client_quota_changed": self._client_quota_changed,
@@ -163,6 +166,7 @@ class Replay:
                 self._image.client_quotas if self._client_quotas is None else self._client_quotas
             ),
             acls=self._acls,
+            move_goals=self._move_goals,
             user_credentials=self._user_credentials,
             registry=self._image.registry if self._registry is None else self._registry.registry(),
             metadata_level=self._features.get(METADATA_FEATURE, FIRST_LEVEL),
@@ -233,11 +237,23 @@ class Replay:
         record = whole.broker_draining_changed
         broker = self._broker(record.broker_id)
         self._writable_brokers()[broker.broker_id] = replace(broker, draining=record.draining)
+        self._end_move_goals_of(broker.broker_id)
+
+    def _move_goal_changed(self, whole: pb.MetadataRecord) -> None:
+        changed = move_goal_in(whole.move_goal_changed)
+        goals = [goal for goal in self._move_goals if goal.key != changed.key]
+        if not whole.move_goal_changed.removed:
+            goals.append(changed)
+        self._move_goals = tuple(sorted(goals, key=lambda goal: goal.key))
+
+    def _end_move_goals_of(self, broker_id: BrokerId) -> None:
+        self._move_goals = tuple(goal for goal in self._move_goals if goal.broker_id != broker_id)
 
     def _broker_unregistered(self, whole: pb.MetadataRecord) -> None:
         broker = self._broker(whole.broker_unregistered.broker_id)
         assert broker.fenced, broker
         del self._writable_brokers()[broker.broker_id]
+        self._end_move_goals_of(broker.broker_id)
         self._broker_configs = {
             owner: configs
             for owner, configs in self._broker_configs.items()
@@ -334,6 +350,7 @@ class Replay:
         del self._drafts[topic_id]
         self._created.discard(name)
         self._deleted[topic_id] = name
+        self._move_goals = tuple(goal for goal in self._move_goals if goal.topic != name)
 
     def _producer_ids_allocated(self, whole: pb.MetadataRecord) -> None:
         record = whole.producer_ids_allocated

@@ -31,6 +31,7 @@ from ottla.model.ids import (
     TopicPartition,
 )
 from ottla.model.metadata_levels import FIRST_LEVEL
+from ottla.model.moves import MoveGoal
 from ottla.model.registry import EMPTY_REGISTRY, Registry
 from ottla.model.users import ScramCredential, UserMechanism
 
@@ -146,6 +147,16 @@ class PartitionImage:
     """Records below were deleted, and a replica that an election took into the in-sync set missed
     that. Whoever leads deletes them first."""
 
+    @property
+    def is_reassigning(self) -> bool:
+        """Whether a reassignment is in progress."""
+        return bool(self.adding_replicas or self.removing_replicas)
+
+    @property
+    def target_replicas(self) -> tuple[BrokerId, ...]:
+        """The replicas once a reassignment in progress is complete."""
+        return tuple(r for r in self.replicas if r not in self.removing_replicas)
+
     def min_insync_needed(self, min_insync_replicas: int) -> int:
         """Return how many in-sync replicas commit a record, where the topic asks for so many.
 
@@ -220,6 +231,8 @@ class ClusterImage:
     """How users prove their passwords."""
     registry: Registry = field(default_factory=lambda: EMPTY_REGISTRY)
     """Schemas and their subjects."""
+    move_goals: tuple[MoveGoal, ...] = ()
+    """The goals that the controller moves replicas towards, sorted by key."""
     metadata_level: int = FIRST_LEVEL
     """What the log may hold, and brokers say to each other: :mod:`ottla.model.metadata_levels`."""
 

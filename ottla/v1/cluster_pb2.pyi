@@ -381,6 +381,96 @@ class PlanRebalancingResponse(_message.Message):
     moves: _containers.RepeatedCompositeFieldContainer[PlanRebalancingResponse.Move]
     def __init__(self, moves: _Optional[_Iterable[_Union[PlanRebalancingResponse.Move, _Mapping]]] = ...) -> None: ...
 
+class MoveGoal(_message.Message):
+    __slots__ = ("kind", "brokers", "topic", "replication_factor", "at_once", "absent_brokers", "has_started")
+    class Kind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        UNSPECIFIED: _ClassVar[MoveGoal.Kind]
+        REPLICATION_FACTOR: _ClassVar[MoveGoal.Kind]
+        GROW: _ClassVar[MoveGoal.Kind]
+        DRAIN: _ClassVar[MoveGoal.Kind]
+        REBALANCE: _ClassVar[MoveGoal.Kind]
+        FILL: _ClassVar[MoveGoal.Kind]
+    UNSPECIFIED: MoveGoal.Kind
+    REPLICATION_FACTOR: MoveGoal.Kind
+    GROW: MoveGoal.Kind
+    DRAIN: MoveGoal.Kind
+    REBALANCE: MoveGoal.Kind
+    FILL: MoveGoal.Kind
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    BROKERS_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    REPLICATION_FACTOR_FIELD_NUMBER: _ClassVar[int]
+    AT_ONCE_FIELD_NUMBER: _ClassVar[int]
+    ABSENT_BROKERS_FIELD_NUMBER: _ClassVar[int]
+    HAS_STARTED_FIELD_NUMBER: _ClassVar[int]
+    kind: MoveGoal.Kind
+    brokers: _containers.RepeatedScalarFieldContainer[int]
+    topic: str
+    replication_factor: int
+    at_once: int
+    absent_brokers: _containers.RepeatedScalarFieldContainer[int]
+    has_started: bool
+    def __init__(self, kind: _Optional[_Union[MoveGoal.Kind, str]] = ..., brokers: _Optional[_Iterable[int]] = ..., topic: _Optional[str] = ..., replication_factor: _Optional[int] = ..., at_once: _Optional[int] = ..., absent_brokers: _Optional[_Iterable[int]] = ..., has_started: _Optional[bool] = ...) -> None: ...
+
+class StartMovesRequest(_message.Message):
+    __slots__ = ("goal",)
+    GOAL_FIELD_NUMBER: _ClassVar[int]
+    goal: MoveGoal
+    def __init__(self, goal: _Optional[_Union[MoveGoal, _Mapping]] = ...) -> None: ...
+
+class StartMovesResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class DescribeMovesRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class DescribeMovesResponse(_message.Message):
+    __slots__ = ("goals", "moves", "metadata_offset")
+    class Goal(_message.Message):
+        __slots__ = ("goal", "waiting_partitions", "problem")
+        GOAL_FIELD_NUMBER: _ClassVar[int]
+        WAITING_PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+        PROBLEM_FIELD_NUMBER: _ClassVar[int]
+        goal: MoveGoal
+        waiting_partitions: int
+        problem: str
+        def __init__(self, goal: _Optional[_Union[MoveGoal, _Mapping]] = ..., waiting_partitions: _Optional[int] = ..., problem: _Optional[str] = ...) -> None: ...
+    class Move(_message.Message):
+        __slots__ = ("topic", "partition", "replicas_before", "replicas", "copied_bytes", "total_bytes", "problem")
+        TOPIC_FIELD_NUMBER: _ClassVar[int]
+        PARTITION_FIELD_NUMBER: _ClassVar[int]
+        REPLICAS_BEFORE_FIELD_NUMBER: _ClassVar[int]
+        REPLICAS_FIELD_NUMBER: _ClassVar[int]
+        COPIED_BYTES_FIELD_NUMBER: _ClassVar[int]
+        TOTAL_BYTES_FIELD_NUMBER: _ClassVar[int]
+        PROBLEM_FIELD_NUMBER: _ClassVar[int]
+        topic: str
+        partition: int
+        replicas_before: _containers.RepeatedScalarFieldContainer[int]
+        replicas: _containers.RepeatedScalarFieldContainer[int]
+        copied_bytes: int
+        total_bytes: int
+        problem: str
+        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., replicas_before: _Optional[_Iterable[int]] = ..., replicas: _Optional[_Iterable[int]] = ..., copied_bytes: _Optional[int] = ..., total_bytes: _Optional[int] = ..., problem: _Optional[str] = ...) -> None: ...
+    GOALS_FIELD_NUMBER: _ClassVar[int]
+    MOVES_FIELD_NUMBER: _ClassVar[int]
+    METADATA_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    goals: _containers.RepeatedCompositeFieldContainer[DescribeMovesResponse.Goal]
+    moves: _containers.RepeatedCompositeFieldContainer[DescribeMovesResponse.Move]
+    metadata_offset: int
+    def __init__(self, goals: _Optional[_Iterable[_Union[DescribeMovesResponse.Goal, _Mapping]]] = ..., moves: _Optional[_Iterable[_Union[DescribeMovesResponse.Move, _Mapping]]] = ..., metadata_offset: _Optional[int] = ...) -> None: ...
+
+class CancelMovesRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class CancelMovesResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
 class ElectLeadersRequest(_message.Message):
     __slots__ = ("partitions", "unclean", "leader")
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]

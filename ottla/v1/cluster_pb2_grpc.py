@@ -55,6 +55,21 @@ class ClusterStub:
                 request_serializer=ottla_dot_v1_dot_cluster__pb2.PlanRebalancingRequest.SerializeToString,
                 response_deserializer=ottla_dot_v1_dot_cluster__pb2.PlanRebalancingResponse.FromString,
                 _registered_method=True)
+        self.StartMoves = channel.unary_unary(
+                '/ottla.v1.Cluster/StartMoves',
+                request_serializer=ottla_dot_v1_dot_cluster__pb2.StartMovesRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_cluster__pb2.StartMovesResponse.FromString,
+                _registered_method=True)
+        self.DescribeMoves = channel.unary_unary(
+                '/ottla.v1.Cluster/DescribeMoves',
+                request_serializer=ottla_dot_v1_dot_cluster__pb2.DescribeMovesRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_cluster__pb2.DescribeMovesResponse.FromString,
+                _registered_method=True)
+        self.CancelMoves = channel.unary_unary(
+                '/ottla.v1.Cluster/CancelMoves',
+                request_serializer=ottla_dot_v1_dot_cluster__pb2.CancelMovesRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_cluster__pb2.CancelMovesResponse.FromString,
+                _registered_method=True)
         self.ElectLeaders = channel.unary_unary(
                 '/ottla.v1.Cluster/ElectLeaders',
                 request_serializer=ottla_dot_v1_dot_cluster__pb2.ElectLeadersRequest.SerializeToString,
@@ -153,6 +168,28 @@ class ClusterServicer:
     def PlanRebalancing(self, request, context):
         """The replica moves that would balance the brokers. Nothing is moved: pass the moves that you
         want to Reassign.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def StartMoves(self, request, context):
+        """Have the controller move replicas towards a goal, a few partitions at a time. It continues when
+        the caller or the controller dies. Needs metadata level 3.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def DescribeMoves(self, request, context):
+        """The goals that are not reached yet, and all reassignments in progress.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def CancelMoves(self, request, context):
+        """Give up all goals. Reassignments in progress finish, unless Reassign cancels them.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -258,6 +295,21 @@ def add_ClusterServicer_to_server(servicer, server):
                     servicer.PlanRebalancing,
                     request_deserializer=ottla_dot_v1_dot_cluster__pb2.PlanRebalancingRequest.FromString,
                     response_serializer=ottla_dot_v1_dot_cluster__pb2.PlanRebalancingResponse.SerializeToString,
+            ),
+            'StartMoves': grpc.unary_unary_rpc_method_handler(
+                    servicer.StartMoves,
+                    request_deserializer=ottla_dot_v1_dot_cluster__pb2.StartMovesRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_cluster__pb2.StartMovesResponse.SerializeToString,
+            ),
+            'DescribeMoves': grpc.unary_unary_rpc_method_handler(
+                    servicer.DescribeMoves,
+                    request_deserializer=ottla_dot_v1_dot_cluster__pb2.DescribeMovesRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_cluster__pb2.DescribeMovesResponse.SerializeToString,
+            ),
+            'CancelMoves': grpc.unary_unary_rpc_method_handler(
+                    servicer.CancelMoves,
+                    request_deserializer=ottla_dot_v1_dot_cluster__pb2.CancelMovesRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_cluster__pb2.CancelMovesResponse.SerializeToString,
             ),
             'ElectLeaders': grpc.unary_unary_rpc_method_handler(
                     servicer.ElectLeaders,
@@ -516,6 +568,87 @@ class Cluster:
             '/ottla.v1.Cluster/PlanRebalancing',
             ottla_dot_v1_dot_cluster__pb2.PlanRebalancingRequest.SerializeToString,
             ottla_dot_v1_dot_cluster__pb2.PlanRebalancingResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def StartMoves(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/ottla.v1.Cluster/StartMoves',
+            ottla_dot_v1_dot_cluster__pb2.StartMovesRequest.SerializeToString,
+            ottla_dot_v1_dot_cluster__pb2.StartMovesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def DescribeMoves(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/ottla.v1.Cluster/DescribeMoves',
+            ottla_dot_v1_dot_cluster__pb2.DescribeMovesRequest.SerializeToString,
+            ottla_dot_v1_dot_cluster__pb2.DescribeMovesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def CancelMoves(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/ottla.v1.Cluster/CancelMoves',
+            ottla_dot_v1_dot_cluster__pb2.CancelMovesRequest.SerializeToString,
+            ottla_dot_v1_dot_cluster__pb2.CancelMovesResponse.FromString,
             options,
             channel_credentials,
             insecure,

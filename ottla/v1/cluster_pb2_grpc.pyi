@@ -51,6 +51,14 @@ class ClusterStub:
     """The replica moves that would balance the brokers. Nothing is moved: pass the moves that you
     want to Reassign.
     """
+    StartMoves: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.StartMovesRequest, _cluster_pb2.StartMovesResponse]
+    """Have the controller move replicas towards a goal, a few partitions at a time. It continues when
+    the caller or the controller dies. Needs metadata level 3.
+    """
+    DescribeMoves: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.DescribeMovesRequest, _cluster_pb2.DescribeMovesResponse]
+    """The goals that are not reached yet, and all reassignments in progress."""
+    CancelMoves: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.CancelMovesRequest, _cluster_pb2.CancelMovesResponse]
+    """Give up all goals. Reassignments in progress finish, unless Reassign cancels them."""
     ElectLeaders: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.ElectLeadersRequest, _cluster_pb2.PartitionResultsResponse]
     """Elect preferred leaders or, on request, any leader at the cost of acknowledged records."""
     ListReportedLogs: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.ListReportedLogsRequest, _cluster_pb2.ListReportedLogsResponse]
@@ -95,6 +103,14 @@ class ClusterAsyncStub(ClusterStub):
     """The replica moves that would balance the brokers. Nothing is moved: pass the moves that you
     want to Reassign.
     """
+    StartMoves: _aio.UnaryUnaryMultiCallable[_cluster_pb2.StartMovesRequest, _cluster_pb2.StartMovesResponse]  # type: ignore[assignment]
+    """Have the controller move replicas towards a goal, a few partitions at a time. It continues when
+    the caller or the controller dies. Needs metadata level 3.
+    """
+    DescribeMoves: _aio.UnaryUnaryMultiCallable[_cluster_pb2.DescribeMovesRequest, _cluster_pb2.DescribeMovesResponse]  # type: ignore[assignment]
+    """The goals that are not reached yet, and all reassignments in progress."""
+    CancelMoves: _aio.UnaryUnaryMultiCallable[_cluster_pb2.CancelMovesRequest, _cluster_pb2.CancelMovesResponse]  # type: ignore[assignment]
+    """Give up all goals. Reassignments in progress finish, unless Reassign cancels them."""
     ElectLeaders: _aio.UnaryUnaryMultiCallable[_cluster_pb2.ElectLeadersRequest, _cluster_pb2.PartitionResultsResponse]  # type: ignore[assignment]
     """Elect preferred leaders or, on request, any leader at the cost of acknowledged records."""
     ListReportedLogs: _aio.UnaryUnaryMultiCallable[_cluster_pb2.ListReportedLogsRequest, _cluster_pb2.ListReportedLogsResponse]  # type: ignore[assignment]
@@ -184,6 +200,32 @@ class ClusterServicer(metaclass=_abc_1.ABCMeta):
         """The replica moves that would balance the brokers. Nothing is moved: pass the moves that you
         want to Reassign.
         """
+
+    @_abc_1.abstractmethod
+    def StartMoves(
+        self,
+        request: _cluster_pb2.StartMovesRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_cluster_pb2.StartMovesResponse, _abc.Awaitable[_cluster_pb2.StartMovesResponse]]:
+        """Have the controller move replicas towards a goal, a few partitions at a time. It continues when
+        the caller or the controller dies. Needs metadata level 3.
+        """
+
+    @_abc_1.abstractmethod
+    def DescribeMoves(
+        self,
+        request: _cluster_pb2.DescribeMovesRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_cluster_pb2.DescribeMovesResponse, _abc.Awaitable[_cluster_pb2.DescribeMovesResponse]]:
+        """The goals that are not reached yet, and all reassignments in progress."""
+
+    @_abc_1.abstractmethod
+    def CancelMoves(
+        self,
+        request: _cluster_pb2.CancelMovesRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_cluster_pb2.CancelMovesResponse, _abc.Awaitable[_cluster_pb2.CancelMovesResponse]]:
+        """Give up all goals. Reassignments in progress finish, unless Reassign cancels them."""
 
     @_abc_1.abstractmethod
     def ElectLeaders(

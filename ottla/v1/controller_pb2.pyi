@@ -1,3 +1,4 @@
+from ottla.v1 import cluster_pb2 as _cluster_pb2
 from ottla.v1 import metadata_record_pb2 as _metadata_record_pb2
 from ottla.v1 import types_pb2 as _types_pb2
 from google.protobuf.internal import containers as _containers
@@ -46,7 +47,7 @@ class SessionAnswer(_message.Message):
     def __init__(self, controller_epoch: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., fenced: _Optional[bool] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., controller_id: _Optional[int] = ..., positions: _Optional[_Iterable[_Union[SessionAnswer.Position, _Mapping]]] = ...) -> None: ...
 
 class ControllerRequest(_message.Message):
-    __slots__ = ("timeout_ms", "sender_id", "create_topics", "delete_topics", "create_partitions", "alter_topic_configs", "alter_broker_configs", "register_broker", "fence_broker", "unfence_broker", "begin_shutdown", "unregister_broker", "allocate_producer_ids", "set_feature_level", "alter_partitions", "reassign", "elect_leaders", "set_draining", "readmit_voter", "establish_cluster", "alter_client_quotas", "report_logs", "list_reported_logs", "alter_group_configs", "create_acls", "delete_acls", "alter_user_credentials", "add_voter", "remove_voter", "register_schema", "delete_schema_versions", "configure_registry", "reserve_schema_ids", "catch_up")
+    __slots__ = ("timeout_ms", "sender_id", "create_topics", "delete_topics", "create_partitions", "alter_topic_configs", "alter_broker_configs", "register_broker", "fence_broker", "unfence_broker", "begin_shutdown", "unregister_broker", "allocate_producer_ids", "set_feature_level", "alter_partitions", "reassign", "elect_leaders", "set_draining", "readmit_voter", "establish_cluster", "alter_client_quotas", "report_logs", "list_reported_logs", "start_moves", "cancel_moves", "describe_moves", "advance_moves", "alter_group_configs", "create_acls", "delete_acls", "alter_user_credentials", "add_voter", "remove_voter", "register_schema", "delete_schema_versions", "configure_registry", "reserve_schema_ids", "catch_up")
     class CreateTopics(_message.Message):
         __slots__ = ("topics", "validate_only")
         class NewTopic(_message.Message):
@@ -303,6 +304,17 @@ class ControllerRequest(_message.Message):
         partitions: _containers.RepeatedCompositeFieldContainer[ControllerRequest.Reassign.Partition]
         keeps_replication_factor: bool
         def __init__(self, partitions: _Optional[_Iterable[_Union[ControllerRequest.Reassign.Partition, _Mapping]]] = ..., keeps_replication_factor: _Optional[bool] = ...) -> None: ...
+    class AdvanceMoves(_message.Message):
+        __slots__ = ("goals", "moves", "started", "reached")
+        GOALS_FIELD_NUMBER: _ClassVar[int]
+        MOVES_FIELD_NUMBER: _ClassVar[int]
+        STARTED_FIELD_NUMBER: _ClassVar[int]
+        REACHED_FIELD_NUMBER: _ClassVar[int]
+        goals: _containers.RepeatedCompositeFieldContainer[_cluster_pb2.MoveGoal]
+        moves: _containers.RepeatedCompositeFieldContainer[_cluster_pb2.PlanRebalancingResponse.Move]
+        started: _containers.RepeatedCompositeFieldContainer[_cluster_pb2.MoveGoal]
+        reached: _containers.RepeatedCompositeFieldContainer[_cluster_pb2.MoveGoal]
+        def __init__(self, goals: _Optional[_Iterable[_Union[_cluster_pb2.MoveGoal, _Mapping]]] = ..., moves: _Optional[_Iterable[_Union[_cluster_pb2.PlanRebalancingResponse.Move, _Mapping]]] = ..., started: _Optional[_Iterable[_Union[_cluster_pb2.MoveGoal, _Mapping]]] = ..., reached: _Optional[_Iterable[_Union[_cluster_pb2.MoveGoal, _Mapping]]] = ...) -> None: ...
     class ElectLeaders(_message.Message):
         __slots__ = ("partitions", "unclean", "all", "leader")
         class Partition(_message.Message):
@@ -458,6 +470,10 @@ class ControllerRequest(_message.Message):
     ALTER_CLIENT_QUOTAS_FIELD_NUMBER: _ClassVar[int]
     REPORT_LOGS_FIELD_NUMBER: _ClassVar[int]
     LIST_REPORTED_LOGS_FIELD_NUMBER: _ClassVar[int]
+    START_MOVES_FIELD_NUMBER: _ClassVar[int]
+    CANCEL_MOVES_FIELD_NUMBER: _ClassVar[int]
+    DESCRIBE_MOVES_FIELD_NUMBER: _ClassVar[int]
+    ADVANCE_MOVES_FIELD_NUMBER: _ClassVar[int]
     ALTER_GROUP_CONFIGS_FIELD_NUMBER: _ClassVar[int]
     CREATE_ACLS_FIELD_NUMBER: _ClassVar[int]
     DELETE_ACLS_FIELD_NUMBER: _ClassVar[int]
@@ -492,6 +508,10 @@ class ControllerRequest(_message.Message):
     alter_client_quotas: ControllerRequest.AlterClientQuotas
     report_logs: ControllerRequest.ReportLogs
     list_reported_logs: ControllerRequest.ListReportedLogs
+    start_moves: _cluster_pb2.StartMovesRequest
+    cancel_moves: _cluster_pb2.CancelMovesRequest
+    describe_moves: _cluster_pb2.DescribeMovesRequest
+    advance_moves: ControllerRequest.AdvanceMoves
     alter_group_configs: ControllerRequest.AlterConfigs
     create_acls: ControllerRequest.CreateAcls
     delete_acls: ControllerRequest.DeleteAcls
@@ -503,7 +523,7 @@ class ControllerRequest(_message.Message):
     configure_registry: ControllerRequest.ConfigureRegistry
     reserve_schema_ids: ControllerRequest.ReserveSchemaIds
     catch_up: ControllerRequest.CatchUp
-    def __init__(self, timeout_ms: _Optional[int] = ..., sender_id: _Optional[int] = ..., create_topics: _Optional[_Union[ControllerRequest.CreateTopics, _Mapping]] = ..., delete_topics: _Optional[_Union[ControllerRequest.DeleteTopics, _Mapping]] = ..., create_partitions: _Optional[_Union[ControllerRequest.CreatePartitions, _Mapping]] = ..., alter_topic_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., alter_broker_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., register_broker: _Optional[_Union[ControllerRequest.RegisterBroker, _Mapping]] = ..., fence_broker: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., unfence_broker: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., begin_shutdown: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., unregister_broker: _Optional[_Union[ControllerRequest.UnregisterBroker, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., set_feature_level: _Optional[_Union[ControllerRequest.SetFeatureLevel, _Mapping]] = ..., alter_partitions: _Optional[_Union[ControllerRequest.AlterPartitions, _Mapping]] = ..., reassign: _Optional[_Union[ControllerRequest.Reassign, _Mapping]] = ..., elect_leaders: _Optional[_Union[ControllerRequest.ElectLeaders, _Mapping]] = ..., set_draining: _Optional[_Union[ControllerRequest.SetDraining, _Mapping]] = ..., readmit_voter: _Optional[_Union[ControllerRequest.ReadmitVoter, _Mapping]] = ..., establish_cluster: _Optional[_Union[ControllerRequest.EstablishCluster, _Mapping]] = ..., alter_client_quotas: _Optional[_Union[ControllerRequest.AlterClientQuotas, _Mapping]] = ..., report_logs: _Optional[_Union[ControllerRequest.ReportLogs, _Mapping]] = ..., list_reported_logs: _Optional[_Union[ControllerRequest.ListReportedLogs, _Mapping]] = ..., alter_group_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., create_acls: _Optional[_Union[ControllerRequest.CreateAcls, _Mapping]] = ..., delete_acls: _Optional[_Union[ControllerRequest.DeleteAcls, _Mapping]] = ..., alter_user_credentials: _Optional[_Union[ControllerRequest.AlterUserCredentials, _Mapping]] = ..., add_voter: _Optional[_Union[ControllerRequest.ChangeVoter, _Mapping]] = ..., remove_voter: _Optional[_Union[ControllerRequest.ChangeVoter, _Mapping]] = ..., register_schema: _Optional[_Union[ControllerRequest.RegisterSchema, _Mapping]] = ..., delete_schema_versions: _Optional[_Union[ControllerRequest.DeleteSchemaVersions, _Mapping]] = ..., configure_registry: _Optional[_Union[ControllerRequest.ConfigureRegistry, _Mapping]] = ..., reserve_schema_ids: _Optional[_Union[ControllerRequest.ReserveSchemaIds, _Mapping]] = ..., catch_up: _Optional[_Union[ControllerRequest.CatchUp, _Mapping]] = ...) -> None: ...
+    def __init__(self, timeout_ms: _Optional[int] = ..., sender_id: _Optional[int] = ..., create_topics: _Optional[_Union[ControllerRequest.CreateTopics, _Mapping]] = ..., delete_topics: _Optional[_Union[ControllerRequest.DeleteTopics, _Mapping]] = ..., create_partitions: _Optional[_Union[ControllerRequest.CreatePartitions, _Mapping]] = ..., alter_topic_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., alter_broker_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., register_broker: _Optional[_Union[ControllerRequest.RegisterBroker, _Mapping]] = ..., fence_broker: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., unfence_broker: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., begin_shutdown: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., unregister_broker: _Optional[_Union[ControllerRequest.UnregisterBroker, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., set_feature_level: _Optional[_Union[ControllerRequest.SetFeatureLevel, _Mapping]] = ..., alter_partitions: _Optional[_Union[ControllerRequest.AlterPartitions, _Mapping]] = ..., reassign: _Optional[_Union[ControllerRequest.Reassign, _Mapping]] = ..., elect_leaders: _Optional[_Union[ControllerRequest.ElectLeaders, _Mapping]] = ..., set_draining: _Optional[_Union[ControllerRequest.SetDraining, _Mapping]] = ..., readmit_voter: _Optional[_Union[ControllerRequest.ReadmitVoter, _Mapping]] = ..., establish_cluster: _Optional[_Union[ControllerRequest.EstablishCluster, _Mapping]] = ..., alter_client_quotas: _Optional[_Union[ControllerRequest.AlterClientQuotas, _Mapping]] = ..., report_logs: _Optional[_Union[ControllerRequest.ReportLogs, _Mapping]] = ..., list_reported_logs: _Optional[_Union[ControllerRequest.ListReportedLogs, _Mapping]] = ..., start_moves: _Optional[_Union[_cluster_pb2.StartMovesRequest, _Mapping]] = ..., cancel_moves: _Optional[_Union[_cluster_pb2.CancelMovesRequest, _Mapping]] = ..., describe_moves: _Optional[_Union[_cluster_pb2.DescribeMovesRequest, _Mapping]] = ..., advance_moves: _Optional[_Union[ControllerRequest.AdvanceMoves, _Mapping]] = ..., alter_group_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., create_acls: _Optional[_Union[ControllerRequest.CreateAcls, _Mapping]] = ..., delete_acls: _Optional[_Union[ControllerRequest.DeleteAcls, _Mapping]] = ..., alter_user_credentials: _Optional[_Union[ControllerRequest.AlterUserCredentials, _Mapping]] = ..., add_voter: _Optional[_Union[ControllerRequest.ChangeVoter, _Mapping]] = ..., remove_voter: _Optional[_Union[ControllerRequest.ChangeVoter, _Mapping]] = ..., register_schema: _Optional[_Union[ControllerRequest.RegisterSchema, _Mapping]] = ..., delete_schema_versions: _Optional[_Union[ControllerRequest.DeleteSchemaVersions, _Mapping]] = ..., configure_registry: _Optional[_Union[ControllerRequest.ConfigureRegistry, _Mapping]] = ..., reserve_schema_ids: _Optional[_Union[ControllerRequest.ReserveSchemaIds, _Mapping]] = ..., catch_up: _Optional[_Union[ControllerRequest.CatchUp, _Mapping]] = ...) -> None: ...
 
 class QuotaEntity(_message.Message):
     __slots__ = ("user", "client_id", "ip", "topic_prefix")
@@ -518,7 +538,7 @@ class QuotaEntity(_message.Message):
     def __init__(self, user: _Optional[str] = ..., client_id: _Optional[str] = ..., ip: _Optional[str] = ..., topic_prefix: _Optional[str] = ...) -> None: ...
 
 class ControllerResponse(_message.Message):
-    __slots__ = ("metadata_offset", "results", "broker_epoch", "first_producer_id", "producer_id_count", "partitions_led", "cluster_id", "error", "controller_id", "logs", "registry")
+    __slots__ = ("metadata_offset", "results", "broker_epoch", "first_producer_id", "producer_id_count", "partitions_led", "cluster_id", "error", "controller_id", "logs", "registry", "moves")
     class RegistryResult(_message.Message):
         __slots__ = ("schema_id", "versions", "is_stale", "error_code", "message")
         SCHEMA_ID_FIELD_NUMBER: _ClassVar[int]
@@ -586,6 +606,7 @@ class ControllerResponse(_message.Message):
     CONTROLLER_ID_FIELD_NUMBER: _ClassVar[int]
     LOGS_FIELD_NUMBER: _ClassVar[int]
     REGISTRY_FIELD_NUMBER: _ClassVar[int]
+    MOVES_FIELD_NUMBER: _ClassVar[int]
     metadata_offset: int
     results: _containers.RepeatedCompositeFieldContainer[ControllerResponse.Result]
     broker_epoch: int
@@ -597,4 +618,5 @@ class ControllerResponse(_message.Message):
     controller_id: int
     logs: _containers.RepeatedCompositeFieldContainer[ControllerResponse.ReportedLog]
     registry: ControllerResponse.RegistryResult
-    def __init__(self, metadata_offset: _Optional[int] = ..., results: _Optional[_Iterable[_Union[ControllerResponse.Result, _Mapping]]] = ..., broker_epoch: _Optional[int] = ..., first_producer_id: _Optional[int] = ..., producer_id_count: _Optional[int] = ..., partitions_led: _Optional[int] = ..., cluster_id: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., controller_id: _Optional[int] = ..., logs: _Optional[_Iterable[_Union[ControllerResponse.ReportedLog, _Mapping]]] = ..., registry: _Optional[_Union[ControllerResponse.RegistryResult, _Mapping]] = ...) -> None: ...
+    moves: _cluster_pb2.DescribeMovesResponse
+    def __init__(self, metadata_offset: _Optional[int] = ..., results: _Optional[_Iterable[_Union[ControllerResponse.Result, _Mapping]]] = ..., broker_epoch: _Optional[int] = ..., first_producer_id: _Optional[int] = ..., producer_id_count: _Optional[int] = ..., partitions_led: _Optional[int] = ..., cluster_id: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., controller_id: _Optional[int] = ..., logs: _Optional[_Iterable[_Union[ControllerResponse.ReportedLog, _Mapping]]] = ..., registry: _Optional[_Union[ControllerResponse.RegistryResult, _Mapping]] = ..., moves: _Optional[_Union[_cluster_pb2.DescribeMovesResponse, _Mapping]] = ...) -> None: ...

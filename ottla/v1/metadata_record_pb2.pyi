@@ -43,7 +43,7 @@ class MetadataAnswer(_message.Message):
     def __init__(self, outcome: _Optional[_Union[MetadataAnswer.Outcome, str]] = ..., version: _Optional[int] = ..., metadata_offset: _Optional[int] = ...) -> None: ...
 
 class MetadataRecord(_message.Message):
-    __slots__ = ("controller_elected", "broker_registered", "broker_fencing_changed", "topic_created", "partition_changed", "topic_deleted", "topic_config_changed", "producer_ids_allocated", "feature_level", "cluster_created", "voter_admitted", "broker_shutting_down", "broker_draining_changed", "broker_unregistered", "broker_config_changed", "client_quota_changed", "group_config_changed", "acl_changed", "scram_credential_changed", "schema_added", "schema_retired", "schema_version_changed", "schema_settings_changed", "schema_ids_changed")
+    __slots__ = ("controller_elected", "broker_registered", "broker_fencing_changed", "topic_created", "partition_changed", "topic_deleted", "topic_config_changed", "producer_ids_allocated", "feature_level", "cluster_created", "voter_admitted", "broker_shutting_down", "broker_draining_changed", "broker_unregistered", "broker_config_changed", "client_quota_changed", "move_goal_changed", "group_config_changed", "acl_changed", "scram_credential_changed", "schema_added", "schema_retired", "schema_version_changed", "schema_settings_changed", "schema_ids_changed")
     CONTROLLER_ELECTED_FIELD_NUMBER: _ClassVar[int]
     BROKER_REGISTERED_FIELD_NUMBER: _ClassVar[int]
     BROKER_FENCING_CHANGED_FIELD_NUMBER: _ClassVar[int]
@@ -60,6 +60,7 @@ class MetadataRecord(_message.Message):
     BROKER_UNREGISTERED_FIELD_NUMBER: _ClassVar[int]
     BROKER_CONFIG_CHANGED_FIELD_NUMBER: _ClassVar[int]
     CLIENT_QUOTA_CHANGED_FIELD_NUMBER: _ClassVar[int]
+    MOVE_GOAL_CHANGED_FIELD_NUMBER: _ClassVar[int]
     GROUP_CONFIG_CHANGED_FIELD_NUMBER: _ClassVar[int]
     ACL_CHANGED_FIELD_NUMBER: _ClassVar[int]
     SCRAM_CREDENTIAL_CHANGED_FIELD_NUMBER: _ClassVar[int]
@@ -84,6 +85,7 @@ class MetadataRecord(_message.Message):
     broker_unregistered: BrokerUnregistered
     broker_config_changed: BrokerConfigChanged
     client_quota_changed: ClientQuotaChanged
+    move_goal_changed: MoveGoalChanged
     group_config_changed: GroupConfigChanged
     acl_changed: AclChanged
     scram_credential_changed: ScramCredentialChanged
@@ -92,7 +94,7 @@ class MetadataRecord(_message.Message):
     schema_version_changed: SchemaVersionChanged
     schema_settings_changed: SchemaSettingsChanged
     schema_ids_changed: SchemaIdsChanged
-    def __init__(self, controller_elected: _Optional[_Union[ControllerElected, _Mapping]] = ..., broker_registered: _Optional[_Union[BrokerRegistered, _Mapping]] = ..., broker_fencing_changed: _Optional[_Union[BrokerFencingChanged, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., topic_config_changed: _Optional[_Union[TopicConfigChanged, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., feature_level: _Optional[_Union[FeatureLevel, _Mapping]] = ..., cluster_created: _Optional[_Union[ClusterCreated, _Mapping]] = ..., voter_admitted: _Optional[_Union[VoterAdmitted, _Mapping]] = ..., broker_shutting_down: _Optional[_Union[BrokerShuttingDown, _Mapping]] = ..., broker_draining_changed: _Optional[_Union[BrokerDrainingChanged, _Mapping]] = ..., broker_unregistered: _Optional[_Union[BrokerUnregistered, _Mapping]] = ..., broker_config_changed: _Optional[_Union[BrokerConfigChanged, _Mapping]] = ..., client_quota_changed: _Optional[_Union[ClientQuotaChanged, _Mapping]] = ..., group_config_changed: _Optional[_Union[GroupConfigChanged, _Mapping]] = ..., acl_changed: _Optional[_Union[AclChanged, _Mapping]] = ..., scram_credential_changed: _Optional[_Union[ScramCredentialChanged, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_retired: _Optional[_Union[SchemaRetired, _Mapping]] = ..., schema_version_changed: _Optional[_Union[SchemaVersionChanged, _Mapping]] = ..., schema_settings_changed: _Optional[_Union[SchemaSettingsChanged, _Mapping]] = ..., schema_ids_changed: _Optional[_Union[SchemaIdsChanged, _Mapping]] = ...) -> None: ...
+    def __init__(self, controller_elected: _Optional[_Union[ControllerElected, _Mapping]] = ..., broker_registered: _Optional[_Union[BrokerRegistered, _Mapping]] = ..., broker_fencing_changed: _Optional[_Union[BrokerFencingChanged, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., topic_config_changed: _Optional[_Union[TopicConfigChanged, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., feature_level: _Optional[_Union[FeatureLevel, _Mapping]] = ..., cluster_created: _Optional[_Union[ClusterCreated, _Mapping]] = ..., voter_admitted: _Optional[_Union[VoterAdmitted, _Mapping]] = ..., broker_shutting_down: _Optional[_Union[BrokerShuttingDown, _Mapping]] = ..., broker_draining_changed: _Optional[_Union[BrokerDrainingChanged, _Mapping]] = ..., broker_unregistered: _Optional[_Union[BrokerUnregistered, _Mapping]] = ..., broker_config_changed: _Optional[_Union[BrokerConfigChanged, _Mapping]] = ..., client_quota_changed: _Optional[_Union[ClientQuotaChanged, _Mapping]] = ..., move_goal_changed: _Optional[_Union[MoveGoalChanged, _Mapping]] = ..., group_config_changed: _Optional[_Union[GroupConfigChanged, _Mapping]] = ..., acl_changed: _Optional[_Union[AclChanged, _Mapping]] = ..., scram_credential_changed: _Optional[_Union[ScramCredentialChanged, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_retired: _Optional[_Union[SchemaRetired, _Mapping]] = ..., schema_version_changed: _Optional[_Union[SchemaVersionChanged, _Mapping]] = ..., schema_settings_changed: _Optional[_Union[SchemaSettingsChanged, _Mapping]] = ..., schema_ids_changed: _Optional[_Union[SchemaIdsChanged, _Mapping]] = ...) -> None: ...
 
 class ControllerElected(_message.Message):
     __slots__ = ("broker_id", "controller_epoch")
@@ -270,6 +272,26 @@ class BrokerDrainingChanged(_message.Message):
     broker_id: int
     draining: bool
     def __init__(self, broker_id: _Optional[int] = ..., draining: _Optional[bool] = ...) -> None: ...
+
+class MoveGoalChanged(_message.Message):
+    __slots__ = ("kind", "brokers", "topic", "replication_factor", "at_once", "absent_brokers", "has_started", "removed")
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    BROKERS_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    REPLICATION_FACTOR_FIELD_NUMBER: _ClassVar[int]
+    AT_ONCE_FIELD_NUMBER: _ClassVar[int]
+    ABSENT_BROKERS_FIELD_NUMBER: _ClassVar[int]
+    HAS_STARTED_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_FIELD_NUMBER: _ClassVar[int]
+    kind: int
+    brokers: _containers.RepeatedScalarFieldContainer[int]
+    topic: str
+    replication_factor: int
+    at_once: int
+    absent_brokers: _containers.RepeatedScalarFieldContainer[int]
+    has_started: bool
+    removed: bool
+    def __init__(self, kind: _Optional[int] = ..., brokers: _Optional[_Iterable[int]] = ..., topic: _Optional[str] = ..., replication_factor: _Optional[int] = ..., at_once: _Optional[int] = ..., absent_brokers: _Optional[_Iterable[int]] = ..., has_started: _Optional[bool] = ..., removed: _Optional[bool] = ...) -> None: ...
 
 class BrokerUnregistered(_message.Message):
     __slots__ = ("broker_id",)

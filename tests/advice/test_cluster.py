@@ -114,6 +114,23 @@ def test_stuck_reassignment_is_shown_cancelled_and_continued(user, cluster):
     user.run("cluster", "undrain", "0")
 
 
+def test_interrupted_change_of_the_replication_factor_is_continued(user, cluster):
+    place(user, 0)
+    with Producer(cluster.bootstrap) as producer:
+        producer.send("web", b"x" * 500_000)
+    user.run("cluster", "config", "set", "follower.replication.throttled.rate=1")
+    with running("topic", "alter", "web", "--replication-factor", 3) as command:
+        read_until(command, "in progress: web-0")
+        command.send_signal(signal.SIGINT)
+        interrupted = command.stdout.read()
+    assert "replication factor 3 for topic web" in user.run("cluster", "moves")
+    user.run("cluster", "config", "unset", "follower.replication.throttled.rate")
+
+    user.follow("cli/topic/reassign.py", "topic alter --replication-factor", interrupted)
+
+    assert len(partition(cluster).in_sync_replicas) == 3
+
+
 def test_broker_that_cannot_be_drained_is_undrained(user, cluster):
     place(user, 0, 1, 2, SPARE)
     stuck = user.run("cluster", "drain", SPARE, "--yes", status=1)

@@ -121,16 +121,32 @@ def test_rebalance_of_a_broker_that_does_not_exist_fails(served, capsys):
     )
 
 
-def test_dry_run_prints_the_plan_and_moves_nothing(
-    served: ServedCluster, capsys: CaptureFixture
-) -> None:
-    before = served.do(lambda cluster: list(cluster.topics["web"][0].replicas))
+def test_dry_run_prints_the_plan_and_moves_nothing(capsys: CaptureFixture) -> None:
+    with ServedCluster(brokers=2) as served:
+        served.do(put_everything_on_broker_1)
 
-    plan = json.loads(done(served, capsys, "cluster", "rebalance", "--dry-run", "--json"))
+        plan = json.loads(done(served, capsys, "cluster", "drain", "1", "--dry-run", "--json"))
 
-    assert [move["replicas"] for move in plan["moves"]] == [[3, 2]]
-    assert {load["broker_id"] for load in plan["brokers"]} == {1}
-    assert served.do(lambda cluster: list(cluster.topics["web"][0].replicas)) == before
+        assert {tuple(move["replicas"]) for move in plan["moves"]} == {(2,)}
+        assert [load["replicas"] for load in plan["brokers"]] == [0, len(plan["moves"])]
+        assert served.do(lambda cluster: list(cluster.topics["web"][0].replicas)) == [1]
+
+
+def test_command_makes_the_moves_itself_below_the_level_of_move_goals(capsys):
+    with ServedCluster(brokers=2) as served:
+        served.do(put_everything_on_broker_1)
+
+        printed = done(served, capsys, "cluster", "drain", "1", "--yes", "--json")
+
+        plan, result = map(json.loads, printed.splitlines())
+        assert len(result["moved"]) == len(plan["moves"]) > 0
+        assert served.do(lambda cluster: ("draining", 1, True) in cluster.changes)
+
+
+def put_everything_on_broker_1(cluster):
+    for partitions in cluster.topics.values():
+        for partition in partitions:
+            partition.replicas, partition.leader = [1], 1
 
 
 @pytest.mark.parametrize(

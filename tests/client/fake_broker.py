@@ -252,6 +252,7 @@ class FakeCluster:
                     leader=partition.leader,
                     leader_epoch=partition.leader_epoch,
                     high_watermark=partition.log_end_offset,
+                    replicas=partition.replicas,
                     in_sync_replicas=partition.in_sync_replicas,
                 )
                 for number, partition in enumerate(self.topics[name])

@@ -42,6 +42,7 @@ IN_THE_BACKGROUND = {
     "raft": "metadata is agreed on",
     "readmission": "voters whose directories were copied vote again",
     "replica fetcher": "copies are copied",
+    "replica moves": "drains finish, and new brokers are filled",
     "replicas": "partitions are made and removed",
     "scheduled records": "due records are delivered",
     "session": "the controller hears from this broker",

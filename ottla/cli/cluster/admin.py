@@ -8,14 +8,13 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from ottla.cli.admin_call import with_admin
-from ottla.cli.cluster.reassignment import PartitionsSnapshot, snapshot_of
 from ottla.cli.confirmation import confirm, warn
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, print_table, say
 from ottla.client.admin import consequences
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.values import ClusterDescription, ReportedLog
+from ottla.client.admin.values import ClusterDescription, PartitionDescription, ReportedLog
 from ottla.client.errors import PartialFailureError
 from ottla.model.administration import (
     ConfigChange,
@@ -132,8 +131,14 @@ def _say_what_there_is(partitions: Sequence[TopicPartition], logs: Sequence[Repo
         say(f"{partition}: {listed}{lost}")
 
 
-async def _snapshot(admin: Admin, topics: Sequence[str]) -> PartitionsSnapshot:
-    return snapshot_of(await admin.describe_topics(topics or None, include_internal=True))
+async def _snapshot(
+    admin: Admin, topics: Sequence[str]
+) -> dict[TopicPartition, PartitionDescription]:
+    return {
+        TopicPartition(topic.name, partition.partition): partition
+        for topic in await admin.describe_topics(topics or None, include_internal=True)
+        for partition in topic.partitions
+    }
 
 
 async def _elect(

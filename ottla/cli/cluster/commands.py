@@ -13,12 +13,10 @@ import click
 
 from ottla.cli.arguments import parse_broker_ids, parse_configs
 from ottla.cli.connection import Connection, connection_options
+from ottla.model.moves import AT_ONCE_DEFAULT
 
 INTERVAL_DEFAULT_S: Final = 1.0
 INTERVAL_MIN_S: Final = 0.1
-
-AT_ONCE_DEFAULT: Final = 4
-"""Enough to keep a disk and a network busy while one move ends and the next begins."""
 
 _broker_argument = click.argument("broker_id", metavar="BROKER", type=click.IntRange(min=0))
 _json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
@@ -88,7 +86,7 @@ def status(*, watch: bool, interval_s: float, as_json: bool, connection: Connect
 @_at_once_option
 @_dry_run_option
 @_yes_option
-@click.option("--cancel", is_flag=True, help="Cancel all reassignments in progress.")
+@click.option("--cancel", is_flag=True, help="Cancel all moves, also those of a drain or fill.")
 @_json_option
 @connection_options
 def rebalance(
@@ -104,8 +102,7 @@ def rebalance(
     """Spread replicas and leaders evenly across brokers.
 
     Shows the plan, asks for confirmation, and waits until all reassignments have finished.
-    Partitions stay available meanwhile. Ctrl-C stops waiting; reassignments that have started still
-    finish.
+    Partitions stay available meanwhile. Ctrl-C only stops waiting: the controller continues.
     """
     from ottla.cli.cluster import rebalance as cluster_moving  # noqa: PLC0415 -- brings gRPC along
 
@@ -146,10 +143,25 @@ def drain(
 
 
 @cluster.command
+@click.option("--wait", is_flag=True, help="Show the progress until all moves have ended.")
+@_json_option
+@connection_options
+def moves(*, wait: bool, as_json: bool, connection: Connection) -> None:
+    """Show the replica moves that are pending or in progress.
+
+    Lists the controller's goals, such as draining or filling a broker, and each reassignment with
+    the bytes that it has copied. A goal or move that makes no progress is shown with the reason.
+    """
+    from ottla.cli.cluster.moves import show_moves  # noqa: PLC0415 -- brings gRPC along
+
+    show_moves(connection, wait=wait, as_json=as_json)
+
+
+@cluster.command
 @_broker_argument
 @connection_options
 def undrain(broker_id: int, *, connection: Connection) -> None:
-    """Allow replicas on a drained broker again."""
+    """Stop draining a broker, and allow replicas on it again."""
     from ottla.cli.cluster import rebalance as cluster_moving  # noqa: PLC0415 -- brings gRPC along
 
     cluster_moving.undrain(connection, broker_id)

@@ -1,4 +1,4 @@
-"""Reports the progress of reassignments on standard error.
+"""Reports the progress of moves on standard error.
 
 A terminal gets one line that is updated; a pipe gets a new line every few seconds.
 """
@@ -6,40 +6,41 @@ A terminal gets one line that is updated; a pipe gets a new line every few secon
 from __future__ import annotations
 
 import time
-from typing import TYPE_CHECKING, Final
+from collections.abc import Sequence
+from typing import Final
 
 from ottla.cli.output import say
 from ottla.cli.status_line import StatusLine
-from ottla.model.wording import as_size
-
-if TYPE_CHECKING:
-    from ottla.cli.cluster.reassignment import Moving
-
-NAMED_MAX: Final = 4
+from ottla.model.moves import GoalProgress, MoveProgress
+from ottla.model.wording import as_size, named
 
 INTERVAL_S: Final = 5.0
-"""Between lines, where no terminal is."""
+"""Between lines, if standard error is not a terminal."""
 
 
 class MovesProgress(StatusLine):
-    """Shows it while entered."""
+    """Shows the progress while it is entered."""
 
-    def __init__(self, moving: Moving, *, total: int) -> None:
+    def __init__(self, *, total: int) -> None:
+        """``total`` is the number of partitions that are expected to move."""
         super().__init__()
-        self._moving = moving
         self._total = total
-        self._copied: tuple[int, int] | None = None
-        self._down = ""
+        self._waiting = total
+        self._moves: Sequence[MoveProgress] = ()
+        self._problem = ""
         self._said_at_s = time.monotonic()
 
-    def copied(self, size_bytes: int, *, of_bytes: int, down: str = "") -> None:
-        """Update the bytes copied so far; ``down`` names receiving brokers that are down."""
-        self._down = down
-        self._copied = size_bytes, of_bytes
-        self.show()
-
-    def show(self) -> None:
-        """Show how it stands."""
+    def show(self, goals: Sequence[GoalProgress], moves: Sequence[MoveProgress]) -> None:
+        """Show the goals and the moves that are left."""
+        counts = [goal.waiting_partitions for goal in goals]
+        if None in counts:
+            self._waiting = min(self._waiting, max(0, self._total - len(moves)))
+        else:
+            self._waiting = sum(count or 0 for count in counts)
+        self._moves = moves
+        self._total = max(self._total, self._waiting + len(moves))
+        problems = [move.problem for move in moves] + [goal.problem for goal in goals]
+        self._problem = next(filter(None, problems), "")
         if self.is_shown:
             self.update(self.text)
         elif time.monotonic() - self._said_at_s >= INTERVAL_S:
@@ -54,14 +55,30 @@ class MovesProgress(StatusLine):
     @property
     def text(self) -> str:
         """``moved 3 of 12 partitions; in progress: web-1, web-4, 1.2 GB of 3.0 GB``."""
-        moving = self._moving
-        text = f"moved {len(moving.done):,} of {self._total:,} partitions"
-        names = [str(move.topic_partition) for move in moving.begun]
-        if names:
-            text += f"; in progress: {', '.join(names[:NAMED_MAX])}"
-        if (more := len(names) - NAMED_MAX) > 0:
-            text += f" and {more:,} more"
-        if names and self._copied is not None:
-            copied, total = self._copied
-            text += f", {as_size(copied)} of {as_size(total)}"
-        return f"{text}; waiting because {self._down}" if self._down else text
+        text = f"moved {self._done:,} of {self._total:,} partitions"
+        if self._moves:
+            text += f"; in progress: {self._names}"
+        if total_bytes := sum(move.total_bytes for move in self._moves):
+            copied_bytes = sum(move.copied_bytes for move in self._moves)
+            text += f", {as_size(copied_bytes)} of {as_size(total_bytes)}"
+        return f"{text}; waiting because {self._problem}" if self._problem else text
+
+    def interrupted(self, *, continues: bool) -> str:
+        """Describe the state after Ctrl-C; the controller ``continues`` with the waiting moves."""
+        parts = [f"interrupted: {self._done:,} of {self._total:,} partitions have moved"]
+        if continues:
+            parts.append("the controller moves the others in the background")
+        else:
+            if self._moves:
+                parts.append(f"{self._names} will finish in the background")
+            if self._waiting:
+                parts.append(f"{self._waiting:,} did not start")
+        return "; ".join(parts)
+
+    @property
+    def _done(self) -> int:
+        return self._total - self._waiting - len(self._moves)
+
+    @property
+    def _names(self) -> str:
+        return named([move.topic_partition for move in self._moves])

@@ -1,15 +1,7 @@
-"""Reassignment plans: their effect on brokers, and their execution in steps.
+"""The plan that a command shows for a move goal, and the outcome that it reports afterwards.
 
-A move copies all records of a partition to each new replica, so only a few moves run at a time: the
-limit applies to each broker that sends (as the leader) or receives. Reordering the same replicas
-copies nothing and happens at once.
-
-    waiting ──begin──► under way ──replicas as planned──► done
-       │ gone                │ gone, or changed by others
-       └────────► dropped ◄──┘
-
-The controller completes the started moves, so the command may exit at any time. Moves that have
-not started do not happen; the next command finds the started ones and waits for them.
+The controller makes its own plan with the same planner. It can differ from the one shown if brokers
+or topics change meanwhile.
 """
 
 from __future__ import annotations
@@ -18,13 +10,15 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from ottla.client.admin.values import ClusterDescription, PartitionDescription, TopicDescription
+from ottla.controller.disk_usage import Disks, partition_sizes
+from ottla.controller.move_goals import accepted_goal
+from ottla.controller.move_watch import moves_in_progress
+from ottla.controller.mover import affects
+from ottla.controller.rebalancing import plan_moves
 from ottla.model.administration import PlannedMove
 from ottla.model.ids import TopicPartition
-from ottla.model.wording import plural
-
-PartitionsSnapshot = Mapping[TopicPartition, PartitionDescription]
-"""The partitions of some topics, or of all."""
+from ottla.model.image import ClusterImage
+from ottla.model.moves import MoveGoal, added_replicas
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,166 +32,100 @@ class BrokerLoad:
     leaders: int
 
 
-def snapshot_of(topics: Iterable[TopicDescription]) -> dict[TopicPartition, PartitionDescription]:
-    """Return the partitions of topics by their names."""
-    return {
-        TopicPartition(topic.name, partition.partition): partition
-        for topic in topics
-        for partition in topic.partitions
-    }
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Plan:
+    """The moves that reach a goal, and what they change."""
+
+    goal: MoveGoal
+    image: ClusterImage
+    """The cluster before the moves."""
+    moves: Sequence[PlannedMove]
+    under_way: Sequence[PlannedMove]
+    """The reassignments in progress that the goal waits for."""
+    sizes: Mapping[TopicPartition, int]
+    """In bytes, as far as they are known."""
+
+    def bytes_to_copy(self, move: PlannedMove) -> int | None:
+        """Return what a move copies; ``None`` if the partition's size is unknown."""
+        copies = len(added_replicas(move))
+        size = self.sizes.get(move.topic_partition)
+        return 0 if not copies else None if size is None else copies * size
+
+    @property
+    def loads(self) -> list[BrokerLoad]:
+        """The brokers by id. Afterwards the first replica leads each partition that has moved."""
+        targets = {move.topic_partition: move.replicas for move in self.moves}
+        before: Counter[int] = Counter()
+        after: Counter[int] = Counter()
+        led_before: Counter[int] = Counter()
+        led: Counter[int] = Counter()
+        for topic in self.image.topics.values():
+            for number, part in enumerate(topic.partitions):
+                target = targets.get(TopicPartition(topic.name, number))
+                before.update(part.replicas)
+                after.update(part.target_replicas if target is None else target)
+                led_before[part.leader] += 1
+                led[part.leader if target is None else target[0]] += 1
+        return [
+            BrokerLoad(each, before[each], after[each], led_before[each], led[each])
+            for each in sorted(self.image.brokers)
+        ]
 
 
-def brings(move: PlannedMove) -> tuple[int, ...]:
-    """Return the brokers that get a replica."""
-    return tuple(b for b in move.replicas if b not in move.replicas_before)
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Outcome:
+    """The result of a command's moves."""
+
+    image: ClusterImage
+    """The cluster afterwards."""
+    moved: Sequence[TopicPartition]
+    not_moved: Sequence[TopicPartition]
 
 
-def takes(move: PlannedMove) -> tuple[int, ...]:
-    """Return the brokers that lose theirs."""
-    return tuple(b for b in move.replicas_before if b not in move.replicas)
-
-
-def down_brokers(cluster: ClusterDescription, moves: Iterable[PlannedMove]) -> str:
-    """Return ``broker 3 is down`` if a move needs a fenced broker; otherwise an empty string."""
-    receiving = {broker_id for move in moves for broker_id in brings(move)}
-    down = sorted(b.broker_id for b in cluster.brokers if b.is_fenced and b.broker_id in receiving)
-    if not down:
-        return ""
-    count = len(down)
-    return (
-        f"{plural(count, 'broker')} {', '.join(map(str, down))} {plural(count, 'is', 'are')} down"
+def plan_for(goal: MoveGoal, image: ClusterImage, disks: Disks) -> Plan:
+    """Return the plan for a goal; raises the errors with which the controller would reject it."""
+    goal = accepted_goal(image, goal)
+    return Plan(
+        goal=goal,
+        image=image,
+        moves=plan_moves(image, {goal: ()}, disks)[goal],
+        under_way=[move for move in moves_in_progress(image).values() if affects(move, goal)],
+        sizes=partition_sizes(disks),
     )
 
 
-def only_of(moves: Iterable[PlannedMove], brokers: Iterable[int]) -> list[PlannedMove]:
-    """Return the moves that bring a replica to one of ``brokers``, or take one from it."""
-    wanted = set(brokers)
-    return [move for move in moves if wanted.intersection((*brings(move), *takes(move)))]
+def outcome_of_moves(moves: Iterable[PlannedMove], after: ClusterImage) -> Outcome:
+    """Return which partitions have exactly the replicas of their moves."""
+    has_moved = {
+        move.topic_partition: (partition := after.partition(move.topic_partition)) is not None
+        and not partition.is_reassigning
+        and partition.replicas == move.replicas
+        for move in moves
+    }
+    return Outcome(
+        image=after,
+        moved=[name for name, moved in has_moved.items() if moved],
+        not_moved=[name for name, moved in has_moved.items() if not moved],
+    )
 
 
-def under_way(snapshot: PartitionsSnapshot) -> list[PlannedMove]:
-    """Return the moves that the cluster is carrying out, by topic and number."""
-    return [
-        PlannedMove(
-            topic_partition=name,
-            replicas_before=tuple(r for r in part.replicas if r not in part.adding_replicas),
-            replicas=_target(part),
-        )
-        for name, part in sorted(snapshot.items())
-        if part.adding_replicas or part.removing_replicas
+def outcome_of_plan(plan: Plan, after: ClusterImage) -> Outcome:
+    """Return which partitions have moved, and which the goal would still have to move."""
+    originals = {move.topic_partition: move.replicas_before for move in plan.under_way}
+    moved = [
+        name
+        for topic in plan.image.topics.values()
+        for number, before in enumerate(topic.partitions)
+        if (now := after.partition(name := TopicPartition(topic.name, number))) is not None
+        and not now.is_reassigning
+        and now.replicas != originals.get(name, before.replicas)
     ]
-
-
-def loads(
-    brokers: Iterable[int], snapshot: PartitionsSnapshot, moves: Iterable[PlannedMove]
-) -> list[BrokerLoad]:
-    """Return what each of ``brokers`` has before ``moves`` and after them, by id.
-
-    Afterwards the first replica leads each partition that was moved; others are led as they are.
-    """
-    targets = {move.topic_partition: move.replicas for move in moves}
-    before: Counter[int] = Counter()
-    after: Counter[int] = Counter()
-    led_before: Counter[int] = Counter()
-    led: Counter[int] = Counter()
-    for name, part in snapshot.items():
-        target = targets.get(name)
-        before.update(part.replicas)
-        after.update(_target(part) if target is None else target)
-        led_before[part.leader] += 1
-        led[part.leader if target is None else target[0]] += 1
-    return [
-        BrokerLoad(each, before[each], after[each], led_before[each], led[each])
-        for each in sorted(set(brokers))
+    unchanged = {move.topic_partition for move in (*plan.moves, *plan.under_way)} - set(moved)
+    # The controller may have reached the goal by moving other partitions.
+    is_reached = not plan_moves(after, {plan.goal: moved}, {})[plan.goal]
+    not_moved = [
+        name
+        for name in sorted(unchanged)
+        if not is_reached or (now := after.partition(name)) is None or now.is_reassigning
     ]
-
-
-class Moving:
-    """Decides about moves: takes the state of the cluster, returns what to begin."""
-
-    def __init__(
-        self, moves: Iterable[PlannedMove], *, begun: Iterable[PlannedMove] = (), at_once: int
-    ) -> None:
-        """Make ``moves``, at most ``at_once`` that concern any one broker.
-
-        Those that were ``begun`` before are waited for, too.
-        """
-        self.done: list[PlannedMove] = []
-        self.dropped: list[PlannedMove] = []
-        """Those that were cancelled elsewhere, or whose topic is gone."""
-        self._at_once = at_once
-        self._waiting = list(moves)
-        self._begun = {move.topic_partition: move for move in begun}
-        self._seen = set(self._begun)
-        """Those begun that the snapshot has shown to be under way."""
-
-    @property
-    def begun(self) -> Sequence[PlannedMove]:
-        """Those under way."""
-        return list(self._begun.values())
-
-    @property
-    def waiting(self) -> Sequence[PlannedMove]:
-        """Those that did not begin."""
-        return self._waiting
-
-    @property
-    def is_finished(self) -> bool:
-        """Whether nothing is left to do or to wait for."""
-        return not self._begun and not self._waiting
-
-    def step(self, snapshot: PartitionsSnapshot) -> list[PlannedMove]:
-        """Take note of how it stands; return what to begin now.
-
-        The snapshot may be older than what was begun last.
-        """
-        for name, move in list(self._begun.items()):
-            self._look_at(name, move, snapshot.get(name))
-        busy: Counter[int] = Counter()
-        for move in self._begun.values():
-            busy.update(_concerned(move, snapshot))
-        beginning: list[PlannedMove] = []
-        left: list[PlannedMove] = []
-        for move in self._waiting:
-            if move.topic_partition not in snapshot:
-                self.dropped.append(move)
-                continue
-            concerned = _concerned(move, snapshot)
-            if all(busy[broker] < self._at_once for broker in concerned):
-                busy.update(concerned)
-                beginning.append(move)
-            else:
-                left.append(move)
-        self._waiting = left
-        for move in beginning:
-            self._begun[move.topic_partition] = move
-        return beginning
-
-    def refused(self, topic_partition: TopicPartition) -> None:
-        """Take note that a move could not begin."""
-        self.dropped.append(self._begun.pop(topic_partition))
-
-    def _look_at(
-        self, name: TopicPartition, move: PlannedMove, part: PartitionDescription | None
-    ) -> None:
-        if part is None:
-            self.dropped.append(self._begun.pop(name))
-        elif part.adding_replicas or part.removing_replicas:
-            self._seen.add(name)
-        elif part.replicas == move.replicas:
-            self.done.append(self._begun.pop(name))
-        elif name in self._seen:
-            self.dropped.append(self._begun.pop(name))
-
-
-def _target(part: PartitionDescription) -> tuple[int, ...]:
-    return tuple(r for r in part.replicas if r not in part.removing_replicas)
-
-
-def _concerned(move: PlannedMove, snapshot: PartitionsSnapshot) -> set[int]:
-    """Return the brokers that a move keeps busy: those that receive, and the one that sends."""
-    received = set(brings(move))
-    part = snapshot.get(move.topic_partition)
-    if received and part is not None:
-        received.add(part.leader)
-    return received
+    return Outcome(image=after, moved=sorted(moved), not_moved=not_moved)

@@ -10,14 +10,13 @@ broker, with its kind first and tabs between the cells::
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Sequence
 from typing import Final
 
-from ottla.cli.cluster.reassignment import BrokerLoad, brings, takes
+from ottla.cli.cluster.reassignment import BrokerLoad, Plan
 from ottla.cli.output import ByteCount, print_json, print_table
 from ottla.model.administration import PlannedMove
-from ottla.model.ids import TopicPartition
+from ottla.model.moves import added_replicas, removed_replicas
 from ottla.model.wording import as_size, counted
 
 LISTED_MAX: Final = 20
@@ -26,28 +25,10 @@ _MOVE_COLUMNS: Final = ("partition", "from", "to", "size")
 _LOAD_COLUMNS: Final = ("broker", "replicas", "then", "leaders", "then")
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Plan:
-    """What is to move, and what it changes."""
-
-    moves: Sequence[PlannedMove]
-    under_way: Sequence[PlannedMove]
-    """Begun before, and not finished."""
-    loads: Sequence[BrokerLoad]
-    sizes: Mapping[TopicPartition, int]
-    """In bytes, as far as they are known."""
-
-    def bytes_to_copy(self, move: PlannedMove) -> int | None:
-        """Return what a move copies; ``None`` if the partition's size is unknown."""
-        copies = len(brings(move))
-        size = self.sizes.get(move.topic_partition)
-        return 0 if not copies else None if size is None else copies * size
-
-
 def print_plan(plan: Plan, *, as_json: bool) -> None:
     """Print a plan, for a person if one is there."""
     if as_json:
-        print_json(_as_document(plan))
+        print_json(plan_document(plan))
         return
     if not sys.stdout.isatty():
         print_table((), list(_lines(plan)))
@@ -61,8 +42,10 @@ def print_plan(plan: Plan, *, as_json: bool) -> None:
 
 def summary(plan: Plan) -> str:
     """Return in a sentence what a plan comes to."""
-    copying = [move for move in plan.moves if brings(move)]
-    reordered = [move for move in plan.moves if not brings(move) and not takes(move)]
+    copying = [move for move in plan.moves if added_replicas(move)]
+    reordered = [
+        move for move in plan.moves if not added_replicas(move) and not removed_replicas(move)
+    ]
     others = len(plan.moves) - len(copying) - len(reordered)
     known = [size for move in copying if (size := plan.bytes_to_copy(move)) is not None]
     unknown = "" if len(known) == len(copying) else ", excluding partitions of unknown size"
@@ -81,14 +64,14 @@ def summary(plan: Plan) -> str:
 
 
 def _row(plan: Plan, move: PlannedMove) -> Sequence[object]:
-    if not brings(move) and not takes(move):
+    if not added_replicas(move) and not removed_replicas(move):
         lead = f"led by {move.replicas_before[0]}", f"led by {move.replicas[0]}"
         return (_name(move), *lead, "")
     size = plan.sizes.get(move.topic_partition)
     return (
         _name(move),
-        ",".join(map(str, takes(move))),
-        ",".join(map(str, brings(move))),
+        ",".join(map(str, removed_replicas(move))),
+        ",".join(map(str, added_replicas(move))),
         "?" if size is None else ByteCount(size),
     )
 
@@ -114,7 +97,8 @@ def _load_row(load: BrokerLoad) -> Sequence[object]:
     )
 
 
-def _as_document(plan: Plan) -> dict[str, object]:
+def plan_document(plan: Plan) -> dict[str, object]:
+    """Return a plan for ``--json``."""
     return {
         "moves": [
             {

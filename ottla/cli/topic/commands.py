@@ -119,6 +119,12 @@ def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> 
     help="New total number of partitions. Existing records do not move, so a key may map to "
     "another partition from now on.",
 )
+@click.option(
+    "--replication-factor",
+    type=click.IntRange(min=1),
+    metavar="N",
+    help="New number of replicas per partition. The command waits until they are in sync.",
+)
 @_config_option
 @click.option(
     "--delete-config",
@@ -133,20 +139,22 @@ def alter(
     name: str,
     *,
     partitions: int | None,
+    replication_factor: int | None,
     configs: Mapping[str, str],
     deleted_configs: Sequence[str],
     yes: bool,
     connection: Connection,
 ) -> None:
-    """Add partitions to a topic, or change its settings.
+    """Change a topic's partitions, replicas or settings.
 
     If one change is rejected, none is made. A new cleanup.policy deletes records, and more
     partitions separate the old and new values of keys in a compacted topic: for those changes the
     command prints a warning and, at a terminal, asks first.
     """
-    if not (partitions or configs or deleted_configs):
+    if not (partitions or replication_factor or configs or deleted_configs):
         raise click.UsageError(
-            "nothing to alter; specify --partitions, --config or --delete-config"
+            "nothing to alter; specify --partitions, --replication-factor, --config or "
+            "--delete-config"
         )
     both = sorted(set(configs) & set(deleted_configs))
     if both:
@@ -157,6 +165,7 @@ def alter(
         connection,
         name,
         partitions=partitions,
+        replication_factor=replication_factor,
         configs=configs,
         deleted_configs=deleted_configs,
         yes=yes,

@@ -1,20 +1,27 @@
-"""Implements ``ottla topic reassign``."""
+"""Implements ``ottla topic reassign``, and ``ottla topic alter --replication-factor``."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
 from ottla.cli.admin_call import with_admin
-from ottla.cli.cluster.reassignment import down_brokers, snapshot_of, under_way
-from ottla.cli.cluster.reassignment_run import cancel_all, carry_out
+from ottla.cli.cluster.cluster_view import look_at
+from ottla.cli.cluster.reassignment import Plan
+from ottla.cli.cluster.reassignment_output import summary
+from ottla.cli.cluster.reassignment_run import cancel_all, carry_out, make_plan, wait_for
 from ottla.cli.cluster.reassignment_run import reassign as begin_moves
 from ottla.cli.cluster.rebalance import report, report_cancelled
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, say
 from ottla.client.admin.admin import Admin
+from ottla.controller.move_watch import down_brokers, moves_in_progress
 from ottla.model.administration import PlannedMove
+from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
+from ottla.model.image import ClusterImage
+from ottla.model.moves import MoveGoal, MoveGoalKind, added_replicas, removed_replicas
+from ottla.model.wording import counted
 
 
 def reassign(
@@ -28,16 +35,17 @@ def reassign(
 ) -> None:
     """Move partitions to brokers, and ``wait`` until they are there."""
 
-    async def begin(admin: Admin) -> tuple[list[PlannedMove], dict[str, str]]:
-        snapshot = snapshot_of(await admin.describe_topics([topic]))
+    async def begin(admin: Admin) -> tuple[ClusterImage, list[PlannedMove], dict[str, OttlaError]]:
+        await admin.describe_topics([topic])  # raises if it does not exist
+        image = await look_at(admin)
         moves = []
         for number in dict.fromkeys(partitions):
             name = TopicPartition(topic, number)
-            before = snapshot[name].replicas if name in snapshot else ()
+            before = () if (partition := image.partition(name)) is None else partition.replicas
             moves.append(
                 PlannedMove(topic_partition=name, replicas_before=before, replicas=tuple(replicas))
             )
-        down = down_brokers(await admin.describe_cluster(), moves)
+        down = down_brokers(image, (each for move in moves for each in added_replicas(move)))
         if down and wait:
             raise CommandError(
                 f"{down}, so the reassignment could not finish (nothing was changed); restart it, "
@@ -45,18 +53,18 @@ def reassign(
             )
         if down:
             say(f"warning: {down}; the reassignment finishes only once it is back")
-        errors = await begin_moves(admin, moves)
-        return moves, {name: str(error) for name, error in errors.items()}
+        return image, moves, await begin_moves(admin, moves)
 
-    moves, errors = with_admin(connection, begin)
+    image, moves, errors = with_admin(connection, begin)
     begun = [move for move in moves if str(move.topic_partition) not in errors]
     if errors and not begun:
         raise CommandError("\n".join(f"{name}: {error}" for name, error in errors.items()))
     if wait:
-        moving = carry_out(
-            connection, [], begun=begun, at_once=1, go_on_with=f"ottla topic describe {topic}"
+        again = f"ottla topic describe {topic}"
+        outcome = with_admin(
+            connection, lambda admin: wait_for(admin, begun, image, go_on_with=again)
         )
-        report(moving, as_json=as_json)
+        report(outcome, as_json=as_json)
     elif as_json:
         print_json({"begun": [str(move.topic_partition) for move in begun]})
     else:
@@ -70,13 +78,44 @@ def cancel(
 ) -> None:
     """Cancel a topic's reassignments."""
 
-    async def call(admin: Admin) -> tuple[list[PlannedMove], dict[str, str]]:
+    async def call(admin: Admin) -> tuple[list[PlannedMove], dict[str, OttlaError]]:
+        await admin.describe_topics([topic])  # raises if it does not exist
         moves = [
             move
-            for move in under_way(snapshot_of(await admin.describe_topics([topic])))
-            if not partitions or move.topic_partition.partition in partitions
+            for name, move in moves_in_progress(await look_at(admin)).items()
+            if name.topic == topic and (not partitions or name.partition in partitions)
         ]
-        errors = await cancel_all(admin, moves) if moves else {}
-        return moves, {name: str(error) for name, error in errors.items()}
+        return moves, await cancel_all(admin, moves)
 
     report_cancelled(*with_admin(connection, call), as_json=as_json)
+
+
+async def plan_replication_factor(admin: Admin, topic: str, replication_factor: int) -> Plan:
+    """Return the moves that give a topic this many replicas; raises if that is impossible."""
+    kind = MoveGoalKind.REPLICATION_FACTOR
+    return await make_plan(
+        admin, MoveGoal(kind, topic=topic, replication_factor=replication_factor)
+    )
+
+
+def warnings_of(plan: Plan) -> list[str]:
+    """Return a warning if a change of the replication factor deletes replicas."""
+    deleted = sum(len(removed_replicas(move)) for move in plan.moves)
+    warning = (
+        f"{counted(deleted, 'replica')} of topic {plan.goal.topic} will be deleted, so it "
+        "tolerates the loss of fewer brokers"
+    )
+    return [warning] if deleted else []
+
+
+async def change_replication_factor(admin: Admin, topic: str, replication_factor: int) -> None:
+    """Add or remove replicas of a topic, and wait until that is done."""
+    plan = await plan_replication_factor(admin, topic, replication_factor)
+    say(summary(plan))
+    again = f"ottla topic alter {topic} --replication-factor {replication_factor}"
+    after = (await carry_out(admin, plan, go_on_with=again)).image.topics.get(topic)
+    if after is None or any(len(p.replicas) != replication_factor for p in after.partitions):
+        raise CommandError(
+            f"not all partitions of topic {topic} have {counted(replication_factor, 'replica')}: "
+            "the moves were cancelled, brokers were drained, or the topic was deleted"
+        )

@@ -148,11 +148,14 @@ def alter(
     name: str,
     *,
     partitions: int | None,
+    replication_factor: int | None,
     configs: Mapping[str, str],
     deleted_configs: Sequence[str],
     yes: bool,
 ) -> None:
     """Validate all changes, warn about their consequences, then apply them."""
+    from ottla.cli.topic import reassign  # noqa: PLC0415 -- brings the planner along
+
     changes = [ConfigChange(key, value) for key, value in configs.items()]
     changes += [ConfigChange(key, operation=ConfigOperation.DELETE) for key in deleted_configs]
 
@@ -166,12 +169,20 @@ def alter(
 
     async def check(admin: Admin) -> list[str]:
         await apply(admin, validate_only=True)
-        return await consequences.of_altering(
+        warnings = await consequences.of_altering(
             admin, name, partitions=partitions, configs=configs, deleted_configs=deleted_configs
         )
+        if replication_factor is not None:
+            plan = await reassign.plan_replication_factor(admin, name, replication_factor)
+            warnings += reassign.warnings_of(plan)
+        return warnings
 
     warn(with_admin(connection, check), yes=yes)
     with_admin(connection, apply)
+    if (factor := replication_factor) is not None:
+        with_admin(
+            connection, lambda admin: reassign.change_replication_factor(admin, name, factor)
+        )
     print(f"altered topic {name}")
 
 

@@ -22,6 +22,7 @@ from types import TracebackType
 from typing import Self, Unpack
 
 from ottla.client.admin.access import AccessAdmin
+from ottla.client.admin.moves import MovesAdmin
 from ottla.client.admin.queues import QueueAdmin
 from ottla.client.admin.session import AdminSession
 from ottla.client.admin.transactions import (
@@ -36,7 +37,7 @@ from ottla.client.settings import (
 )
 
 
-class Admin(VoterAdmin, QueueAdmin, TransactionAdmin, AccessAdmin):
+class Admin(VoterAdmin, MovesAdmin, QueueAdmin, TransactionAdmin, AccessAdmin):
     """Administers a cluster; see the module for errors.
 
     Args:

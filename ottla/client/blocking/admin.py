@@ -35,6 +35,7 @@ from ottla.model.administration import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.image import QuotaEntity
+from ottla.model.moves import MoveGoal, MovesDescription
 
 
 class Admin(BlockingClient):
@@ -238,6 +239,22 @@ class Admin(BlockingClient):
     def plan_rebalancing(self, *, draining: Iterable[int] = ()) -> list[PlannedMove]:
         """Return the replica moves that would balance the brokers, without moving anything."""
         return self._call(self._admin.plan_rebalancing, draining=draining)
+
+    def start_moves(self, goal: MoveGoal) -> None:
+        """Have the controller move replicas towards a goal, a few partitions at a time."""
+        self._call(self._admin.start_moves, goal)
+
+    def set_replication_factor(self, topic: str, replication_factor: int) -> None:
+        """Start adding or removing replicas of a topic."""
+        self._call(self._admin.set_replication_factor, topic, replication_factor)
+
+    def describe_moves(self) -> MovesDescription:
+        """Return the goals that are not reached yet, and all reassignments in progress."""
+        return self._call(self._admin.describe_moves)
+
+    def cancel_moves(self) -> None:
+        """Give up all goals; reassignments in progress finish."""
+        self._call(self._admin.cancel_moves)
 
     def elect_leaders(
         self,

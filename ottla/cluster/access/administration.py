@@ -55,6 +55,7 @@ from ottla.model.errors import OttlaError, Result, TopicAuthorizationError, Unkn
 from ottla.model.ids import BrokerId, TopicId, TopicPartition
 from ottla.model.image import BrokerImage, ClusterImage, TopicImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
+from ottla.model.moves import MoveGoal, MovesDescription
 from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.security.access import AccessRules
@@ -404,6 +405,15 @@ class AuthorizedAdministrationService:
 
     async def plan_rebalancing(self, draining: Collection[BrokerId]) -> list[PlannedMove]:
         return await self._check(Operation.DESCRIBE).plan_rebalancing(draining)
+
+    async def start_moves(self, goal: MoveGoal) -> None:
+        await self._check(Operation.ALTER).start_moves(goal)
+
+    async def describe_moves(self) -> MovesDescription:
+        return await self._check(Operation.DESCRIBE).describe_moves()
+
+    async def cancel_moves(self) -> None:
+        await self._check(Operation.ALTER).cancel_moves()
 
     async def elect_leaders(
         self,

@@ -20,6 +20,7 @@ from ottla.model.administration import (
 )
 from ottla.model.errors import Result
 from ottla.model.ids import BrokerId, MetadataOffset, TopicPartition
+from ottla.model.moves import MoveGoal, MovesDescription
 
 # --- Configuration --------------------------------------------------------------------
 
@@ -103,6 +104,15 @@ class AdministrationService(Protocol):
 
         Raises :exc:`BrokerIdNotRegisteredError` for a broker that is not there.
         """
+
+    async def start_moves(self, goal: MoveGoal) -> None:
+        """Have the controller move replicas towards a goal."""
+
+    async def describe_moves(self) -> MovesDescription:
+        """Describe the move goals and the reassignments in progress."""
+
+    async def cancel_moves(self) -> None:
+        """Give up all move goals."""
 
     async def elect_leaders(
         self,

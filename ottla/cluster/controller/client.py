@@ -37,8 +37,10 @@ from ottla.controller.requests import (
     AddVoter,
     AllocateProducerIds,
     BeginShutdown,
+    CancelMoves,
     CatchUp,
     ConfigureRegistry,
+    DescribeMoves,
     ElectLeaders,
     EstablishCluster,
     FenceBroker,
@@ -52,6 +54,7 @@ from ottla.controller.requests import (
     ReserveSchemaIds,
     SetDraining,
     SetFeatureLevel,
+    StartMoves,
     TypedRequest,
     UnfenceBroker,
 )
@@ -78,6 +81,9 @@ REPEATABLE: Final[frozenset[type]] = frozenset(
         AllocateProducerIds,  # a block whose answer was lost is never used
         ElectLeaders,
         SetDraining,
+        StartMoves,
+        CancelMoves,
+        DescribeMoves,
         EstablishCluster,
         ReadmitVoter,
         AddVoter,

@@ -22,11 +22,14 @@ from ottla.cluster.deadline import Deadline
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.raft.links import QuorumLinks
 from ottla.cluster.services.audit import record_change
+from ottla.controller.move_goals import check_level
 from ottla.controller.raft.consensus import Role, RoleChanged
 from ottla.controller.rebalancing import plan_rebalancing
 from ottla.controller.requests import (
     AddVoter,
     AlterClientQuotas,
+    CancelMoves,
+    DescribeMoves,
     ElectLeaders,
     ListReportedLogs,
     PartitionResult,
@@ -38,6 +41,7 @@ from ottla.controller.requests import (
     ReportedLog,
     SetDraining,
     SetFeatureLevel,
+    StartMoves,
     UnregisterBroker,
 )
 from ottla.model.administration import PlannedMove, QuorumNode
@@ -51,6 +55,7 @@ from ottla.model.errors import (
 from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS, PARTITIONS_PER_REQUEST_MAX
+from ottla.model.moves import MoveGoal, MovesDescription
 from ottla.model.replacing import replace
 
 PLANNED_AT_ONCE_MAX: Final = 100
@@ -163,6 +168,18 @@ class BrokerAdministrationService:
         return await asyncio.get_running_loop().run_in_executor(
             self._workers, partial(_plan, image)
         )
+
+    async def start_moves(self, goal: MoveGoal) -> None:
+        check_level(self._metadata.image)
+        await self._controller.submit(StartMoves(goal=goal), timeout_ms=ADMIN_TIMEOUT_DEFAULT_MS)
+
+    async def describe_moves(self) -> MovesDescription:
+        check_level(self._metadata.image)
+        return await self._controller.submit(DescribeMoves(), timeout_ms=ADMIN_TIMEOUT_DEFAULT_MS)
+
+    async def cancel_moves(self) -> None:
+        check_level(self._metadata.image)
+        await self._controller.submit(CancelMoves(), timeout_ms=ADMIN_TIMEOUT_DEFAULT_MS)
 
     async def elect_leaders(
         self,

@@ -8,6 +8,7 @@ from ottla.cluster.api.services import PartitionDescription
 from ottla.cluster.partitions.data_directory import DataDirectory
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
+from ottla.controller.disk_usage import DiskUsage, ReplicaSize
 from ottla.metrics.instruments import Instruments
 from ottla.metrics.samples import BrokerSample, DirectorySample, PartitionSample
 from ottla.model.administration import (
@@ -93,6 +94,20 @@ class ReplicaDescription:
                 if with_partitions
                 else (),
             ),
+        )
+
+    def disk_usage(self, partitions: Collection[TopicPartition] | None) -> DiskUsage:
+        """Measure the disk, and this broker's replicas of ``partitions``; ``None`` means all."""
+        usable_bytes, total_bytes = self._space()
+        hosted = self._replicas.partitions
+        return DiskUsage(
+            usable_bytes=usable_bytes,
+            total_bytes=total_bytes,
+            replicas={
+                name: ReplicaSize(hosted[name].log.size_bytes, hosted[name].log.log_end_offset)
+                for name in (hosted if partitions is None else partitions)
+                if name in hosted
+            },
         )
 
     def sample(self, image: ClusterImage) -> BrokerSample:

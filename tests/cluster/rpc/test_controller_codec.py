@@ -19,6 +19,7 @@ from ottla.cluster.rpc.controller_messages import (
 from ottla.controller.requests import (
     AclResult,
     AddVoter,
+    AdvanceMoves,
     AllocateProducerIds,
     AlterBrokerConfigs,
     AlterClientQuotas,
@@ -29,6 +30,7 @@ from ottla.controller.requests import (
     AlterUserCredentials,
     Assignment,
     BeginShutdown,
+    CancelMoves,
     CatchUp,
     ConfigChanges,
     ConfigureRegistry,
@@ -40,6 +42,7 @@ from ottla.controller.requests import (
     DeleteAcls,
     DeleteSchemaVersions,
     DeleteTopics,
+    DescribeMoves,
     ElectLeaders,
     EstablishCluster,
     FenceBroker,
@@ -66,12 +69,13 @@ from ottla.controller.requests import (
     ReserveSchemaIds,
     SetDraining,
     SetFeatureLevel,
+    StartMoves,
     TopicResult,
     UnfenceBroker,
     UnregisterBroker,
 )
 from ottla.model.acls import Acl, AclFilter, Operation, PatternType, Permission, ResourceType
-from ottla.model.administration import ConfigChange, ConfigOperation
+from ottla.model.administration import ConfigChange, ConfigOperation, PlannedMove
 from ottla.model.errors import (
     ERRORS_BY_CODE,
     InvalidRequestError,
@@ -83,6 +87,7 @@ from ottla.model.errors import (
 from ottla.model.ids import BrokerEpoch, BrokerId, TopicPartition
 from ottla.model.image import BrokerListener, QuotaEntity
 from ottla.model.log_condition import LogCondition
+from ottla.model.moves import GoalProgress, MoveGoal, MoveGoalKind, MoveProgress, MovesDescription
 from ottla.model.registry import SchemaContent, StoredReference
 from ottla.model.users import ScramCredential, ScramMechanism
 from ottla.v1.controller_pb2 import ControllerRequest, ControllerResponse
@@ -133,6 +138,20 @@ ACLS = several(
         permission=st.sampled_from(Permission),
     )
 )
+
+GOALS = st.builds(
+    MoveGoal,
+    kind=st.sampled_from(MoveGoalKind),
+    brokers=several(INT32),
+    topic=TEXT,
+    absent_brokers=several(INT32),
+    has_started=FLAG,
+)
+MOVE = {
+    "topic_partition": PARTITIONS,
+    "replicas_before": several(INT32),
+    "replicas": several(INT32),
+}
 
 REQUESTS: dict[type, st.SearchStrategy[object]] = {
     CreateTopics: st.builds(
@@ -238,6 +257,12 @@ REQUESTS: dict[type, st.SearchStrategy[object]] = {
         keeps_replication_factor=FLAG,
     ),
     ListReportedLogs: st.just(ListReportedLogs()),
+    StartMoves: st.builds(StartMoves, goal=GOALS),
+    CancelMoves: st.just(CancelMoves()),
+    DescribeMoves: st.just(DescribeMoves()),
+    AdvanceMoves: st.builds(
+        AdvanceMoves, goals=several(GOALS), moves=several(st.builds(PlannedMove, **MOVE))
+    ),
     ElectLeaders: st.builds(
         ElectLeaders,
         partitions=st.none() | several(PARTITIONS),
@@ -327,6 +352,15 @@ ANSWERS: dict[type, st.SearchStrategy[object]] = {
     SetDraining: st.none(),
     AlterPartitions: OF_PARTITIONS,
     ReportLogs: st.none(),
+    StartMoves: st.none(),
+    CancelMoves: st.none(),
+    AdvanceMoves: OF_PARTITIONS,
+    DescribeMoves: st.builds(
+        MovesDescription,
+        goals=several(st.builds(GoalProgress, goal=GOALS, waiting_partitions=st.none() | INT32)),
+        moves=several(st.builds(MoveProgress, **MOVE, copied_bytes=INT64, problem=TEXT)),
+        metadata_offset=INT64,
+    ),
     ListReportedLogs: several(
         st.builds(
             ReportedLog,

@@ -14,6 +14,7 @@ import pytest
 from ottla.cluster.rpc.controller_messages import decode_request, encode_answer, encode_request
 from ottla.controller.requests import (
     AddVoter,
+    AdvanceMoves,
     AllocateProducerIds,
     AlterBrokerConfigs,
     AlterClientQuotas,
@@ -24,6 +25,7 @@ from ottla.controller.requests import (
     AlterUserCredentials,
     Assignment,
     BeginShutdown,
+    CancelMoves,
     CatchUp,
     ConfigChanges,
     ConfigureRegistry,
@@ -35,6 +37,7 @@ from ottla.controller.requests import (
     DeleteAcls,
     DeleteSchemaVersions,
     DeleteTopics,
+    DescribeMoves,
     ElectLeaders,
     EstablishCluster,
     FenceBroker,
@@ -59,6 +62,7 @@ from ottla.controller.requests import (
     ReserveSchemaIds,
     SetDraining,
     SetFeatureLevel,
+    StartMoves,
     TopicResult,
     UnfenceBroker,
     UnregisterBroker,
@@ -79,6 +83,7 @@ from ottla.model.ids import (
 from ottla.model.image import BrokerListener, GrpcEndpoint, QuotaEntity
 from ottla.model.log_condition import LogCondition
 from ottla.model.metadata_levels import FIRST_LEVEL
+from ottla.model.moves import MoveGoal, MoveGoalKind
 from ottla.model.registry import SchemaContent, StoredReference
 from ottla.model.users import ScramCredential, ScramMechanism
 from ottla.v1.controller_pb2 import ControllerRequest
@@ -243,6 +248,16 @@ REQUESTS: Final[list[tuple[Any, str]]] = [
         ),
     ),
     (ListReportedLogs(), "0807a00102ba0100"),
+    (
+        StartMoves(goal=MoveGoal(MoveGoalKind.DRAIN, brokers=(1,))),
+        "0807a00102c201090a0708031201012804",
+    ),
+    (CancelMoves(), "0807a00102ca0100"),
+    (DescribeMoves(), "0807a00102d20100"),
+    (
+        AdvanceMoves(goals=(), reached=(MoveGoal(MoveGoalKind.DRAIN, brokers=(1,)),)),
+        "0807a00102da0109220708031201012804",
+    ),
     (
         Reassign(
             partitions=(

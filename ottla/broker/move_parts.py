@@ -1,0 +1,56 @@
+"""Wires replica moves: the controller's loop, and the throttle of a broker being filled."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+from concurrent.futures import Executor
+
+from ottla.broker.control_wiring import ControlParts
+from ottla.cluster.controller.replica_moves import ReplicaMoves
+from ottla.cluster.rpc.disks import measure_disk
+from ottla.cluster.services.replica_description import ReplicaDescription
+from ottla.config.addresses import Address
+from ottla.config.broker_config import catch_up_rate
+from ottla.config.fill_settings import fill_config
+from ottla.controller.disk_usage import DiskUsage
+from ottla.model.ids import BrokerId, TopicPartition
+from ottla.model.image import BrokerImage, ClusterImage
+
+
+def wire_moves(
+    control: ControlParts,
+    description: ReplicaDescription,
+    workers: Executor,
+    address_of: Callable[[BrokerImage], Address],
+) -> ReplicaMoves:
+    """Return the loop that moves replicas while this broker is the controller."""
+
+    async def measure(
+        broker: BrokerImage, partitions: Collection[TopicPartition] | None
+    ) -> DiskUsage | None:
+        if broker.broker_id == control.broker_id:
+            return description.disk_usage(partitions)
+        return await measure_disk(
+            control.channels, address_of(broker), partitions, caller=control.broker_id
+        )
+
+    return ReplicaMoves(
+        mover=control.mover,
+        controller=control.driver,
+        metadata=control.applied,
+        measure=measure,
+        workers=workers,
+        clock=control.surroundings.clock,
+    )
+
+
+def copying_rate(
+    image: ClusterImage, broker_id: BrokerId, configured: Mapping[str, str]
+) -> int | None:
+    """Return the bytes per second at which a broker's replicas catch up; ``None``: no limit."""
+    values = image.settings_of_broker(broker_id, configured)
+    rate, fill = catch_up_rate(values), fill_config(values)
+    is_filled = any(goal.has_started and goal.broker_id == broker_id for goal in image.move_goals)
+    if not (is_filled and fill.is_enabled):
+        return rate
+    return fill.bytes_per_second if rate is None else min(rate, fill.bytes_per_second)

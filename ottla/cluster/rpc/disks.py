@@ -1,0 +1,85 @@
+"""``ottla.v1.Disks``, both ends: the controller measures the disks and replicas of brokers."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Collection
+from typing import TYPE_CHECKING, Final
+
+import grpc
+
+from ottla.cluster.rpc.channels import BrokerChannels
+from ottla.config.addresses import Address
+from ottla.controller.disk_usage import DiskUsage, ReplicaSize
+from ottla.grpc_common.errors import abort
+from ottla.model.errors import OttlaError
+from ottla.model.ids import BrokerId, TopicPartition
+from ottla.security.identity import check_broker
+from ottla.v1 import disks_pb2 as pb
+from ottla.v1 import disks_pb2_grpc as pb_grpc
+
+if TYPE_CHECKING:
+    from ottla.grpc_common.errors import Context
+
+MEASURE_TIMEOUT_MS: Final = 3_000
+"""A broker with the most replicas responds in a tenth of this. One that hangs is fenced by then."""
+
+
+async def measure_disk(
+    channels: BrokerChannels,
+    address: Address,
+    partitions: Collection[TopicPartition] | None,
+    *,
+    caller: BrokerId,
+) -> DiskUsage | None:
+    """Return the disk usage of another broker; ``None`` if it does not respond in time."""
+    request = pb.MeasureDiskRequest(broker_id=caller)
+    for topic, partition in partitions or ():
+        request.partitions.add(topic=topic, partition=partition)
+    timeout_s = MEASURE_TIMEOUT_MS / 1000
+    try:
+        async with asyncio.timeout(timeout_s):  # includes resolving the name
+            stub = pb_grpc.DisksStub(await channels.current(address))
+            response = await stub.MeasureDisk(request, timeout=timeout_s)
+    except (grpc.aio.AioRpcError, TimeoutError):
+        return None
+    return DiskUsage(
+        usable_bytes=response.usable_bytes,
+        total_bytes=response.total_bytes,
+        replicas={
+            TopicPartition(each.topic, each.partition): ReplicaSize(
+                each.size_bytes, each.end_offset
+            )
+            for each in response.replicas
+        },
+    )
+
+
+class DisksServicer(pb_grpc.DisksServicer):
+    """Serves the controller."""
+
+    def __init__(self, measure: Callable[[Collection[TopicPartition] | None], DiskUsage]) -> None:
+        self._measure = measure
+
+    def add_to(self, server: grpc.aio.Server) -> None:
+        """Have ``server`` serve it."""
+        pb_grpc.add_DisksServicer_to_server(self, server)
+
+    async def MeasureDisk(
+        self, request: pb.MeasureDiskRequest, context: Context
+    ) -> pb.MeasureDiskResponse:
+        try:
+            check_broker(context.auth_context(), BrokerId(request.broker_id))
+        except OttlaError as error:
+            await abort(context, error)
+        disk = self._measure(
+            [TopicPartition(each.topic, each.partition) for each in request.partitions] or None
+        )
+        response = pb.MeasureDiskResponse(
+            usable_bytes=disk.usable_bytes, total_bytes=disk.total_bytes
+        )
+        for (topic, partition), (size_bytes, end_offset) in disk.replicas.items():
+            response.replicas.add(
+                topic=topic, partition=partition, size_bytes=size_bytes, end_offset=end_offset
+            )
+        return response
