@@ -10,6 +10,7 @@ from typing import Final
 from ottla.health.facts import Facts, number
 from ottla.health.finding import Finding, Severity, first_topics
 from ottla.model.ids import NO_BROKER
+from ottla.model.limits import REPLICAS_FOR_FAILOVER
 from ottla.model.replica_health import is_under_replicated
 from ottla.model.wording import counted, duration, named, plural
 
@@ -201,7 +202,7 @@ def check_replication(facts: Facts) -> Iterator[Finding]:
             problem=f"{counted(len(single), 'topic')} {plural(len(single), 'has', 'have')} "
             "partitions with one replica "
             f"although there are {len(facts.cluster.brokers)} brokers: {named(single)}.",
-            remedy="Give each partition more replicas, one partition after another.",
+            remedy="Raise the replication factor.",
             command=_more_replicas(facts, single[0]),
             topics=first_topics(single),
         )
@@ -314,11 +315,10 @@ def check_versions(facts: Facts) -> Iterator[Finding]:
 
 def _more_replicas(facts: Facts, name: str) -> str:
     topic = next(each for each in facts.topics if each.name == name)
-    partition = next(each for each in topic.partitions if len(each.replicas) == 1)
-    (there,) = partition.replicas
-    usable = [b.broker_id for b in facts.cluster.brokers if not (b.is_fenced or b.is_draining)]
-    others = [broker_id for broker_id in usable if broker_id != there][:2]
-    if not others or there not in usable:
-        return ""  # the reassignment could not finish
-    replicas = ",".join(map(str, (there, *others)))
-    return f"ottla topic reassign {name} --partition {partition.partition} --replicas {replicas}"
+    usable = {b.broker_id for b in facts.cluster.brokers if not (b.is_fenced or b.is_draining)}
+    single = {each.replicas[0] for each in topic.partitions if len(each.replicas) == 1}
+    if len(usable) == 1 or not single <= usable:
+        return ""  # the replicas could not be copied
+    most = max(len(each.replicas) for each in topic.partitions)
+    replication_factor = min(max(REPLICAS_FOR_FAILOVER, most), len(usable))
+    return f"ottla topic alter {name} --replication-factor {replication_factor}"

@@ -370,3 +370,9 @@ a busy machine.
 
 SINK_REQUEST_TIMEOUT_MS: Final = 8_000
 """How long a sink waits for one response of a webhook or a search engine."""
+
+REPLICAS_FOR_FAILOVER: Final = 3
+"""Replicas, and voters, with which one broker can be lost without an interruption."""
+
+REPLICAS_IN_SYNC_FOR_FAILOVER: Final = 2
+"""For a write with ``acks=all``: an acknowledged record survives the loss of a broker."""

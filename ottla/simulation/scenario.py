@@ -44,6 +44,7 @@ from ottla.simulation.invariants import (
     Invariants,
 )
 from ottla.simulation.machine import ClusterSettings, Machinery
+from ottla.simulation.moves import MoveWorkload
 from ottla.simulation.nemesis import WEIGHTS, Nemesis
 from ottla.simulation.network import Network
 from ottla.simulation.node import BrokerMachine
@@ -571,6 +572,16 @@ SCHEMAS: Final = replace(
 )
 """Clients of the schema registry."""
 
+MOVES: Final = replace(
+    QUEUES,
+    # An operator's own reassignment could undo a goal.
+    weights={**WEIGHTS, "reassignment": 0},
+    five_brokers=1.0,
+    topics_max=3,
+    services=((1.0, MoveWorkload),),
+)
+"""The controller moves replicas towards goals."""
+
 PROFILES: Final = {
     "usual": USUAL,
     "transactions": TRANSACTIONS,
@@ -578,6 +589,7 @@ PROFILES: Final = {
     "wrong-files": WRONG_FILES,
     "queues": QUEUES,
     "schemas": SCHEMAS,
+    "moves": MOVES,
 }
 """By their names in ``ottla simulate --profile``."""
 

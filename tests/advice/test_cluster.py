@@ -64,7 +64,7 @@ def test_single_replica_gets_more_on_brokers_that_run(user, cluster):
 
     user.follow(
         "health/cluster_checks.py",
-        "topic reassign --partition --replicas",
+        "topic alter --replication-factor",
         user.finding("with one replica"),
     )
 

@@ -255,7 +255,7 @@ def test_single_replica_with_several_brokers() -> None:
     part = replace(partition(in_sync=(0,)), replicas=(0,))
     found = only(replace(SOUND, topics=(topic("web", part),)))
 
-    assert found.command == "ottla topic reassign web --partition 0 --replicas 0,1,2"
+    assert found.command == "ottla topic alter web --replication-factor 3"
 
 
 def test_settings_that_contradict_each_other() -> None:

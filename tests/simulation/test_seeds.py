@@ -10,6 +10,7 @@ import pytest
 
 from ottla.simulation.scenario import (
     COMPACTION,
+    MOVES,
     QUEUES,
     SCHEMAS,
     TRANSACTIONS,
@@ -72,6 +73,13 @@ def test_no_promise_of_the_schema_registry_is_broken():
     assert [outcome.violation for outcome in outcomes] == [None] * 3
     for counted in ("schema versions", "incompatible schemas", "retired schema ids"):
         assert sum(outcome.counts[counted] for outcome in outcomes)
+
+
+def test_move_goals_are_reached_during_faults():
+    outcomes = [run_seed(seed, MOVES) for seed in range(1, 4)]
+
+    assert [outcome.violation for outcome in outcomes] == [None] * 3
+    assert all(outcome.counts["controller.move_goal_reached"] for outcome in outcomes)
 
 
 def test_idle_followers_stay_in_sync_however_their_clocks_run() -> None:
