@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal, TypeVar, cast
 
 import click
 
-from ottla.client.profile import Profile, client_files, load_profile
+from ottla.client.profile import LOCAL_BOOTSTRAP, Profile, client_files, load_profile
 from ottla.model.errors import InvalidConfigError
 
 if TYPE_CHECKING:
@@ -27,8 +27,7 @@ if TYPE_CHECKING:
 
 R = TypeVar("R")
 
-BOOTSTRAP_DEFAULT: Final = "127.0.0.1:7092,127.0.0.1:7093,127.0.0.1:7094"
-"""The gRPC ports of the brokers that ``ottla up`` starts: one that runs is enough."""
+BOOTSTRAP_DEFAULT: Final = LOCAL_BOOTSTRAP
 
 CLIENT_ID: Final = "ottla-cli"
 

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import click
 
-from ottla.cli.connection import Connection
+from ottla.cli.connection import CONNECT_TIMEOUT_MS, Connection
 from ottla.model.errors import InvalidConfigError
 
 if TYPE_CHECKING:
@@ -23,8 +23,8 @@ R = TypeVar("R")
 
 VARIABLE: Final = "OTTLA_SCHEMA_REGISTRY"
 
-REQUEST_TIMEOUT_MS: Final = 10_000
-"""Longer than the election of a controller, and short enough for a person to wait."""
+REQUEST_TIMEOUT_MS: Final = 40_000
+"""Longer than a broker takes to reject a schema that is too slow to check."""
 
 _ARGUMENTS: Final = {
     "USER": "username",
@@ -74,7 +74,12 @@ def other_registry(
         name: environment.get(f"{prefix}_{suffix}") or None for suffix, name in _ARGUMENTS.items()
     }
     try:
-        return SchemaRegistry(url, request_timeout_ms=request_timeout_ms, **given)
+        return SchemaRegistry(
+            url,
+            request_timeout_ms=request_timeout_ms,
+            connect_timeout_ms=CONNECT_TIMEOUT_MS,
+            **given,
+        )
     except InvalidConfigError as error:
         message = str(error)
         if "URL" not in message:

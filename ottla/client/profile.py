@@ -32,6 +32,9 @@ from typing import Any, Final
 
 from ottla.model.errors import InvalidConfigError
 
+LOCAL_BOOTSTRAP: Final = "127.0.0.1:7092,127.0.0.1:7093,127.0.0.1:7094"
+"""The gRPC ports of the brokers that ``ottla up`` starts: one that runs is enough."""
+
 PROFILE_VARIABLE: Final = "OTTLA_PROFILE"
 PROFILE_BYTES_MAX: Final = 1 << 20
 

@@ -15,7 +15,7 @@ from quixstreams.dataframe import StreamingDataFrame
 from quixstreams.dataframe.windows.session import SessionWindow
 from quixstreams.dataframe.windows.time_based import FixedTimeWindow
 from quixstreams.kafka import ConnectionConfig
-from quixstreams.models import SchemaRegistryClientConfig, Topic, TopicManager
+from quixstreams.models import SchemaRegistryClientConfig, Topic, TopicConfig, TopicManager
 
 from ottla.client.profile import load_profile
 from ottla.client.schemas.registry import SchemaRegistry
@@ -100,15 +100,15 @@ class Application(QuixApplication):
         """The ``schema_registry_client_config`` for the serializers of Quix Streams."""
         return self._schemas.client_config()
 
-    def topic(
+    def topic(  # noqa: PLR0917 -- the signature of Quix Streams
         self,
         name: str,
         value_deserializer: Any = "schema",
         key_deserializer: Any = "bytes",
         value_serializer: Any = "json",
         key_serializer: Any = "bytes",
-        *arguments: Any,
-        **settings: Any,
+        config: TopicConfig | None = None,
+        timestamp_extractor: Any = None,
     ) -> Topic:
         """Define a topic. Serializers and deserializers may also be ``"schema"``.
 
@@ -123,8 +123,8 @@ class Application(QuixApplication):
                 for each in (value_deserializer, key_deserializer)
             ),
             *(writer if each == "schema" else each for each in (value_serializer, key_serializer)),
-            *arguments,
-            **settings,
+            config,
+            timestamp_extractor,
         )
 
     def final(self, window: FixedTimeWindow | SessionWindow) -> StreamingDataFrame:

@@ -10,6 +10,7 @@ timestamps and decimals are strings, and bytes are base64.
 
 from __future__ import annotations
 
+import syslog
 from collections.abc import Coroutine, Mapping
 from contextlib import suppress
 from functools import cached_property
@@ -27,7 +28,7 @@ from quixstreams.models import (
 )
 
 from ottla.client.loop_thread import LoopThread
-from ottla.client.profile import Profile
+from ottla.client.profile import LOCAL_BOOTSTRAP, Profile
 from ottla.client.schemas.errors import (
     NoSchemaRegistryError,
     SchemaNotFoundError,
@@ -48,7 +49,10 @@ TIMEOUT_MS: Final = 60_000
 
 DESCRIBE_TIMEOUT_S: Final = 10
 
-_GRPC_DEFAULT: Final = "127.0.0.1:7092,127.0.0.1:7093,127.0.0.1:7094"
+_TIMEOUTS: Final[dict[str, Any]] = {
+    "request_timeout_ms": TIMEOUT_MS,
+    "connect_timeout_ms": TIMEOUT_MS,
+}
 _TLS_FILES: Final = ("ssl.ca.location", "ssl.certificate.location", "ssl.key.location")
 
 
@@ -69,19 +73,19 @@ class Schemas:
         if isinstance(self._given, SchemaRegistry):
             return self._given
         if self._given is not None:
-            return SchemaRegistry(self._given, request_timeout_ms=TIMEOUT_MS)
+            return SchemaRegistry(self._given, **_TIMEOUTS)
         if self._profile is not None:
             values = self._profile.values
             if "bootstrap_servers" in values or "kafka_bootstrap_servers" not in values:
-                options = {"bootstrap_servers": _GRPC_DEFAULT, **self._profile.options()}
-                return SchemaRegistry.of_cluster(**options, request_timeout_ms=TIMEOUT_MS)
+                options = {"bootstrap_servers": LOCAL_BOOTSTRAP, **self._profile.options()}
+                return SchemaRegistry.of_cluster(**options, **_TIMEOUTS)
         kafka, next_token = self._kafka, self._kafka.get("oauth_cb")
         return SchemaRegistry(
             ",".join(_advertised_urls(kafka)),
             username=kafka.get("sasl.username"),
             password=kafka.get("sasl.password"),
             token=None if next_token is None else lambda: str(next_token("")[0]),
-            request_timeout_ms=TIMEOUT_MS,
+            **_TIMEOUTS,
             **self._tls_files(),
         )
 
@@ -157,7 +161,7 @@ class SchemaSerializer(Serializer):
 
 def _advertised_urls(kafka: Mapping[str, Any]) -> list[str]:
     scheme = "https" if "ssl" in str(kafka.get("security.protocol")).lower() else "http"
-    admin = AdminClient(dict(kafka))
+    admin = AdminClient({**kafka, "log_level": syslog.LOG_WARNING})
     admin.poll(0)  # asks for a token, if that is how it logs in
     urls: list[str] = []
     reason = "no broker serves one"

@@ -144,7 +144,8 @@ def test_application_finds_the_registry(broker, topic, address, tmp_path):
     orders.to_topic(app.topic(f"{topic}.a", value_serializer="schema"))
     orders[["id"]].to_topic(app.topic(f"{topic}.b", value_serializer=of_quix))
 
-    app.run(count=1, timeout=30)
+    with of_quix._schema_registry_serializer._registry:  # or its connection stays open
+        app.run(count=1, timeout=30)
 
     assert first(broker, f"{topic}.b", value_type=dict) == {"id": 8}
     with blocking.Consumer(

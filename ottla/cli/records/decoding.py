@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from ottla.cli.connection import Connection
-from ottla.cli.output import say
+from ottla.cli.output import printable, say
 from ottla.cli.schema_registry import REQUEST_TIMEOUT_MS, open_registry
 from ottla.client.consumer.record import ConsumerRecord
 from ottla.client.schemas.decoder import Decoded, DecodedRecord, RecordDecoder
@@ -56,4 +56,4 @@ class Decoding:
             return  # the bytes may only look as if they had a schema
         if kind not in self._reported:
             self._reported.add(kind)
-            say(f"{place} is not decoded, and others may not be: {part.problem}")
+            say(f"{place} is not decoded, and others may not be: {printable(part.problem)}")

@@ -70,7 +70,11 @@ def registry_of(settings: SchemaSettings) -> SchemaRegistry:
         return SchemaRegistry.of_cluster(settings.bootstrap_servers, **connection_options(settings))
     if isinstance(given, SchemaRegistry):
         return given
-    return SchemaRegistry(str(given), request_timeout_ms=settings.request_timeout_ms)
+    return SchemaRegistry(
+        str(given),
+        request_timeout_ms=settings.request_timeout_ms,
+        connect_timeout_ms=settings.connect_timeout_ms,
+    )
 
 
 @dataclass(slots=True)

@@ -3,7 +3,7 @@
     registry = SchemaRegistry.of_cluster("127.0.0.1:7092")
     schema_id = await registry.register("orders-value", Schema(SchemaType.AVRO, text))
 
-Transient failures are retried for ``request_timeout_ms``. Every method raises a subclass of
+Transient failures are retried until a timeout. Every method raises a subclass of
 :exc:`~ottla.client.SchemaRegistryError`. The client holds no connections, so it needs no closing.
 
 The cluster's credentials go only to the URLs that its brokers advertise. A client that is given a
@@ -145,6 +145,7 @@ class SchemaRegistry(RegistryClient):
         ssl_certificate_location: PEM file with a client certificate.
         ssl_key_location: PEM file with its private key.
         request_timeout_ms: the time for one request, including retries.
+        connect_timeout_ms: how long to retry while no URL accepts a connection.
 
     Raises:
         InvalidConfigError: an argument is invalid.
@@ -162,6 +163,7 @@ class SchemaRegistry(RegistryClient):
         ssl_certificate_location: str | Path | None = None,
         ssl_key_location: str | Path | None = None,
         request_timeout_ms: int = 30_000,
+        connect_timeout_ms: int = 10_000,
     ) -> None:
         settings = ConnectionSettings(
             username=username,
@@ -172,6 +174,7 @@ class SchemaRegistry(RegistryClient):
             ssl_certificate_location=ssl_certificate_location,
             ssl_key_location=ssl_key_location,
             request_timeout_ms=request_timeout_ms,
+            connect_timeout_ms=connect_timeout_ms,
         )
         settings.validate()
         endpoints = parse_urls(url)

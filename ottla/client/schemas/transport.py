@@ -80,18 +80,23 @@ class Transport:
         settings = self._settings
         body = b"" if document is None else msgspec.json.encode(document)
         backoff = Backoff(settings.retry_backoff_ms, settings.retry_backoff_max_ms)
-        deadline_ms = loop_time_ms() + settings.request_timeout_ms
+        began_ms = loop_time_ms()
         while True:
             endpoint, *others = await self.endpoints()
-            # A broker that hangs must leave time for another one.
-            timeout_ms = max(1, deadline_ms - loop_time_ms()) / (2 if others else 1)
+            timeout_ms = max(1, began_ms + settings.request_timeout_ms - loop_time_ms())
+            if others and method == "GET":
+                timeout_ms /= 2  # for another broker if this one hangs; a check may need it all
             try:
                 return await self._attempt(endpoint, method, target, body, timeout_ms / 1000)
             except SchemaRegistryUnavailableError as error:
                 self._endpoints = others
                 delay_ms = 0 if others else backoff.next_delay_ms()
-                is_repeatable = method != "DELETE" or isinstance(error, _NotSentError)
-                if not is_repeatable or loop_time_ms() + 2 * delay_ms >= deadline_ms:
+                limit_ms = settings.request_timeout_ms
+                if not isinstance(error, _NotSentError):
+                    limit_ms = 0 if method == "DELETE" else limit_ms
+                elif not others:
+                    limit_ms = min(limit_ms, settings.connect_timeout_ms)
+                if loop_time_ms() + 2 * delay_ms >= began_ms + limit_ms:
                     raise SchemaRegistryUnavailableError(
                         f"the schema registry at {endpoint} is unavailable: {error}",
                         error.error_code,

@@ -41,7 +41,8 @@ class LogicalType(Struct, frozen=True):
 
 def logical_type(underlying: str, properties: Mapping[str, Any]) -> LogicalType | None:
     """Return a schema's logical type; ``None`` if it is unknown or invalid, as Avro specifies."""
-    name, size_bytes = properties.get("logicalType"), properties.get("size")
+    name = properties.get("logicalType")
+    size_bytes = properties["size"] if underlying == "fixed" else None
     if name == "decimal" and underlying in {"bytes", "fixed"}:
         precision, scale = properties.get("precision"), properties.get("scale", 0)
         if type(precision) is int and type(scale) is int:

@@ -190,8 +190,11 @@ class _Reading:
         if descriptor not in self._sizes_bytes:
             if descriptor.GetOptions().message_set_wire_format:
                 raise SchemaMismatchError("the wire format of message sets is not supported")
+            fields = list(descriptor.fields)
+            if descriptor.GetOptions().map_entry and (value := fields[-1].message_type) is not None:
+                fields += value.fields  # an entry without a value has an empty message
             self._sizes_bytes[descriptor] = VALUE_BYTES + sum(
-                VALUE_BYTES + len(field.name) for field in descriptor.fields
+                VALUE_BYTES + len(field.name) for field in fields
             )
         return self._sizes_bytes[descriptor]
 

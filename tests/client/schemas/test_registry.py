@@ -107,6 +107,15 @@ async def test_deletion_that_may_have_arrived_is_not_repeated(fake):
     assert len(fake.requests) == 1
 
 
+async def test_closed_port_is_reported_after_the_connect_timeout():
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        url = f"http://127.0.0.1:{closed.getsockname()[1]}"
+
+        with pytest.raises(SchemaRegistryUnavailableError, match="refused"):
+            await SchemaRegistry(url, request_timeout_ms=600_000, connect_timeout_ms=1).subjects()
+
+
 async def test_silent_registry_times_out_without_revealing_the_password():
     with socket.create_server(("127.0.0.1", 0)) as silent:
         url = f"http://ann:secret@127.0.0.1:{silent.getsockname()[1]}"

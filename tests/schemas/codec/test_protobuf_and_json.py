@@ -44,6 +44,7 @@ syntax = "proto2";
 message Wide {{
   repeated Wide all = 1;
   required int32 amount = 2;
+  map<int32, Wide> by_id = 500;
   {" ".join(f"optional int64 f{number} = {number};" for number in range(3, 500))}
 }}
 """
@@ -146,9 +147,10 @@ def test_protobuf_data_must_match(body, message):
         protobuf().decode(body)
 
 
-def test_many_empty_messages_of_a_wide_type_are_rejected_before_they_are_allocated():
+@pytest.mark.parametrize("empty", [b"\n\0", b"\xa2\x1f\0"], ids=["in a list", "in a map"])
+def test_empty_messages_of_a_wide_type_are_rejected_before_they_are_allocated(empty):
     with pytest.raises(DecodingLimitError):
-        protobuf(WIDE).to_json(b"\0" + b"\n\0" * 500_000, 8 << 20)
+        protobuf(WIDE).to_json(b"\0" + empty * 1_000, 8 << 20)
 
 
 @pytest.mark.parametrize("through", ["field", "any", "group"])
