@@ -126,7 +126,7 @@ class ChunkWriter:
         self._has_transactions = False
         self._first_commit_ms: int | None = None
 
-    def add(self, content: bytes, next_offset: int) -> tuple[int, int]:
+    def add(self, content: memoryview, next_offset: int) -> tuple[int, int]:
         """Store the batches of one response; return how many records and bytes were stored."""
         records_before = self._records
         buffers = self._kept(content)
@@ -144,10 +144,9 @@ class ChunkWriter:
             self._files.discard(self._file)
             self._file = None
 
-    def _kept(self, content: bytes) -> list[Buffer]:
+    def _kept(self, view: memoryview) -> list[Buffer]:
         """Check and count the batches, and return the bytes of those to store."""
         kept: list[Buffer] = []
-        view = memoryview(content)
         start = position = 0
         last: BatchHeader | None = None
         for batch in batches_in(view):

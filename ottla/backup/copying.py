@@ -28,6 +28,7 @@ from ottla.backup.store import BackupStore
 from ottla.client.addresses import Address
 from ottla.client.admin.logs import Logs
 from ottla.client.rpc import error_from_message
+from ottla.grpc_common.fields import take_field
 from ottla.model.errors import OffsetNotAvailableError, OffsetOutOfRangeError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import FETCH_RESPONSE_BYTES_MAX, MIB
@@ -35,6 +36,9 @@ from ottla.v1 import log_pb2
 
 SMALL_CHUNK_BYTES: Final = 1 * MIB
 """A smaller last chunk is copied again with the new records, so that chunks do not multiply."""
+
+_PARTITIONS_FIELD: Final = log_pb2.FetchResponse.PARTITIONS_FIELD_NUMBER
+_BATCHES_FIELD: Final = log_pb2.PartitionFetched.BATCHES_FIELD_NUMBER
 
 
 class Wanted(Struct, frozen=True, kw_only=True):
@@ -135,16 +139,19 @@ class PartitionCopier:
 
     async def _fetch(
         self, partition: TopicPartition, offset: int, *, max_bytes: int
-    ) -> tuple[bytes, int]:
+    ) -> tuple[memoryview, int]:
         """Return at least one batch, from a committed offset, and the offset after the batches."""
         requested = log_pb2.FetchPartition(
             topic=partition.topic, partition=partition.partition, offset=offset, max_bytes=max_bytes
         )
         request = log_pb2.FetchRequest(partitions=[requested], max_bytes=max_bytes)
 
-        async def fetch_at(address: Address) -> tuple[bytes, int]:
+        async def fetch_at(address: Address) -> tuple[memoryview, int]:
             session = self._leaders.session
-            (found,) = (await session.call_at(address, lambda b: b.log.Fetch, request)).partitions
+            response = await session.call_at(address, lambda b: b.fetch_serialized, request)
+            _, only = take_field(memoryview(response), _PARTITIONS_FIELD)
+            fields, batches = take_field(only, _BATCHES_FIELD)
+            found = log_pb2.PartitionFetched.FromString(fields)
             if found.error.code:
                 raise error_from_message(found.error)
             if found.next_offset <= offset:
@@ -152,7 +159,7 @@ class PartitionCopier:
                     f"{partition} ends at offset {found.high_watermark}, but had a record at "
                     f"offset {offset} when the backup began; retry the backup"
                 )
-            return found.batches, found.next_offset
+            return batches, found.next_offset
 
         return await self._leaders.call(partition, fetch_at)
 

@@ -86,8 +86,8 @@ class Selection:
             return
         if compacted := [topic.name for topic in self.topics if _has_lost_history(topic)]:
             yield (
-                f"compaction has removed records of {named(compacted)}, so keys that were written "
-                "again after the time of --until may be missing; an earlier backup has them"
+                f"{named(compacted)} may lack keys that were written again after the time of "
+                "--until, because of compaction; an earlier backup has their older values"
             )
         if self._earlier is not None and (deleted := self._deleted_since(self._earlier)):
             yield (

@@ -30,6 +30,7 @@ from ottla.v1.backups_pb2_grpc import BackupsStub
 from ottla.v1.cluster_pb2_grpc import ClusterStub
 from ottla.v1.configs_pb2_grpc import ConfigsStub
 from ottla.v1.groups_pb2_grpc import GroupsStub
+from ottla.v1.log_pb2 import FetchRequest
 from ottla.v1.log_pb2_grpc import LogStub
 from ottla.v1.share_groups_pb2_grpc import ShareGroupsStub
 from ottla.v1.topics_pb2_grpc import TopicsStub
@@ -81,6 +82,8 @@ class BrokerConnection:
     transactions: TransactionsAsyncStub
     access: AccessControlAsyncStub
     backups: BackupsAsyncStub
+    fetch_serialized: grpc.aio.UnaryUnaryMultiCallable[FetchRequest, bytes]
+    """``Log.Fetch`` without decoding the response, which would copy its batches twice."""
 
 
 class Connections:
@@ -165,6 +168,9 @@ class Connections:
             transactions=TransactionsStub(called),
             access=AccessControlStub(called),
             backups=BackupsStub(called),
+            fetch_serialized=called.unary_unary(
+                "/ottla.v1.Log/Fetch", request_serializer=FetchRequest.SerializeToString
+            ),
         )
 
 

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from typing import Final
 
-from ottla.wire.varint import put_uvarint
+from ottla.wire.varint import put_uvarint, read_uvarint
 
+_VARINT: Final = 0
 _LENGTH_DELIMITED: Final = 2
+_FIXED_BYTES: Final = {1: 8, 5: 4}
+"""By wire type."""
 
 
 def field_start(number: int, size_bytes: int) -> bytes:
@@ -15,3 +18,26 @@ def field_start(number: int, size_bytes: int) -> bytes:
     put_uvarint(start, number << 3 | _LENGTH_DELIMITED)
     put_uvarint(start, size_bytes)
     return bytes(start)
+
+
+def take_field(message: memoryview, number: int) -> tuple[bytes, memoryview]:
+    """Return a serialized message without one field of bytes, and a view of that field's content.
+
+    The content may also be a message. It is empty if the field is absent.
+    """
+    position = 0
+    while position < len(message):
+        start = position
+        tag, position = read_uvarint(message, position)
+        if tag & 7 == _VARINT:
+            while message[position] & 0x80:
+                position += 1
+            position += 1
+        elif tag & 7 == _LENGTH_DELIMITED:
+            size_bytes, content_at = read_uvarint(message, position)
+            position = content_at + size_bytes
+            if tag >> 3 == number:
+                return b"".join((message[:start], message[position:])), message[content_at:position]
+        else:
+            position += _FIXED_BYTES[tag & 7]
+    return bytes(message), message[:0]

@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import signal
 import subprocess
 import time
@@ -14,6 +15,7 @@ from ottla.testing.broker_process import BrokerDidNotStartError, BrokerProcess
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.advice.conftest import user  # noqa: F401
 from tests.advice.user import OTTLA
+from tests.backup.test_format import SAMPLE
 
 SECURED = {"authorizer.enable": "true", "super.users": "User:CN=client"}
 FEW_SHARDS = {"offsets.topic.num.partitions": "3", "transaction.state.log.num.partitions": "3"}
@@ -40,6 +42,39 @@ def test_invalid_options_are_explained(user, arguments, message):  # noqa: F811
 def test_other_directory_is_rejected_and_left_alone(user, tmp_path, command):  # noqa: F811
     assert "is not a backup directory" in user.run(*command.split(), tmp_path, status=1)
     assert not list(tmp_path.iterdir())
+
+
+def test_backups_are_listed_and_pruned(user, tmp_path):  # noqa: F811
+    backups = shutil.copytree(SAMPLE.directory, tmp_path / "backups")
+
+    def numbers():
+        return [
+            each["backup"] for each in json.loads(user.run("backup", "list", backups, "--json"))
+        ]
+
+    assert "web\t2\t7\t" in user.run("backup", "list", backups, "--backup", "2")
+    assert "Would remove backup 1." in user.run("backup", "prune", backups, "--keep=1", "--dry-run")
+    assert numbers() == [1, 2]
+    assert "Removed backup 1." in user.run("backup", "prune", backups, "--keep=1")
+    assert numbers() == [2]
+    assert user.run("backup", "verify", backups) == "Backup 2 is intact.\n"
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        ("--backup 9", "has no backup 9; it has 2, 1"),
+        ("--node-id 4", "--node-id is 4, but the cluster has broker 0 alone"),
+        ("--broker-ids=-1", "specify ids from 0"),
+        ("--broker-ids 0,1 --voter-ids 0,1", "specify one, three or five of brokers 0 and 1"),
+        ("--config retention.msec=1", "did you mean retention.ms?"),
+    ],
+)
+def test_impossible_restore_writes_nothing(user, tmp_path, options, message):  # noqa: F811
+    arguments = ("restore", SAMPLE.directory, "--data", tmp_path / "new", *options.split())
+
+    assert message in user.run(*arguments, status=1)
+    assert not (tmp_path / "new").exists()
 
 
 def records(user, topic):  # noqa: F811

@@ -30,7 +30,10 @@ async def test_cluster_is_restored_from_the_sample(world):
     cluster = await world.restored(SETTINGS)
 
     assert [(each.offset, each.value) for each in await cluster.records("web")] == [
-        *((1, b"kept"), (2, b"committed"), (4, b"aborted"), (6, b"open"))
+        (1, b"kept"),
+        (2, b"committed"),
+        (4, b"aborted"),
+        (6, b"open"),
     ]
     assert await cluster.values("web") == [b"kept", b"committed"]
     assert await cluster.values("table") == [b"value", None]

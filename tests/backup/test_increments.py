@@ -235,6 +235,17 @@ async def test_compacted_topic_keeps_its_gaps_and_tombstones(world, compacting):
     assert [(each.offset, each.value) for each in (first, second)] == [(2, b"new"), (3, None)]
 
 
+async def test_point_in_time_warns_of_compacted_keys(world, compacting):
+    for value in (b"old", b"new"):
+        await compacting.write("table", value, key=b"key")
+    await compact_until(compacting, lambda records: records[0].value == b"new")
+    time_ms = (await world.back_up(compacting)).manifest.time_ms
+
+    (warning,) = Selection(world.store, until_ms=time_ms - 1).warnings(now_ms=time_ms)
+
+    assert warning.startswith("table may lack keys")
+
+
 async def test_key_whose_tombstone_came_and_went_between_backups_stays_deleted(world, compacting):
     await compacting.write("table", b"personal data", key=b"ann")
     await write_large_chunk(compacting, "table")

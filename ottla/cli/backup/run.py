@@ -20,6 +20,7 @@ from ottla.cli.output import ByteCount, print_json, print_table, say
 from ottla.cli.status_line import Progress
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.model.wording import as_size, counted, named, plural
+from ottla.runtime.memory import keep_freed_memory
 from ottla.runtime.posix import PosixFileSystem
 from ottla.runtime.read_only import ReadOnlyFileSystem
 
@@ -47,6 +48,7 @@ def create(connection: Connection, directory: Path, *, full: bool, as_json: bool
     from ottla.backup.capture import create_backup  # noqa: PLC0415 -- brings gRPC along
     from ottla.cli.admin_call import with_admin  # noqa: PLC0415
 
+    keep_freed_memory()  # otherwise every response begins with page faults
     store = BackupStore(directory, file_system=PosixFileSystem())
     with private_files(), Progress("copied") as progress:
         created = with_admin(
