@@ -10,6 +10,7 @@ from ottla.broker.access_parts import authorizer_of
 from ottla.broker.control_wiring import ControlParts
 from ottla.broker.http_apis import HttpApis, registry_error
 from ottla.broker.registry_port import listen_for_registry, registry_urls
+from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
 from ottla.grpc_api.listeners import GrpcListeners
 from ottla.http.server import HttpServer
@@ -28,7 +29,8 @@ class SchemaParts:
 
     def __init__(self, config: BrokerConfig, apis: HttpApis) -> None:
         self.urls: tuple[RegistryUrl, ...] = ()
-        """Set by :meth:`start`."""
+        self.address: Address | None = None
+        """Both are set by :meth:`start`."""
         self._config = config
         self._apis = apis
         self._control: ControlParts | None = None
@@ -66,6 +68,7 @@ class SchemaParts:
             api_error=registry_error,
         )
         listen = await listen_for_registry(server, settings.listen, or_any=settings.is_automatic)
+        self.address = listen
         self.urls = registry_urls(self._config, listen, lambda one: grpc.addresses_of(one)[1])
 
     async def stop(self) -> None:

@@ -64,6 +64,10 @@ _COMMANDS: Final = {
         "ottla.cli.queue.commands:queue",
         "Manage queues and their dead letters.",
     ),
+    "schema": LazyCommand(
+        "ottla.cli.schema.commands:schema",
+        "List, register, check, compare, delete and copy schemas.",
+    ),
     "transaction": LazyCommand(
         "ottla.cli.transaction.commands:transaction",
         "List, describe and abort transactions.",

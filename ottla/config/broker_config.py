@@ -36,6 +36,7 @@ from ottla.config.listeners import (
     GrpcListener,
     KafkaListener,
     ListenerConfig,
+    OtherRegistry,
     parse_listeners,
     parse_protocol_map,
 )
@@ -368,6 +369,7 @@ def _listeners(reader: _Reader) -> ListenerConfig:
         console_hosts=_names(reader.text("http.console.hosts")),
         console_cluster_name=reader.text("http.console.cluster.name"),
         connect_worker=reader.text("http.console.connect.worker"),
+        console_registry=_console_registry(reader),
     )
 
 
@@ -442,6 +444,12 @@ def _without_secrets(values: Mapping[str, str]) -> dict[str, str]:
 
 def _names(text: str) -> tuple[str, ...]:
     return tuple(name for each in text.split(",") if (name := each.strip()))
+
+
+def _console_registry(reader: _Reader) -> OtherRegistry | None:
+    url = reader.text("http.console.schema.registry.url")
+    ca = reader.path("http.console.schema.registry.ssl.ca.location")
+    return OtherRegistry(url, ca) if url else None
 
 
 def _kafka_listeners(reader: _Reader) -> tuple[KafkaListener, ...]:

@@ -14,6 +14,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Final
 
 from msgspec import Struct
@@ -72,6 +74,14 @@ class GrpcListener(Struct, frozen=True, kw_only=True):
     """Whether it speaks TLS."""
 
 
+@dataclass(frozen=True, slots=True)
+class OtherRegistry:
+    """A schema registry that the console uses instead of the cluster's."""
+
+    url: str = field(repr=False)
+    ca: Path | None
+
+
 class ListenerConfig(Struct, frozen=True, kw_only=True):
     """Where it serves. Port 0 means any free port."""
 
@@ -92,6 +102,7 @@ class ListenerConfig(Struct, frozen=True, kw_only=True):
     console_cluster_name: str = ""
     connect_worker: str = ""
     """Where the console asks for connectors."""
+    console_registry: OtherRegistry | None = None
 
     @property
     def http_scheme(self) -> str:

@@ -52,6 +52,7 @@ from ottla.config.values import (
     Multiple,
     Number,
     ProtocolMap,
+    SecretUrls,
     Text,
     TopicDefault,
     Voters,
@@ -250,6 +251,23 @@ _OWN_ROWS: Final = (
         default="http://127.0.0.1:8083",
         documentation="REST address of the [Kafka Connect](connect.md) worker whose connectors the "
         "console shows.",
+    ),
+    BrokerSetting(
+        key="http.console.schema.registry.url",
+        section=Section.LISTENERS,
+        kind=SecretUrls(),
+        default="",
+        documentation="URL of a [schema registry](schemas.md#commands-and-console) that the "
+        "console uses instead of the cluster's. It may include `USER:PASSWORD@`, and is "
+        "never shown.",
+    ),
+    BrokerSetting(
+        key="http.console.schema.registry.ssl.ca.location",
+        section=Section.LISTENERS,
+        kind=FilePath(),
+        default="",
+        documentation="PEM file with the certificate authorities that the console trusts for "
+        "`http.console.schema.registry.url`. Default: those of the system.",
     ),
     BrokerSetting(
         key="connections.max.idle.ms",

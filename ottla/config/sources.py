@@ -29,8 +29,15 @@ CLIENT_VARIABLES: Final = frozenset(
         *("OTTLA_BOOTSTRAP", "OTTLA_KAFKA_BOOTSTRAP", "OTTLA_CERTS", "OTTLA_SSL", "OTTLA_PROFILE"),
         *("OTTLA_USER", "OTTLA_PASSWORD", "OTTLA_NEW_PASSWORD", "OTTLA_TOKEN"),
         "OTTLA_TOKEN_LOCATION",
-        *(f"OTTLA_SCHEMA_REGISTRY{each}" for each in ("", "_USER", "_PASSWORD", "_TOKEN")),
-        *(f"OTTLA_SCHEMA_REGISTRY_SSL_{each}_LOCATION" for each in ("CA", "CERTIFICATE", "KEY")),
+        "OTTLA_SCHEMA_REGISTRY",
+        *(
+            f"OTTLA_{registry}_REGISTRY_{each}"
+            for registry in ("SCHEMA", "SOURCE")
+            for each in (
+                *("USER", "PASSWORD", "TOKEN"),
+                *("SSL_CA_LOCATION", "SSL_CERTIFICATE_LOCATION", "SSL_KEY_LOCATION"),
+            )
+        ),
     }
 )
 """Variables of the client commands, which a broker's environment may hold as well."""

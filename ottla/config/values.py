@@ -36,6 +36,10 @@ _FRACTION = re.compile(r"[0-9]{1,19}(\.[0-9]{0,19})?([eE][-+]?[0-9]{1,3})?\Z")
 _WHOLE_NUMBER = re.compile(r"-?[0-9]{1,19}\Z")
 
 
+_URL: Final = r"https?://([^\s/?#@]*@)?([\w.-]+|\[[0-9A-Fa-f:]+\])(:\d{1,5})?(/[\w.~%/-]*)?"
+_URLS: Final = re.compile(rf"({_URL}( *, *{_URL})*)?", re.ASCII)
+
+
 class Kind(Protocol):
     """What one setting takes."""
 
@@ -136,6 +140,17 @@ class Secrets(Struct, frozen=True):
             len(word) >= SECRET_CHARACTERS_MIN and word.isprintable() for word in words
         )
         return ",".join(words) if is_valid else None
+
+
+class SecretUrls(Secrets, frozen=True):
+    """URLs that may contain a password, or nothing."""
+
+    @property
+    def takes(self) -> str:
+        return "URLs such as https://USER:PASSWORD@HOST:PORT, separated by commas"
+
+    def canonical(self, text: str) -> str | None:
+        return text if _URLS.fullmatch(text) else None
 
 
 class FilePath(Struct, frozen=True):

@@ -19,6 +19,11 @@ from starlette.routing import Route
 
 from ottla import __version__
 from ottla.client.errors import AccessDeniedError, NoBrokersAvailableError
+from ottla.client.schemas.errors import (
+    SchemaNotFoundError,
+    SchemaRegistryUnavailableError,
+)
+from ottla.client.schemas.registry import SchemaRegistry
 from ottla.console import markup, text
 from ottla.console.clients import CannotConnectError, Clients, Credentials, NotStartedError, Reach
 from ottla.console.cluster_pages import CLUSTER_PAGES, View
@@ -33,6 +38,7 @@ from ottla.console.prefix import PrefixedRedirects
 from ottla.console.queues import queue_page, queues_page, resolve_letters
 from ottla.console.record import ask_to_send_again, record_page, record_value, send_again
 from ottla.console.records import records_page, send_record
+from ottla.console.schemas import schema_page, subject_page, subjects_page
 from ottla.console.topic_changes import (
     ask_to_create,
     ask_to_delete,
@@ -92,6 +98,9 @@ PAGES: Final[Sequence[View]] = (
     View("/queues", queues_page),
     View("/queues/{queue:path}", queue_page),
     View("/dead-letters", resolve_letters, changes=True),
+    View("/subjects", subjects_page),
+    View("/subjects/{subject:path}", subject_page),
+    View("/schemas/{schema}", schema_page),
     *CLUSTER_PAGES,
 )
 
@@ -102,6 +111,8 @@ _STATUSES: Final[Sequence[tuple[type[OttlaError], int]]] = (
     (UnknownTopicOrPartitionError, 404),
     (GroupIdNotFoundError, 404),
     (OffsetOutOfRangeError, 404),
+    (SchemaNotFoundError, 404),
+    (SchemaRegistryUnavailableError, 503),
     (NotStartedError, 503),
     (CannotConnectError, 503),
     (NoBrokersAvailableError, 503),
@@ -122,6 +133,7 @@ def console(
     closed: Callable[[Transport], str | None] = lambda _: None,
     connect_worker: str = "",
     cluster_name: str = "",
+    other_registry: SchemaRegistry | None = None,
 ) -> Application:
     """Return the application.
 
@@ -130,12 +142,12 @@ def console(
     ``needs_user`` whether nothing is shown without, and ``closed`` why a connection is not
     served; ``proxies`` are the configured names;
     ``connect_worker`` is the address of a worker of Kafka Connect, and ``cluster_name`` is shown
-    in the header.
+    in the header; ``other_registry`` is used instead of the cluster's schema registry.
 
     All templates and static files are read here, so that the console keeps working if the package
     is reinstalled while the broker runs. Raises :exc:`OSError` if they are already gone.
     """
-    clients = Clients(reach, connect_worker=connect_worker)
+    clients = Clients(reach, connect_worker=connect_worker, other_registry=other_registry)
     templates = _templates(has_users=has_users, cluster_name=cluster_name)
     files = {name: (HERE / "static" / name).read_bytes() for name in STATIC}
 
@@ -216,6 +228,8 @@ async def _answered(page: Page, handler: Handler) -> Response:
         return await handler(page)
     except OttlaError as error:
         status = next((status for kind, status in _STATUSES if isinstance(error, kind)), 400)
+        if await page.needs_registry_login(error):
+            status = _UNAUTHORIZED
         # A user who may not read a topic's records may still use its other tabs.
         is_denied = isinstance(error, TopicAuthorizationError)
         topic = page.request.path_params.get("topic") if is_denied else None

@@ -9,12 +9,13 @@ it runs on the broker's event loop.
                    ^ the next call ends here
 
 Logs can only be read forwards, so a backward search reads whole blocks. A block that turns out to
-be too large is read again as a smaller one.
+be too large is read again as a smaller one. So is one whose records take too long to decode with
+their schemas, which is slower by far than searching bytes.
 """
 
 from __future__ import annotations
 
-import asyncio
+import math
 import time
 from collections import defaultdict, deque
 from collections.abc import Mapping, Sequence
@@ -23,7 +24,10 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from ottla.client.admin.logs import Logs
+from ottla.client.schemas.decoder import has_frames
+from ottla.console.decoding import Decoding
 from ottla.console.log_reader import LogReader
+from ottla.console.pace import Pacer
 from ottla.model.ids import TopicPartition
 from ottla.record.batch import RecordBatch
 from ottla.record.filters import RecordFilter
@@ -34,14 +38,8 @@ PARTITIONS_READ_MAX: Final = 1_000
 LOOK_S: Final = 1.5
 """The duration of one call, and so the interval of progress updates."""
 
-IDLE_SHARE: Final = 1
-"""Time asleep as a multiple of the time spent decoding and matching."""
-
 RECORDS_AT_ONCE: Final = 500
 """Decoded and matched in one turn: a few milliseconds."""
-
-BUSY_S: Final = 0.005
-"""The work after which a search sleeps."""
 
 BLOCK_RECORDS: Final = 4_000
 """The offsets per partition in the first block of a backward search."""
@@ -79,6 +77,8 @@ class Question:
     committed: bool = False
     """Read as a ``read_committed`` consumer."""
     records_max: int = 50
+    decoding: Decoding | None = None
+    """Lets the filter see the fields of records with a schema."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,6 +93,8 @@ class Found:
     """Offsets that were not."""
     goes_on: Mapping[int, int] = field(default_factory=dict)
     """By partition, where the next call begins, or ends if it goes backwards. Empty: no more."""
+    undecoded: int = 0
+    """Records that could not be decoded, and so may match unnoticed."""
 
 
 async def read_forwards(
@@ -112,6 +114,7 @@ async def read_forwards(
         sum(search.positions[each] - begin for each, begin in begins.items()),
         sum(ends[each] - at for each, at in rest.items()),
         {each.partition: at for each, at in rest.items()},
+        search.undecoded_count,
     )
 
 
@@ -127,19 +130,28 @@ async def read_backwards(
     block = BLOCK_RECORDS if question.filter else question.records_max
     found: list[Row] = []
     left = {each: end for each, end in ends.items() if end > begins[each]}
+    is_slow, undecoded = False, 0
     while left and len(found) < question.records_max:
         ranges = {each: (max(begins[each], end - block), end) for each, end in left.items()}
         if not question.filter:
             bounds = {each: range(begins[each], end) for each, end in left.items()}
             starts = await logs.last_records(bounds, block, with_aborted=not question.committed)
             ranges |= {each: (start, left[each]) for each, start in starts.items()}
-        search = _Search(reader, question, ranges, floor=begins)
+        search = _Search(reader, question, ranges, floor=None if is_slow else begins)
         began_s = time.monotonic()
+        if not is_slow:
+            search.decoding_s_max = LOOK_S / 4  # which shows the size of a suitable block
+        elif block > 1:
+            search.decoding_s_max = LOOK_S
         await search.run(bytes_max=BLOCK_BYTES_MAX if block > 1 else None)
+        if search.left and search.decoding_s > search.decoding_s_max:
+            is_slow, block = True, max(1, min(block // 2, search.decoded_count // len(left)))
+            continue
         if search.left:
             block = max(1, block // 8)
             continue
         found += [row for rows in search.found.values() for row in rows]
+        undecoded += search.undecoded_count
         rest = search.begins | search.dropped
         left = {each: end for each, end in rest.items() if end > begins[each]}
         is_quick = time.monotonic() - began_s < LOOK_S / 8
@@ -158,6 +170,7 @@ async def read_backwards(
         sum(end - rest.get(each, begins[each]) for each, end in ends.items()),
         sum(end - begins[each] for each, end in rest.items()),
         {each.partition: end for each, end in rest.items()},
+        undecoded,
     )
 
 
@@ -176,7 +189,10 @@ class _Search:
         self._reader = reader
         self._question = question
         self._ends = {each: end for each, (_, end) in ranges.items()}
-        self._busy_s = 0.0
+        self._pacer = Pacer()
+        wanted = question.filter
+        self._decoding = question.decoding if wanted.key or wanted.text or wanted.field else None
+        self._deadline_s = math.inf
         self._floor = floor
         self.begins = {each: begin for each, (begin, _) in ranges.items()}
         self.positions = {each: begin for each, (begin, _) in ranges.items()}
@@ -186,6 +202,11 @@ class _Search:
         self.dropped: dict[TopicPartition, int] = {}
         """The offset after the newest match that later matches displaced."""
         self.bytes_read = 0
+        self.decoded_count = 0
+        self.decoding_s = 0.0
+        self.decoding_s_max = math.inf
+        """The search ends when it has spent this long on records with a schema."""
+        self.undecoded_count = 0
         self._count = 0
 
     @property
@@ -198,9 +219,10 @@ class _Search:
         *,
         records_max: int | None = None,
         bytes_max: int | None = None,
-        deadline_s: float | None = None,
+        deadline_s: float = math.inf,
     ) -> None:
         """Read to the end, or up to one of these bounds."""
+        self._deadline_s = deadline_s
         while left := self.left:
             pieces = await self._reader.read(left, committed=self._question.committed)
             for each, piece in pieces.items():
@@ -209,7 +231,7 @@ class _Search:
                     if await self._has_enough(each, batch, piece.last_stable_offset, records_max):
                         return
                     self.positions[each] = max(self.positions[each], batch.header.next_offset)
-                    if deadline_s is not None and time.monotonic() > deadline_s:
+                    if time.monotonic() > deadline_s:
                         return
                 # Compacted records, and those of aborted transactions, leave only their offsets.
                 self.positions[each] = max(self.positions[each], piece.next_offset)
@@ -229,20 +251,40 @@ class _Search:
             self.begins[each] = self.positions[each] = begin
         wanted, begin, end = self._question.filter, self.positions[each], self._ends[each]
         began_s = time.thread_time()
-        if batch.header.is_control or (wanted and not wanted.may_be_in(record_bytes(batch))):
-            await self._leave_alone(time.thread_time() - began_s)
+        if batch.header.is_control or (
+            wanted
+            and not wanted.may_be_in(record_bytes(batch), decoding=self._decoding is not None)
+        ):
+            await self._pacer.worked(time.thread_time() - began_s)
             return False
         records = iterate_records(batch)
         while some := list(islice(records, RECORDS_AT_ONCE)):
+            decoding = self._decoding if self._decoding and has_frames(some) else None
+            if decoding:  # which paces itself, but not this
+                await self._pacer.worked(time.thread_time() - began_s)
             for record in some:
-                if begin <= record.offset < end and wanted.matches(record):
+                if not begin <= record.offset < end:
+                    continue
+                if await self._matches(record, decoding) if decoding else wanted.matches(record):
                     self._keep(Row(each, record, self._fate(batch, record.offset, stable)))
-                    if records_max is not None and self._count == records_max:
-                        self.positions[each] = record.offset + 1
-                        return True
-            await self._leave_alone(time.thread_time() - began_s)
+                if self._count == records_max or (decoding and self._is_out_of_time()):
+                    self.positions[each] = record.offset + 1
+                    return True
+            if not decoding:
+                await self._pacer.worked(time.thread_time() - began_s)
             began_s = time.thread_time()
         return False
+
+    async def _matches(self, record: Record, decoding: Decoding) -> bool:
+        began_s = time.monotonic()
+        is_selected, has_failed = await decoding.match(record, self._question.filter)
+        self.decoding_s += time.monotonic() - began_s
+        self.decoded_count += 1
+        self.undecoded_count += has_failed
+        return is_selected
+
+    def _is_out_of_time(self) -> bool:
+        return self.decoding_s > self.decoding_s_max or time.monotonic() > self._deadline_s
 
     def _keep(self, row: Row) -> None:
         found = self.found[row.topic_partition]
@@ -256,12 +298,6 @@ class _Search:
         if self._question.committed or not batch.header.is_transactional:
             return ""
         return "open" if offset >= stable else _ENDED
-
-    async def _leave_alone(self, worked_s: float) -> None:
-        self._busy_s += worked_s
-        if self._busy_s > BUSY_S:
-            await asyncio.sleep(self._busy_s * IDLE_SHARE)
-            self._busy_s = 0.0
 
 
 async def _with_fates(reader: LogReader, rows: Sequence[Row]) -> list[Row]:

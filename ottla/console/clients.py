@@ -7,6 +7,8 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from ottla.client.producer.producer import Producer
+from ottla.client.schemas.decoder import SHOWN_BYTES_MAX, RecordDecoder
+from ottla.client.schemas.registry import SchemaRegistry
 from ottla.client.settings import ConnectionOptions
 from ottla.console.checkup import Checkup
 from ottla.console.lag_trends import LagTrends
@@ -25,6 +27,9 @@ USERS_MAX: Final = 32
 
 CONNECT_TIMEOUT_MS: Final = 5_000
 REQUEST_TIMEOUT_MS: Final = 10_000
+
+REGISTRY_TIMEOUT_MS: Final = 4_000
+"""Records are shown as bytes if the schema registry does not respond within this time."""
 
 
 class NotStartedError(OttlaError):
@@ -51,13 +56,17 @@ class Reach(NamedTuple):
 
     bootstrap: str
     options: ConnectionOptions
+    registry: Callable[[Credentials], SchemaRegistry] | None = None
+    """Returns a user's client; ``None`` if this broker does not serve the schema registry."""
 
 
 class Viewer:
     """The connection of one user, and what has been read with that user's rights."""
 
-    def __init__(self, admin: LogReader, connect_worker: str) -> None:
+    def __init__(self, admin: LogReader, connect_worker: str, registry: SchemaRegistry) -> None:
         self.admin = admin
+        self.registry = registry
+        self.decoder = RecordDecoder(registry, size_max_bytes=SHOWN_BYTES_MAX)
         self.rates = Rates()
         self.topics = TopicList(self.rates)
         self.trends = LagTrends()
@@ -69,9 +78,16 @@ class Viewer:
 class Clients:
     """Provides clients that act as the user of a request."""
 
-    def __init__(self, reach: Callable[[], Reach | None], *, connect_worker: str = "") -> None:
+    def __init__(
+        self,
+        reach: Callable[[], Reach | None],
+        *,
+        connect_worker: str = "",
+        other_registry: SchemaRegistry | None = None,
+    ) -> None:
         """``reach`` returns ``None`` until the broker serves clients."""
         self.connect_worker = connect_worker
+        self._other_registry = other_registry
         self._reach = reach
         self._connected: dict[Credentials, Viewer] = {}
         self._connecting: dict[Credentials, asyncio.Future[Viewer]] = {}
@@ -102,14 +118,28 @@ class Clients:
         """Return an unstarted producer that accepts any record that a topic can hold."""
         return Producer(self._bootstrap(), buffer_memory=REQUEST_BYTES_MAX, **self._options(user))
 
+    async def other_registry_url(self) -> str:
+        """Return the URL of the registry that is used instead of the cluster's, if there is one."""
+        return "" if self._other_registry is None else (await self._other_registry.urls())[0]
+
+    def _registry(self, user: Credentials) -> SchemaRegistry:
+        if self._other_registry is not None:
+            return self._other_registry
+        if (own := self._reached().registry) is not None:
+            return own(user)
+        options = self._options(user)
+        options["request_timeout_ms"] = REGISTRY_TIMEOUT_MS
+        return SchemaRegistry.of_cluster(self._bootstrap(), **options)
+
     async def _connect(self, user: Credentials) -> Viewer:
         if len(self._connected) + len(self._connecting) > USERS_MAX:
             raise TooManyUsersError(
                 f"{USERS_MAX} users are connected; use another broker's console"
             )
+        registry = self._registry(user)
         admin = LogReader(self._bootstrap(), **self._options(user))
         await admin.start()
-        return Viewer(admin, self.connect_worker)
+        return Viewer(admin, self.connect_worker, registry)
 
     def _tried(self, user: Credentials, done: asyncio.Future[Viewer]) -> None:
         del self._connecting[user]

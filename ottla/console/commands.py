@@ -32,14 +32,22 @@ def program_for(addresses: Sequence[Address], user: str) -> list[str]:
     return program
 
 
-def consume_record(program: Sequence[str], topic: str, partition: int, offset: int) -> str:
+def consume_record(
+    program: Sequence[str], topic: str, partition: int, offset: int, registry_url: str = ""
+) -> str:
     """Return the command that prints one record, with its key and headers."""
     place = ["--partition", str(partition), "--offset", str(offset), "--max", "1", "--json"]
-    return _consume(program, topic, place)
+    return _consume(program, topic, place + _registry_option(registry_url))
 
 
 def consume_selection(
-    program: Sequence[str], topic: str, asked: Mapping[str, str], *, newest: int, partitions: int
+    program: Sequence[str],
+    topic: str,
+    asked: Mapping[str, str],
+    *,
+    newest: int,
+    partitions: int,
+    registry_url: str = "",
 ) -> str:
     """Return the command that prints what a page of records shows, and what comes after it.
 
@@ -63,6 +71,7 @@ def consume_selection(
     options += filters
     if asked["committed"]:
         options.append("--committed")
+    options += _registry_option(registry_url)
     if not is_offset(begin) or partition:
         return _consume(program, topic, options)
     # Each partition has its own offsets, and the command takes one.
@@ -75,6 +84,10 @@ def consume_selection(
 def is_offset(begin: str) -> bool:
     """Return whether a place to begin is an offset, and not a time in milliseconds."""
     return begin.isascii() and begin.isdecimal() and int(begin) < 10**12
+
+
+def _registry_option(url: str) -> list[str]:
+    return ["--schema-registry", url] if url else []
 
 
 def _consume(program: Sequence[str], topic: str, options: Sequence[str], before: str = "") -> str:

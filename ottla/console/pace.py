@@ -3,10 +3,13 @@
 The cost of a page depends on the cluster and the machine, so it is measured, and every response
 tells the browser how long to wait. The measure is the CPU time of the whole broker, which also
 serves the console's requests. A busy broker is therefore polled less often.
+
+Work on single records is paced within a request, too, because it runs on the broker's event loop.
 """
 
 from __future__ import annotations
 
+import asyncio
 from typing import Final
 
 PAUSE_HEADER: Final = "Ottla-Pause-Ms"
@@ -23,6 +26,29 @@ PAGE_PAUSE_MAX_MS: Final = 25_000
 
 TOPICS_PAUSE_MIN_MS: Final = 3_000
 TOPICS_PAUSE_MAX_MS: Final = 600_000
+
+IDLE_SHARE: Final = 1
+"""Time asleep as a multiple of the time spent decoding and matching."""
+
+BUSY_S: Final = 0.005
+"""The work after which a request sleeps."""
+
+WORKED_S_MAX: Final = 0.25
+"""A step that waits, such as for a schema, also measures the work of other tasks."""
+
+
+class Pacer:
+    """Sleeps as long as its user works, in short turns."""
+
+    def __init__(self) -> None:
+        self._busy_s = 0.0
+
+    async def worked(self, worked_s: float) -> None:
+        """Count processor time, and sleep if a turn is over."""
+        self._busy_s += min(worked_s, WORKED_S_MAX)
+        if self._busy_s > BUSY_S:
+            await asyncio.sleep(self._busy_s * IDLE_SHARE)
+            self._busy_s = 0.0
 
 
 def page_pause_ms(cost_s: float) -> int:

@@ -11,8 +11,10 @@ from jinja2 import Environment
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 
+from ottla.client.schemas.errors import SchemaRegistryAccessError
 from ottla.config.points_in_time import timestamp_of
 from ottla.console.clients import Clients, Credentials, Viewer
+from ottla.console.decoding import Decoding
 from ottla.console.log_reader import LogReader
 from ottla.console.pace import REFRESH_HEADER
 from ottla.console.prefix import with_prefix
@@ -41,6 +43,18 @@ class Page:
     async def admin(self) -> LogReader:
         """Return a client that acts as the user."""
         return (await self.viewer()).admin
+
+    async def decoding(self) -> Decoding:
+        """Return a decoder of records that acts as the user."""
+        return Decoding((await self.viewer()).decoder)
+
+    async def needs_registry_login(self, error: OttlaError | None) -> bool:
+        """Return whether the cluster's registry asks for a login, which gRPC may not require."""
+        return (
+            isinstance(error, SchemaRegistryAccessError)
+            and not (error.is_forbidden or self.user.username)
+            and not await self.clients.other_registry_url()
+        )
 
     @property
     def is_refresh(self) -> bool:
@@ -161,7 +175,7 @@ def places_text(places: Mapping[int, int]) -> str:
 
 def address(*parts: str, **query: object) -> str:
     """Return the address of a page; parts and values may be any text."""
-    if parts[1:] and parts[0] in ("groups", "queues") and not _fits_path(parts[1]):
+    if parts[1:] and parts[0] in ("groups", "queues", "subjects") and not _fits_path(parts[1]):
         parts, query = parts[:1], {"name": parts[1], **query}
     path = "/" + "/".join(quote(part, safe="") for part in parts)
     asked = "&".join(

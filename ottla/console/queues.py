@@ -66,6 +66,7 @@ async def _queue_page(page: Page, name: str) -> Response:
         condition=_status(queue),
         partitions=queue.partitions[:PARTITIONS_SHOWN],
         letters=letters,
+        decoded=await (await page.decoding()).decode_list(letters),
         why_none=why_none,
         resent=pending.part(0, RESENT_MAX),
         pending=pending,

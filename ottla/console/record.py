@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import Final
 
 from starlette.responses import Response
@@ -9,12 +10,14 @@ from starlette.responses import Response
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.emptying import cleanup_policy
 from ottla.client.admin.logs import Logs
+from ottla.client.schemas.decoder import Decoded
 from ottla.console.browsing import Question, Row, read_forwards
 from ottla.console.commands import consume_record, program_for
 from ottla.console.key_partition import partition_of
 from ottla.console.page import Page, number_in
 from ottla.console.records import matches_in
-from ottla.console.text import form_of, shown_as
+from ottla.console.schemas import shown_schema
+from ottla.console.text import Shown, form_of, shown_as
 from ottla.model.errors import InvalidRequestError, OffsetOutOfRangeError
 from ottla.model.ids import TopicPartition
 
@@ -24,6 +27,10 @@ CHARACTERS_SHOWN: Final = 20_000
 CHARACTERS_MAX: Final = 20_000_000
 
 FORMS: Final = ("JSON", "text", "bytes")
+DECODED: Final = "decoded"
+SCHEMA: Final = "schema"
+"""Further forms of a value that has a schema."""
+
 ENDINGS: Final = {"JSON": "json", "text": "txt", "bytes": "bin"}
 
 
@@ -31,29 +38,48 @@ async def record_page(page: Page) -> Response:
     """Show one record."""
     row = await _record(page)
     value = row.record.value
+    decoded = await (await page.decoding()).decode(row.record)
+    value_json = decoded.value.json if decoded.value else None
     own = "null" if value is None else form_of(value)
-    form = page.asked("as") if page.asked("as") in FORMS and value is not None else own
-    most = CHARACTERS_MAX if page.asked("whole") else CHARACTERS_SHOWN
+    forms = [each for each in FORMS if each != "JSON" or own == "JSON"] if value else []
+    if value_json is not None:
+        own, forms = DECODED, [DECODED, "bytes"]
+    if decoded.value and decoded.value.schema_type:
+        forms.append(SCHEMA)
+    asked = page.asked("as")
+    form = asked if value is not None and asked in (*FORMS, *forms) else own
     return page.render(
         "record.html",
         topic=page.path("topic"),
         row=row,
         record=row.record,
+        decoded=decoded,
         matches=matches_in(page),
         can_delete_key=row.record.key is not None
         and value is not None
         and await _is_compacted(page),
         size_bytes=0 if value is None else len(value),
-        forms=[each for each in FORMS if each != "JSON" or own == "JSON"] if value else [],
+        forms=forms,
         form=form,
-        shown=None if value is None else shown_as(form, value, characters_max=most),
+        shown=None if value is None else await _shown(page, form, value, decoded.value),
         command=consume_record(
             program_for((await page.admin()).broker_addresses, page.user.username),
             page.path("topic"),
             row.partition,
             row.record.offset,
+            await page.clients.other_registry_url(),
         ),
     )
+
+
+async def _shown(page: Page, form: str, value: bytes, decoded: Decoded | None) -> Shown:
+    most = CHARACTERS_MAX if page.asked("whole") else CHARACTERS_SHOWN
+    if decoded is not None and form == SCHEMA:
+        return await shown_schema(await (await page.viewer()).registry.schema(decoded.schema_id))
+    if decoded is not None and decoded.json is not None and form == DECODED:
+        # A few bytes can decode to megabytes.
+        return await asyncio.to_thread(shown_as, "JSON", decoded.json, characters_max=most)
+    return shown_as(form, value, characters_max=most)
 
 
 async def record_value(page: Page) -> Response:
@@ -77,6 +103,7 @@ async def ask_to_send_again(page: Page) -> Response:
         topic=page.path("topic"),
         row=row,
         record=row.record,
+        decoded=await (await page.decoding()).decode(row.record),
         target=target,
         partition=await _destination(page, row, target, page.asked("partition")),
         is_tombstone=bool(page.asked("tombstone")),

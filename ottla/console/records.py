@@ -60,7 +60,8 @@ async def records_page(page: Page) -> Response:
             each: range(bounds[each].start, min(bounds[each].stop, at + UNORDERED_OFFSETS))
             for each, at in later.items()
         }
-    question = Question(wanted, committed=bool(asked["committed"]), records_max=RECORDS_SHOWN)
+    decoding = await page.decoding()
+    question = Question(wanted, bool(asked["committed"]), RECORDS_SHOWN, decoding)
     after = places_in(page.asked("after"), topic)
     found = await _find(page, logs, bounds, question, after)
     tail = after | {each: offsets.stop for each, offsets in bounds.items()}
@@ -70,6 +71,10 @@ async def records_page(page: Page) -> Response:
         summary=await summary_of(page, described),
         count=count,
         rows=found.rows,
+        decoded=await decoding.decode_list(row.record for row in found.rows),
+        registry_failure=decoding.failure,
+        needs_login=await page.needs_registry_login(decoding.failure),
+        undecoded=page.asked_number("undecoded", 0, most=1 << 62) + found.undecoded,
         unavailable=logs.errors,
         searched=page.asked_number("searched", 0, most=1 << 62) + found.searched,
         left=found.left,
@@ -85,6 +90,7 @@ async def records_page(page: Page) -> Response:
             asked,
             newest=RECORDS_SHOWN,
             partitions=count,
+            registry_url=await page.clients.other_registry_url(),
         ),
         sent=page.asked("sent"),
     )

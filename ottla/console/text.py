@@ -7,6 +7,7 @@ import re
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
+from ottla.model.json_text import indented
 from ottla.model.wording import duration
 
 _COLOUR_CODE: Final = re.compile(r"\x1b\[[0-9;]*[A-Za-z]")
@@ -21,15 +22,14 @@ _VISIBLE: Final[dict[int, int | str]] = {
 """Symbols for control characters, and Latin-1 letters for bytes that are not UTF-8."""
 _TEXT_WITH_CONTROL_MIN: Final = 8
 """Shorter data with a control character is more likely a number."""
-_TOKEN: Final = re.compile(r'"(?:[^"\\]|\\.)*"|[{}\[\],:]|[^\s"{}\[\],:]+')
 _ESCAPED: Final = re.compile(r"\\\\|(?:\\u[0-9a-fA-F]{4})+")
 _SPECIAL: Final = frozenset('"\\')
-_OPENING: Final = frozenset("{[")
-_CLOSING: Final = frozenset("}]")
 CUT_AT_CHARACTERS: Final = 400
 MATCH_CONTEXT: Final = 40
 """Characters before a match that would otherwise be beyond the visible part of a row."""
 HEX_BYTES_A_LINE: Final = 16
+DECODED_BYTES_SEARCHED: Final = 32 * 1024
+"""For the match in a row. A few bytes can decode to megabytes."""
 
 
 class Shown(NamedTuple):
@@ -69,9 +69,18 @@ def readable(data: bytes | None, *, characters_max: int = CUT_AT_CHARACTERS) -> 
     return shown_as(form_of(data), data, characters_max=characters_max)
 
 
-def excerpt(data: bytes | None, matches: re.Pattern[str] | None) -> Shown:
-    """Return a value for a row: without colour codes, and from its first match if that is late."""
-    shown = readable(data)
+def excerpt(
+    data: bytes | None, matches: re.Pattern[str] | None, decoded: bytes | None = None
+) -> Shown:
+    """Return a value for a row: without colour codes, and from its first match if that is late.
+
+    ``decoded`` is its JSON, if it has a schema.
+    """
+    if decoded is None:
+        shown = readable(data)
+    else:
+        data = decoded[:DECODED_BYTES_SEARCHED]
+        shown = shown_as("JSON", data, characters_max=CUT_AT_CHARACTERS)
     if data is not None and shown.form == "text" and b"\x1b" in data:
         data = _COLOUR_CODE.sub("", data.decode("latin-1")).encode("latin-1")
         shown = shown_as("text", data, characters_max=CUT_AT_CHARACTERS)
@@ -130,26 +139,6 @@ def _unescaped(escaped: re.Match[str]) -> str:
     r"""Return ``ö`` for ``\u00f6``; what JSON has to escape, and what cannot be shown, stays."""
     text = str(json.loads(f'"{escaped[0]}"'))
     return text if text.isprintable() and not _SPECIAL & set(text) else escaped[0]
-
-
-def indented(text: str) -> str:
-    """Return JSON with a line for each member, and every value as it was written."""
-    parts: list[str] = []
-    depth = 0
-    before = ":"  # as after one: no new line before the first token
-    for each in _TOKEN.findall(text):
-        if each in _CLOSING:
-            depth -= 1
-            begins_line = before not in _OPENING
-        else:
-            begins_line = before != ":" and each not in {",", ":"}
-        if begins_line:
-            parts.append("\n" + "  " * depth)
-        parts.append(": " if each == ":" else each)
-        if each in _OPENING:
-            depth += 1
-        before = each
-    return "".join(parts)
 
 
 def _hexadecimal(data: bytes) -> str:

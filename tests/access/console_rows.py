@@ -23,7 +23,8 @@ from tests.access.secured_broker import (
 from tests.console.browser import visit
 
 PLACES = {"topic": TOPIC, "group": GROUP, "partition": 0, "offset": 0, "broker": 0,
-          "connector": CONNECTOR, "queue": SHARE_GROUP, "name": "console.css"}  # fmt: skip
+          "connector": CONNECTOR, "queue": SHARE_GROUP, "name": "console.css",
+          "subject": f"{TOPIC}-none-value", "schema": 999}  # fmt: skip
 
 
 def row(
@@ -86,6 +87,9 @@ CONSOLE_ROWS = [
     # This group has no dead letters; tests/advice/test_queues.py has the rights on their topics.
     row("POST /dead-letters", "describe group and describe_configs group",
         queue=SHARE_GROUP, ids="0", action="discard", confirmed="1"),
+    row("GET /subjects", NO_RIGHT, shows="Schemas"),  # it lists what the user may read
+    row("GET /subjects/{subject:path}", "describe topic or alter cluster"),
+    row("GET /schemas/{schema}", "describe topic or describe cluster")._replace(on_any_name=True),
     row("GET /transactions", "describe transactional_id", shows=TRANSACTIONAL_ID, all="1"),
     row("POST /transactions", "alter cluster and describe transactional_id", id=TRANSACTIONAL_ID),
 

@@ -20,9 +20,10 @@ _NUMBERS = itertools.count()
 class Site(SecuredBroker):
     """Requests without a login act as a super user."""
 
-    def __init__(self, worker):
+    def __init__(self, worker, settings=()):
         super().__init__(
             {"http.console.connect.worker": worker.url, "authorizer.metrics.names.enable": "true"}
+            | dict(settings)
         )
         self.worker = worker
 

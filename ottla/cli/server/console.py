@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import socket
-from typing import TYPE_CHECKING, Final
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
 
 from ottla.config.addresses import Address
 from ottla.http.asgi import PAGE_FAILED
@@ -11,9 +12,10 @@ from ottla.runtime.logging import emit
 
 if TYPE_CHECKING:
     from ottla.broker.lifecycle import Broker
+    from ottla.client.schemas.registry import SchemaRegistry
     from ottla.client.settings import ConnectionOptions
     from ottla.config.broker_config import BrokerConfig
-    from ottla.console.clients import Reach
+    from ottla.console.clients import Credentials, Reach
     from ottla.http.asgi import Application, Message, Receive, Send
 
 _RESTART: Final = (
@@ -47,9 +49,12 @@ def _console_of(config: BrokerConfig, broker: Broker) -> Application:
         # Brokers reach each other by this listener, so its addresses work on this machine.
         listener = config.listeners.to_brokers
         listen, advertised = broker.addresses_of(listener)
-        if listener.is_encrypted:
-            return Reach(str(advertised), _tls_options(config))  # the certificate names this host
-        return Reach(str(Address("127.0.0.1", listen.port) if listen.is_wildcard else listen), {})
+        registry = None
+        if (address := broker.registry_address) is not None:
+            registry = partial(_own_registry, config, address, advertised.host)
+        if listener.is_encrypted:  # the certificate names the advertised host
+            return Reach(str(advertised), _tls_options(config), registry)
+        return Reach(str(_local(listen)), {}, registry)
 
     is_exposed = config.tls.client_certificate_required or not config.listeners.http.is_loopback
     return console(
@@ -61,13 +66,48 @@ def _console_of(config: BrokerConfig, broker: Broker) -> Application:
         closed=lambda transport: why_closed(config, **transport._asdict()),
         connect_worker=config.listeners.connect_worker,
         cluster_name=config.listeners.console_cluster_name,
+        other_registry=_other_registry(config),
     )
+
+
+def _own_registry(
+    config: BrokerConfig, listen: Address, advertised_host: str, user: Credentials
+) -> SchemaRegistry:
+    """Return a client of this broker's registry. Its advertised URL may not work from here."""
+    from ottla.client.schemas.registry import SchemaRegistry  # noqa: PLC0415
+    from ottla.console.clients import REGISTRY_TIMEOUT_MS  # noqa: PLC0415
+
+    options: dict[str, Any] = user._asdict() if user.username else {}
+    url = f"http://{_local(listen)}"
+    is_private = listen.is_wildcard or listen.is_loopback
+    needs_tls = config.listeners.http_requires_tls or _needs_certificate(config) or not is_private
+    if config.tls.enabled and needs_tls:
+        options |= _tls_options(config)
+        options.pop("security_protocol", None)
+        is_advertised = listen.is_wildcard or listen.host == config.listeners.to_brokers.listen.host
+        url = f"https://{Address(advertised_host, listen.port) if is_advertised else listen}"
+    return SchemaRegistry(url, request_timeout_ms=REGISTRY_TIMEOUT_MS, **options)
+
+
+def _other_registry(config: BrokerConfig) -> SchemaRegistry | None:
+    from ottla.client.schemas.registry import SchemaRegistry  # noqa: PLC0415
+    from ottla.console.clients import REGISTRY_TIMEOUT_MS  # noqa: PLC0415
+
+    other = config.listeners.console_registry
+    if other is None:
+        return None
+    return SchemaRegistry(
+        other.url, ssl_ca_location=other.ca, request_timeout_ms=REGISTRY_TIMEOUT_MS
+    )
+
+
+def _local(listen: Address) -> Address:
+    return Address("127.0.0.1", listen.port) if listen.is_wildcard else listen
 
 
 def http_lines(config: BrokerConfig, listen: Address, registry: str | None = None) -> str:
     """Return the start-up summary's lines with the URLs of console, API and schema registry."""
-    address = Address("127.0.0.1", listen.port) if listen.is_wildcard else listen
-    url = f"{config.listeners.http_scheme}://{address}"
+    url = f"{config.listeners.http_scheme}://{_local(listen)}"
     console = f"Open  {url}  (console)\n" if config.listeners.console_enabled else ""
     api = f"POST  {url}/v1/topics/web/records  (HTTP API)\n" if config.http_api.is_enabled else ""
     return console + api + (f"Use   {registry}  (schema registry)\n" if registry else "")

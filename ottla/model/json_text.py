@@ -1,0 +1,33 @@
+"""Indents JSON for people without parsing it, which would change numbers and drop names."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+INDENTED_DEPTH_MAX: Final = 32
+"""Deeper levels are not indented further, or the output could be a thousand times the input."""
+
+_TOKEN: Final = re.compile(r'"(?:[^"\\]|\\.)*"|[{}\[\],:]|[^\s"{}\[\],:]+')
+_OPENING: Final = frozenset("{[")
+_CLOSING: Final = frozenset("}]")
+
+
+def indented(text: str) -> str:
+    """Return JSON with a line for each member, and every value as it was written."""
+    parts: list[str] = []
+    depth = 0
+    before = ":"  # as after one: no new line before the first token
+    for each in _TOKEN.findall(text):
+        if each in _CLOSING:
+            depth -= 1
+            begins_line = before not in _OPENING
+        else:
+            begins_line = before != ":" and each not in {",", ":"}
+        if begins_line:
+            parts.append("\n" + "  " * min(depth, INDENTED_DEPTH_MAX))
+        parts.append(": " if each == ":" else each)
+        if each in _OPENING:
+            depth += 1
+        before = each
+    return "".join(parts)
