@@ -447,26 +447,6 @@ class ReadmitVoter(TypedRequest[None], frozen=True, kw_only=True):
     directory_id: bytes
 
 
-class AddVoter(TypedRequest[None], frozen=True, kw_only=True):
-    """Make an observer a voter, unless it is one. Answer: ``None``.
-
-    Refused: ``BROKER_ID_NOT_REGISTERED``; ``INVALID_REQUEST`` if it or a majority of the new voters
-    is not running; ``THROTTLING_QUOTA_EXCEEDED`` if a retry may soon succeed.
-    """
-
-    broker_id: BrokerId
-
-
-class RemoveVoter(TypedRequest[None], frozen=True, kw_only=True):
-    """Make a voter an observer, unless it is one. Answer: ``None``.
-
-    Refused as :class:`AddVoter`. A controller that is asked to remove itself resigns, and responds
-    with ``NOT_CONTROLLER``.
-    """
-
-    broker_id: BrokerId
-
-
 class AlterBrokerConfigs(TypedRequest[tuple[TopicResult, ...]], frozen=True, kw_only=True):
     """Change settings of brokers while they run. Answer: a :class:`TopicResult` each.
 
@@ -650,8 +630,6 @@ Request = (
     | ElectLeaders
     | EstablishCluster
     | ReadmitVoter
-    | AddVoter
-    | RemoveVoter
     | AlterBrokerConfigs
     | AlterClientQuotas
     | AlterGroupConfigs

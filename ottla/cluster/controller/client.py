@@ -34,7 +34,6 @@ from ottla.cluster.rpc.controller_messages import decode_answer, decode_refusal,
 from ottla.config.addresses import Address
 from ottla.controller.raft.consensus import Role, RoleChanged
 from ottla.controller.requests import (
-    AddVoter,
     AllocateProducerIds,
     BeginShutdown,
     CancelMoves,
@@ -48,7 +47,6 @@ from ottla.controller.requests import (
     ReadmitVoter,
     RegisterBroker,
     RegisterSchema,
-    RemoveVoter,
     ReportLogs,
     Request,
     ReserveSchemaIds,
@@ -86,8 +84,6 @@ REPEATABLE: Final[frozenset[type]] = frozenset(
         DescribeMoves,
         EstablishCluster,
         ReadmitVoter,
-        AddVoter,
-        RemoveVoter,
         ReportLogs,
         ListReportedLogs,
         SetFeatureLevel,

@@ -319,7 +319,7 @@ class SharePartition:
                 self.attach(member)
 
     def end(self, error: OttlaError) -> None:
-        """Stop for good; sessions and unconfirmed acknowledgements get ``error``."""
+        """Stop permanently; sessions and unconfirmed acknowledgements get ``error``."""
         if self.ended_by is not None:
             return
         self.ended_by = error
