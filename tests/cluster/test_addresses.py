@@ -29,7 +29,7 @@ async def test_each_port_is_reached_at_both_addresses_of_localhost(
             }
         )
     )
-    grpc, _, http, kafka = await broker.start()
+    grpc, _, http, kafka, _ = await broker.start()
 
     ports = {"gRPC": grpc.port, "HTTP": http.port, "Kafka": kafka["PLAINTEXT"].port}
     reached = {
