@@ -8,6 +8,7 @@ import pytest
 
 from ottla.controller import records
 from ottla.controller.recent_responses import RecentResponses
+from ottla.controller.schema_records import REGISTRY_KINDS
 from ottla.controller.state import MetadataState, Replay, replay
 from ottla.model.ids import (
     NO_BROKER,
@@ -105,7 +106,9 @@ def two_topics() -> MetadataState:
 def test_every_kind_of_record_in_the_format_is_replayed() -> None:
     kinds = {field.name for field in pb.MetadataRecord.DESCRIPTOR.oneofs_by_name["kind"].fields}
 
-    assert Replay(MetadataState(image=ClusterImage(cluster_id="c")))._replay_by_kind.keys() == kinds
+    known = Replay(MetadataState(image=ClusterImage(cluster_id="c")))._replay_by_kind
+
+    assert {*known, *REGISTRY_KINDS} == kinds
 
 
 def test_partition_changes_as_its_record_says() -> None:
