@@ -38,14 +38,14 @@ class Membership:
         self._problems = problems
         self._epoch = JOIN_EPOCH
         self._interval_ms = 0
-        self._has_joined = False
+        self._may_be_member = False
 
     async def join(self) -> None:
         """Join, retrying transient errors for ``request_timeout_ms``."""
+        self._may_be_member = True  # also if the call is cancelled before its response
         response = await self._coordinator.call(
             lambda connection: connection.share_groups.Heartbeat, self._request(JOIN_EPOCH)
         )
-        self._has_joined = True
         self._epoch, self._interval_ms = response.member_epoch, response.heartbeat_interval_ms
 
     async def run(self) -> None:
@@ -73,7 +73,7 @@ class Membership:
 
     async def leave(self) -> None:
         """Leave the group, if the coordinator can be reached."""
-        if self._has_joined:
+        if self._may_be_member:
             with suppress(OttlaError, TimeoutError):
                 async with asyncio.timeout(LEAVE_TIMEOUT_MS / 1000):
                     await self._coordinator.call(
