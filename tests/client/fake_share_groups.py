@@ -46,6 +46,7 @@ class FakeShareGroup:
         self.acknowledgements = []
         self.refusal = None
         """The error with which partitions are dropped."""
+        self.withholds_join_responses = False
 
     @property
     def held(self):
@@ -145,6 +146,8 @@ class FakeShareService(share_groups_pb2_grpc.ShareGroupsServicer):
     async def Heartbeat(self, request, context):
         if request.member_epoch == 0:
             self._group.members.add(request.member_id)
+            if self._group.withholds_join_responses:
+                await asyncio.Event().wait()
         elif request.member_epoch < 0:
             self._group.members.discard(request.member_id)
         elif request.member_id not in self._group.members:

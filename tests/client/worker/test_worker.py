@@ -8,6 +8,10 @@ import threading
 import pytest
 
 from ottla.client import ClientClosedError, Job, Producer, Worker, blocking
+from ottla.client.clock import loop_time_ms
+from ottla.client.settings import WorkerSettings
+from ottla.client.worker.consumer import BUSY_LINGER_MS, ShareConsumer
+from ottla.client.worker.delivery import ACCEPTED
 from ottla.model.errors import TopicAuthorizationError, UnknownTopicOrPartitionError
 from ottla.v1.share_groups_pb2 import Acknowledgement
 from tests.client.served import ServedCluster
@@ -116,6 +120,29 @@ async def test_prefetched_jobs_are_returned_when_a_job_turns_out_long(cluster):
         assert sum(group.attempts.values()) == len(started)
 
 
+async def test_acknowledgements_are_gathered_longer_while_many_records_wait(cluster):
+    deliveries, settings = [], WorkerSettings(bootstrap_servers=cluster.bootstrap)
+    consumer = ShareConsumer(
+        "web", "web", settings, received=deliveries.extend, crashed=print, waiting=lambda: 9
+    )
+    await send(cluster, range(10))
+    await consumer.start()
+    consumer.set_capacity(10)
+    consumer.send()
+    await until(lambda: len(deliveries) == 10)
+    consumer.send()
+    await asyncio.sleep(0)
+
+    settled_ms = loop_time_ms()
+    consumer.settle(deliveries[0], ACCEPTED)
+    consumer.send(may_linger=True)
+    await until(lambda: cluster.share_group.accepted)
+    waited_ms = loop_time_ms() - settled_ms
+    await consumer.stop()
+
+    assert waited_ms >= BUSY_LINGER_MS - 2
+
+
 async def test_lock_of_a_long_job_is_renewed_repeatedly(cluster):
     cluster.share_group.lock_duration_ms = 15
     await send(cluster, [1])
@@ -222,6 +249,17 @@ async def test_one_signal_stops_all_running_workers_and_the_handlers_are_restore
     await runs
 
     assert signal.getsignal(signal.SIGTERM) is before
+    assert not cluster.share_group.members
+
+
+async def test_worker_that_is_stopped_while_it_joins_leaves_the_group(cluster):
+    cluster.share_group.withholds_join_responses = True
+    joining = worker(cluster, len)
+    run = asyncio.create_task(joining.run(handle_signals=False))
+    await until(lambda: cluster.share_group.members)
+    await joining.stop()
+    await run
+
     assert not cluster.share_group.members
 
 
