@@ -85,6 +85,7 @@ class SubscribeParts:
         host = Host(
             broker_id=control.broker_id,
             metadata=control.metadata,
+            catch_up=control.catch_up,
             access=services.access,
             gate=gate,
             lease=control.lease,

@@ -77,6 +77,6 @@ class MetadataCatchUp:
 
 def _unconfirmed(reason: str) -> RequestTimedOutError:
     return RequestTimedOutError(
-        f"this broker cannot confirm that it has the latest schemas: {reason}; retry here or on "
+        f"this broker cannot confirm that it has the latest metadata: {reason}; retry here or on "
         "another broker"
     )

@@ -4,9 +4,9 @@
 
     assigned ──► starting ── its offset is known ──► reading ── revoked ──► draining ──► released
 
-A partition's commit is its first unacknowledged record, so nothing is skipped whoever reads it
-next. A revoked partition is released when all its records are acknowledged and committed, so that
-its next owner neither repeats nor overtakes them. That wait has two bounds: the client must keep
+A partition's commit is its first unacknowledged record, so its next reader skips nothing.
+A revoked partition is released when all its records are acknowledged and committed, so that its
+next owner neither repeats nor overtakes them. That wait has two bounds: the client must keep
 acknowledging, and must be done within its acknowledgement timeout.
 """
 

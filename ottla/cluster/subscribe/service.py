@@ -2,6 +2,10 @@
 
 Rights are checked when a subscription opens, and again whenever the ACLs change. A subscription
 also ends when its topic is deleted, and when this broker stops or has long been isolated.
+
+Acknowledgements for a fenced broker are reported as expired, so their client forgets them. The
+records must then be delivered again, so a broker ends its groups' subscriptions when it learns that
+it was fenced.
 """
 
 from __future__ import annotations
@@ -25,6 +29,7 @@ from ottla.cluster.api.subscribe import (
     Delivery,
     SubscribeRequest,
 )
+from ottla.cluster.controller.catch_up import ATTEMPT_TIMEOUT_MS, MetadataCatchUp
 from ottla.cluster.controller.lease import Lease
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.subscribe import calls, options
@@ -76,6 +81,7 @@ class Host(Struct, frozen=True, kw_only=True):
 
     broker_id: BrokerId
     metadata: MetadataCache
+    catch_up: MetadataCatchUp
     access: AccessService
     gate: Gate
     lease: Lease
@@ -183,6 +189,9 @@ class BrokerSubscribeService:
 
     def _image_changed(self, image: ClusterImage) -> None:
         before, self._image = self._image, image
+        if _is_fenced(before, self._host.broker_id) or _is_fenced(image, self._host.broker_id):
+            for member in list(self._grouped.values()):
+                member.end(_isolated())
         if image.acls is before.acls and image.topics is before.topics:
             return
         for subscription in list(self._open):
@@ -210,11 +219,7 @@ class BrokerSubscribeService:
                 subscription.end(gate.refusal())
         elif now_ms - self._connected_at_ms >= ISOLATION_MAX_MS:
             for each in [one for one in self._open if now_ms - one.opened_at_ms > ISOLATION_MAX_MS]:
-                each.end(
-                    errors.BrokerNotAvailableError(
-                        "this broker has lost contact with the cluster; subscribe at another broker"
-                    )
-                )
+                each.end(_isolated())
         if self._open:
             self._timer.ring_by(now_ms + _CHECK_INTERVAL_MS)
 
@@ -363,7 +368,7 @@ class BrokerSubscribeService:
             by_holder.setdefault(ids.holder_of(subscription_id), []).extend(outcomes)
         expired: list[str] = []
         for holder, outcomes in by_holder.items():
-            if self._is_gone(holder):
+            if await self._is_gone(holder):
                 expired += (each.ack_id for each in outcomes)
                 continue
             accept, retry, reject = (
@@ -411,7 +416,7 @@ class BrokerSubscribeService:
                 "position of a response unchanged"
             )
         holder = ids.holder_of(parsed.subscription_id)
-        if not self._is_gone(holder):
+        if not await self._is_gone(holder):
             call = calls.Unsubscribe(*CALLER.get(), parsed.subscription_id)
             await timed(self._shared.peers.link_to(holder), call)
 
@@ -421,9 +426,12 @@ class BrokerSubscribeService:
             await subscription.finish()
         return calls.Done()
 
-    def _is_gone(self, broker_id: BrokerId) -> bool:
-        broker = self._host.metadata.image.brokers.get(broker_id)
-        return broker is None or (broker.fenced and broker_id != self._host.broker_id)
+    async def _is_gone(self, holder: BrokerId) -> bool:
+        host = self._host
+        if holder == host.broker_id or not _is_fenced(host.metadata.image, holder):
+            return False
+        await host.catch_up.wait(ATTEMPT_TIMEOUT_MS)  # It may have returned, unknown to this one.
+        return _is_fenced(host.metadata.image, holder)
 
     def _owned(self, subscription_id: str, caller: Caller) -> GroupSubscription[Any] | None:
         subscription = self._grouped.get(subscription_id)
@@ -455,6 +463,17 @@ def _relayed(record: Record) -> calls.RelayedRecord:
     headers = tuple(calls.RelayedHeader(*header) for header in record.headers)
     return calls.RelayedRecord(
         record.offset, record.timestamp_ms, record.key, record.value, headers
+    )
+
+
+def _is_fenced(image: ClusterImage, broker_id: BrokerId) -> bool:
+    broker = image.brokers.get(broker_id)
+    return broker is None or broker.fenced
+
+
+def _isolated() -> errors.OttlaError:
+    return errors.BrokerNotAvailableError(
+        "this broker has lost contact with the cluster; subscribe at another broker"
     )
 
 

@@ -54,6 +54,25 @@ def publish(cluster, value, partitions=range(3), at=0):
         do(cluster, at, lambda services, request=request: services.publish.publish(request))
 
 
+def isolate(cluster, machine):
+    """Return the ids of the other brokers."""
+    others = [each.id for each in cluster.machines if each is not machine]
+    for other in others:
+        machine.network.block(machine.id, other)
+        machine.network.block(other, machine.id)
+    return others
+
+
+def poll_at(cluster, number, request, position=""):
+    request = replace(request, position=position)
+    return do(cluster, number, lambda each: each.subscribe.poll(request, max_wait_ms=5_000))
+
+
+def acknowledge_at(cluster, number, delivery):
+    accepted = Acknowledgements(accept=[delivery.ack_id])
+    return do(cluster, number, lambda each: each.subscribe.acknowledge(accepted))
+
+
 def values_of(delivery):
     return [record.value for part in delivery.parts for record in part.records]
 
@@ -157,10 +176,7 @@ def test_a_stopping_broker_commits_what_its_subscribers_acknowledged(cluster):
 def test_an_isolated_broker_does_not_take_a_later_position_for_out_of_range(cluster):
     isolated = cluster.choose(controller=False)
     (partition,) = cluster.led_by(isolated)
-    others = [each.id for each in cluster.machines if each is not isolated]
-    for other in others:
-        isolated.network.block(isolated.id, other)
-        isolated.network.block(other, isolated.id)
+    others = isolate(cluster, isolated)
     publish(cluster, b"new", [partition.partition], at=others[0])
     polled = do(cluster, others[0], lambda each: each.subscribe.poll(ALL, max_wait_ms=5_000))
     subscriber = Subscriber(cluster, isolated.id, replace(ALL, position=polled.position))
@@ -181,6 +197,39 @@ def test_a_lost_response_is_delivered_again_by_a_poll_at_another_broker(cluster,
     both = Acknowledgements(accept=[lost.ack_id, again.ack_id])
     assert do(cluster, 1, lambda each: each.subscribe.acknowledge(both)) == [lost.ack_id]
     assert values_of(poll(1, again.position)) == []
+
+
+@pytest.mark.parametrize("request_", [GROUP, QUEUE], ids=["group", "queue"])
+def test_records_whose_acknowledgement_expired_with_a_fenced_broker_come_again(cluster, request_):
+    holder = cluster.choose(controller=False)
+    publish(cluster, b"job", [cluster.led_by(holder)[0].partition])
+    polled = poll_at(cluster, holder.id, request_)
+    other, _ = isolate(cluster, holder)
+    cluster.until(lambda: cluster.image.brokers[holder.id].fenced, 5_000)
+    assert acknowledge_at(cluster, other, polled) == [polled.ack_id]
+    holder.network.heal()
+    cluster.until(lambda: not cluster.image.brokers[holder.id].fenced, 5_000)
+
+    again = poll_at(cluster, holder.id, request_, polled.position)
+
+    assert values_of(again) == [b"job"]
+    assert again.subscription_id != polled.subscription_id
+
+
+def test_a_broker_with_old_metadata_does_not_report_an_acknowledgement_as_expired(cluster):
+    holder, stale = (each for each in cluster.machines if not each.process.is_controller)
+    publish(cluster, b"job", [0])
+    holder.kill(power=False)
+    cluster.until(lambda: cluster.image.brokers[holder.id].fenced, 5_000)
+    cluster.wait(500)
+    isolate(cluster, stale)
+    holder.start()
+    cluster.until(lambda: holder.process.is_serving, 10_000)
+    cluster.wait(5_000)
+    polled = poll_at(cluster, holder.id, GROUP)
+
+    assert values_of(polled) == [b"job"]
+    assert acknowledge_at(cluster, stale.id, polled).retriable
 
 
 def test_another_user_cannot_acknowledge(cluster):
