@@ -255,7 +255,8 @@ class _ReceiveSlots:
         if reception in self._queued:
             self._queued.remove(reception)
             self._queue.remove(reception)
-        self._admit()
+        if self._queue:
+            self._admit()
 
     def _has_free_turn(self) -> bool:
         return len(self._reading) + len(self._large) < self._count_max

@@ -6,8 +6,6 @@ counts while one of its calls is being served; an idle one costs the broker almo
 
 from __future__ import annotations
 
-from collections import Counter
-
 from ottla.cluster.api.access import Caller
 from ottla.cluster.api.services import QuotasService
 from ottla.model.errors import ThrottlingQuotaExceededError
@@ -21,9 +19,9 @@ class Connections:
     def __init__(self, quotas: QuotasService, *, per_host_max: int) -> None:
         self._quotas = quotas
         self._per_host_max = per_host_max
-        self._of_hosts: dict[str, Counter[str]] = {}
+        self._of_hosts: dict[str, dict[str, int]] = {}
         """How many calls each connection serves, by its address."""
-        self._of_users: dict[str, Counter[str]] = {}
+        self._of_users: dict[str, dict[str, int]] = {}
 
     def began(self, connection: str, caller: Caller) -> None:
         """Count a call.
@@ -43,8 +41,8 @@ class Connections:
                 f"user {user} already has {per_user_max} connections, the limit of its quota "
                 "(max_connections); close some, or share one"
             )
-        self._of_hosts.setdefault(host, Counter())[connection] += 1
-        self._of_users.setdefault(user, Counter())[connection] += 1
+        for calls in (self._of_hosts.setdefault(host, {}), self._of_users.setdefault(user, {})):
+            calls[connection] = calls.get(connection, 0) + 1
 
     def ended(self, connection: str, caller: Caller) -> None:
         """Forget a call that :meth:`began`."""
@@ -52,13 +50,13 @@ class Connections:
         _forget(self._of_users, caller.principal.removeprefix(_USER), connection)
 
 
-def _is_full(calls: Counter[str] | None, connection: str, connections_max: int | None) -> bool:
+def _is_full(calls: dict[str, int] | None, connection: str, connections_max: int | None) -> bool:
     if connections_max is None:
         return False
     return len(calls or ()) >= connections_max and connection not in (calls or ())
 
 
-def _forget(counted: dict[str, Counter[str]], name: str, connection: str) -> None:
+def _forget(counted: dict[str, dict[str, int]], name: str, connection: str) -> None:
     calls = counted[name]
     calls[connection] -= 1
     if not calls[connection]:

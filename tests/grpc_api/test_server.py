@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import errno
+import importlib
 import logging
 from typing import Any
 
 import grpc
 import pytest
+from google.protobuf import descriptor_pool
 from google.rpc import status_pb2
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
 
 from ottla.cluster.api.gate import Gate
+from ottla.grpc_api.server import URGENT_METHODS
 from ottla.model.limits import REQUEST_BYTES_MAX
 from ottla.v1 import (
     cluster_pb2,
@@ -203,3 +206,12 @@ async def test_cluster_and_broker_are_described(channel: grpc.aio.Channel) -> No
     assert described.cluster_id == metadata.cluster_id == "test-cluster"
     assert metadata.topics[0].error.code == types_pb2.Error.UNKNOWN_TOPIC_OR_PARTITION
     assert broker.version == "test"
+
+
+@pytest.mark.parametrize(("service", "methods"), URGENT_METHODS.items())
+def test_urgent_methods_exist(service, methods):
+    importlib.import_module(f"ottla.v1.{service.rpartition('.')[2].lower()}_pb2")
+
+    described = descriptor_pool.Default().FindServiceByName(service)
+
+    assert set(methods) <= set(described.methods_by_name)

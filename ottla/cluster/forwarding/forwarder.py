@@ -11,7 +11,7 @@ run names the old leader epoch, so it cannot arrive late at a later leader.
 from __future__ import annotations
 
 import asyncio
-from collections import Counter, deque
+from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Final, NamedTuple
@@ -213,15 +213,15 @@ class BrokerForwarder:
 def _next_run(queue: _Queue) -> list[_Queued]:
     """Return the first batches; of one producer, only as many as a leader recognises in a retry."""
     run: list[_Queued] = []
-    by_producer: Counter[int] = Counter()
+    by_producer: dict[int, int] = {}
     size_bytes = 0
     for queued in queue.batches:
         if queued.committed.done():
             continue
         size_bytes += len(queued.batch)
         if queued.producer_id >= 0:
-            by_producer[queued.producer_id] += 1
-            if by_producer[queued.producer_id] > BATCHES_REMEMBERED_PER_PRODUCER:
+            count = by_producer[queued.producer_id] = by_producer.get(queued.producer_id, 0) + 1
+            if count > BATCHES_REMEMBERED_PER_PRODUCER:
                 break
         if run and (size_bytes > RUN_BYTES_MAX or len(run) == RUN_BATCHES_MAX):
             break
