@@ -43,7 +43,7 @@ class Dispatcher:
         self._prefetch = Prefetch(settings.slots)
         self._unsettled: set[Delivery] = set()
         self._is_stopping = False
-        self._finished_ms = 0.0
+        self._finished_ms = self._stalled_ms = 0.0
         self._idle = asyncio.Event()
         self._stall_check: asyncio.TimerHandle | None = None
 
@@ -131,14 +131,15 @@ class Dispatcher:
     def _stall_due_ms(self) -> float | None:
         if len(self._unsettled) > self._settings.slots:
             with suppress(IndexError):  # threads take jobs at any moment
-                return self.slots.waiting[0].arrived_ms + WAIT_MAX_MS
+                return max(self.slots.waiting[0].arrived_ms, self._stalled_ms) + WAIT_MAX_MS
         return None
 
     def _check_for_stall(self) -> None:
         self._stall_check = None
         self._take_finished()
         if (due_ms := self._stall_due_ms()) is not None and loop_time_ms() >= due_ms:
-            self._return(len(self._unsettled) - self._settings.slots)
-            self._prefetch.stalled(is_moving=loop_time_ms() - self._finished_ms < WINDOW_MS)
+            self._stalled_ms = loop_time_ms()
+            self._prefetch.stalled(is_moving=self._stalled_ms - self._finished_ms < WINDOW_MS)
+            self._return(len(self._unsettled) - self._settings.slots - self._prefetch.jobs)
         self._collect()
         self._watch_waiting_jobs()

@@ -18,7 +18,7 @@ WINDOW_MS: Final = 50
 """Several round trips, including the replication of acknowledgements."""
 
 WAIT_MAX_MS: Final = 4 * WINDOW_MS
-"""Jobs that have waited this long for a slot are returned: the running jobs are unusually long."""
+"""Each time that jobs have waited this long, the number shrinks and the surplus is returned."""
 
 JOBS_MAX: Final = 500
 """Enough for tens of thousands of jobs per second, and a quarter of a partition's locks."""
@@ -48,6 +48,8 @@ class Prefetch:
 
     def finished(self, duration_ms: float, size_bytes: int) -> None:
         """Count a job that has run."""
+        # Longer ones would reduce the prefetch for hundreds of jobs; `stalled` deals with them.
+        duration_ms = min(duration_ms, 2 * self._slots * WINDOW_MS)
         self._finished += 1
         weight = 1 / min(self._finished, _AVERAGED_JOBS)
         self._duration_ms += weight * (duration_ms - self._duration_ms)

@@ -105,6 +105,14 @@ def test_prefetch(count, duration_ms, size_bytes, expected):
     assert prefetch.jobs == expected
 
 
+def test_prefetch_recovers_soon_after_one_long_job():
+    prefetch = Prefetch(slots=1)
+    for duration_ms in [60_000] + [0.01] * 99:
+        prefetch.finished(duration_ms, 100)
+
+    assert prefetch.jobs > 40
+
+
 @pytest.mark.parametrize(("is_moving", "expected"), [(True, JOBS_MAX // 2), (False, 0)])
 def test_stall_halves_the_prefetch_only_while_jobs_still_finish(is_moving, expected):
     prefetch = Prefetch(slots=1)
