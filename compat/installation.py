@@ -38,6 +38,7 @@ CACHE: Final = Path(os.environ.pop("OTTLA_COMPAT_CACHE", ROOT / ".compat"))
 
 KAFKA_PYTHON_VERSION: Final = "3.0.12"
 KAFKA_JAVASCRIPT_VERSION: Final = "1.10.1"
+REGISTRY_JAVASCRIPT_VERSION: Final = "1.10.1"
 LIBRDKAFKA_VERSION: Final = "2.15.1"
 """What :data:`KAFKA_JAVASCRIPT_VERSION` carries, its tests included."""
 CONFLUENT_TESTS_VERSION: Final = "2.15.0"
@@ -58,6 +59,8 @@ SPARK_VERSION: Final = "4.3.0"
 NATS_VERSION: Final = "2.14.5"
 FRANZ_GO_VERSION: Final = "1.22.3"
 FRANZ_GO: Final = ROOT / "compat" / "clients" / "franz_go"
+FRANZ_GO_REGISTRY_VERSION: Final = "1.9.0"
+FRANZ_GO_REGISTRY: Final = ROOT / "compat" / "clients" / "franz_go_registry"
 OTELCOL_VERSION: Final = "0.165.1"
 OTELCOL: Final = ROOT / "compat" / "clients" / "otelcol"
 OLD_CLIENTS: Final = ROOT / "compat" / "clients" / "old"
@@ -257,15 +260,14 @@ def _install_opensearch(directory: Path) -> None:
     run("javac", "-cp", f"{jars}/*", "-d", directory, OPENSEARCH_SOURCE)
 
 
-def _install_franz_go(directory: Path) -> None:
-    """Compile the scenario with what its ``go.sum`` pins."""
-    need_programs({"go": "golang-go"})
-    download("go", "build", "-o", directory / "scenario", ".", cwd=FRANZ_GO)
+def _go_scenario(source: Path) -> Callable[[Path], None]:
+    """Return what compiles a scenario with what its ``go.sum`` pins."""
 
+    def install(directory: Path) -> None:
+        need_programs({"go": "golang-go"})
+        download("go", "build", "-o", directory / "scenario", ".", cwd=source)
 
-def _install_sarama(directory: Path) -> None:
-    need_programs({"go": "golang-go"})
-    download("go", "build", "-o", directory / "scenario", ".", cwd=OLD_CLIENTS / "sarama")
+    return install
 
 
 def _install_nats(directory: Path) -> None:
@@ -372,8 +374,20 @@ COMPONENTS: Final = {
         Component(
             name="franz-go",
             version=FRANZ_GO_VERSION,
-            recipe=_install_franz_go,
+            recipe=_go_scenario(FRANZ_GO),
             inputs=tuple(sorted(FRANZ_GO.iterdir())),
+        ),
+        Component(
+            name="franz-go-registry",
+            version=FRANZ_GO_REGISTRY_VERSION,
+            recipe=_go_scenario(FRANZ_GO_REGISTRY),
+            inputs=tuple(sorted(FRANZ_GO_REGISTRY.iterdir())),
+        ),
+        Component(
+            name="confluent-kafka-serializers",
+            version="1",
+            recipe=_python_environment("confluent-kafka-serializers.txt"),
+            inputs=(REQUIREMENTS / "confluent-kafka-serializers.txt",),
         ),
         Component(
             name="debian-python-clients",
@@ -395,7 +409,7 @@ COMPONENTS: Final = {
         Component(
             name="sarama",
             version="1",
-            recipe=_install_sarama,
+            recipe=_go_scenario(OLD_CLIENTS / "sarama"),
             inputs=tuple(sorted((OLD_CLIENTS / "sarama").iterdir())),
         ),
         Component(name="prometheus", version="1", recipe=unpacked_debian("prometheus")),
@@ -468,6 +482,13 @@ COMPONENTS: Final = {
             recipe=_install_confluent_javascript,
             inputs=tuple(sorted(REQUIREMENTS.glob("confluent-javascript/*"))),
             needs=("librdkafka", "node-clients"),
+        ),
+        Component(
+            name="confluent-registry-javascript",
+            version=REGISTRY_JAVASCRIPT_VERSION,
+            recipe=_install_packages,
+            inputs=tuple(sorted(REQUIREMENTS.glob("confluent-registry-javascript/*"))),
+            needs=("node-clients",),
         ),
     )
 }

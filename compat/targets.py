@@ -66,6 +66,12 @@ class Target:
     logins: Logins | None = None
     """How clients log in, where they must."""
 
+    @property
+    def schema_registries(self) -> list[str]:
+        """The URL of each broker's schema registry; only Ottla has one."""
+        brokers = () if self.cluster is None else self.cluster.brokers
+        return [broker.schema_registry_url for broker in brokers]
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Shape:

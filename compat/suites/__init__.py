@@ -16,6 +16,7 @@ from compat.suites import (
     log_files,
     logins,
     old_clients,
+    registry,
     rights,
     scenarios,
     shippers,
@@ -39,6 +40,7 @@ SUITES: Final[dict[str, Suite]] = {
         *kafka_python.SUITES,
         *librdkafka.SUITES,
         confluent_share.SUITE,
+        *registry.SUITES,
     )
 }
 """By name."""
