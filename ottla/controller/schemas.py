@@ -141,7 +141,7 @@ def _check_writable(registry: Registry, subject: str | None) -> None:
 def _register(registry: Registry, request: RegisterSchema) -> _Outcome:
     name, schema, is_import = request.subject, request.schema, request.schema_id is not None
     check_subject_name(name)
-    if (known := registered_version(registry, request)) is not None:
+    if (known := _registered(registry, request)) is not None:
         return RegistryResult(schema_id=known.schema_id, versions=(known.number,)), ()
     check_mode(registry, name, is_import=is_import)
     if _is_stale(registry, request):
@@ -160,7 +160,7 @@ def _register(registry: Registry, request: RegisterSchema) -> _Outcome:
     return RegistryResult(schema_id=schema_id, versions=(number,)), (step,)
 
 
-def registered_version(registry: Registry, request: RegisterSchema) -> StoredVersion | None:
+def _registered(registry: Registry, request: RegisterSchema) -> StoredVersion | None:
     """Return the version that the request asks for, if it exists already."""
     ids = registry.ids.find(request.schema.fingerprint) or ()
     # A repeated import must not restore what was deleted, nor fail because of it.
@@ -332,20 +332,15 @@ def _check_unreferenced(
     registry: Registry, request: DeleteSchemaVersions, versions: Sequence[StoredVersion]
 ) -> None:
     """A soft-deleted schema can still be read, so its references prevent permanent deletion."""
-    name, referrers = request.subject, registry.referrers(request.subject)
-    going = {version.number for version in versions}
-    for number in sorted(going & referrers.keys()):
-        for schema_id in referrers[number]:
-            if any(
-                (request.permanent or not version.is_deleted)
-                and not (user == name and version.number in going)
-                for user, version in registry.versions_of(schema_id)
-            ):
-                raise RegistryError(
-                    Code.STILL_REFERENCED,
-                    f"the schema with id {schema_id} references version {number} of subject "
-                    f"{name!r}; delete its versions{' permanently' * request.permanent} first",
-                )
+    name, going = request.subject, {version.number for version in versions}
+    for user, version in registry.referrers(name, going):
+        is_going = user == name and version.number in going
+        if not is_going and (request.permanent or not version.is_deleted):
+            raise RegistryError(
+                Code.STILL_REFERENCED,
+                f"the schema with id {version.schema_id} references subject {name!r}; delete its "
+                f"versions{' permanently' * request.permanent} first",
+            )
 
 
 def _removals(registry: Registry, name: str, versions: Sequence[StoredVersion]) -> list[Step]:
@@ -380,8 +375,8 @@ def _configure(registry: Registry, request: ConfigureRegistry) -> list[Step]:
     if (level, mode) == (present.compatibility, present.mode):
         return []
     if request.mode == IMPORT and registry.mode_of(name) != IMPORT and not request.force:
-        subjects = registry.subjects.each() if name is None else [registry.subject(name)]
-        if any(subject.is_live for subject in subjects):
+        names = registry.subjects if name is None else [name]
+        if any(registry.subject(each).is_live for each in names):
             what = "the registry" if name is None else f"subject {name!r}"
             raise RegistryError(
                 Code.NOT_PERMITTED,

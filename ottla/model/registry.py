@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import zlib
 from bisect import bisect_left
+from collections.abc import Container
 from enum import IntEnum
 from typing import Final, NamedTuple
 from uuid import UUID
@@ -70,6 +71,8 @@ class RegistryError(RefusedError):
 
     Clients match the first words of some messages, which therefore begin as Confluent's do.
     """
+
+    name = "SCHEMA_REQUEST_REJECTED"
 
     def __init__(self, error_code: Code, message: str) -> None:
         super().__init__(message)
@@ -214,32 +217,25 @@ class Registry(Struct, frozen=True, kw_only=True):
             f"Version {number} not found; the latest version of subject {name!r} is {latest}",
         )
 
-    def versions_of(self, schema_id: int) -> list[tuple[str, StoredVersion]]:
-        """Return the versions that have a schema, including soft-deleted ones."""
+    def versions_of(self, *schema_ids: int) -> list[tuple[str, StoredVersion]]:
+        """Return the versions, also soft-deleted ones, that have these schemas; by subject."""
+        wanted = set(schema_ids)
         return [
             (name, version)
-            for name in dict.fromkeys(self.users.find(schema_id) or ())
+            for name in sorted({name for each in wanted for name in self.users.find(each) or ()})
             for version in self.subjects[name].versions
-            if version.schema_id == schema_id
+            if version.schema_id in wanted
         ]
 
-    def referrers(self, name: str) -> dict[int, list[int]]:
-        """Return, for each referenced version of a subject, the ids of the schemas that do so."""
-        found: dict[int, list[int]] = {}
-        fingerprints = {
-            schema.fingerprint
-            for schema in self.schemas.each()
-            if schema.references and any(each.subject == name for each in schema.references)
+    def referrers(self, name: str, numbers: Container[int]) -> list[tuple[str, StoredVersion]]:
+        """Return the versions, also soft-deleted ones, that reference these of a subject."""
+        ids = {
+            schema_id
+            for schema_id, schema in self.schemas.pairs()
+            for reference in schema.references
+            if reference.subject == name and reference.version in numbers
         }
-        for schema_id in sorted(one for each in fingerprints for one in self.ids[each]):
-            references = self.schemas[schema_id].references
-            for number in {each.version for each in references if each.subject == name}:
-                found.setdefault(number, []).append(schema_id)
-        return found
-
-    def is_in_use(self, schema_id: int) -> bool:
-        """Return whether a version that is not soft-deleted has this schema."""
-        return any(not version.is_deleted for _, version in self.versions_of(schema_id))
+        return self.versions_of(*ids)
 
 
 EMPTY_REGISTRY: Final = Registry()

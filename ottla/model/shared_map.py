@@ -43,9 +43,9 @@ class SharedMap(Mapping[K, V]):
         """Like ``get``, without the cost of an exception for a missing key."""
         return self._buckets[hash(key) % BUCKETS].get(key)
 
-    def each(self) -> Iterator[V]:
-        """Like ``values``, without a look-up for each key."""
-        return chain.from_iterable(bucket.values() for bucket in self._buckets)
+    def pairs(self) -> Iterator[tuple[K, V]]:
+        """Like ``items``, without a look-up for each key."""
+        return chain.from_iterable(bucket.items() for bucket in self._buckets)
 
     def changed(self, changes: Mapping[K, V | None]) -> SharedMap[K, V]:
         """Return a copy with these items; ``None`` removes a key."""

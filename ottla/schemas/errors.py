@@ -15,6 +15,8 @@ _QUOTED_CHARACTERS_MAX: Final = 300
 class InvalidSchemaError(RefusedError):
     """A schema cannot be parsed, or its references cannot be resolved."""
 
+    name = "INVALID_SCHEMA"
+
 
 class SchemaLimitError(InvalidSchemaError):
     """A schema exceeds a limit on size, depth, references, time or memory."""
@@ -23,11 +25,13 @@ class SchemaLimitError(InvalidSchemaError):
 class SchemaLibraryMissingError(RefusedError):
     """The extra ``ottla[schemas]`` is not installed."""
 
-    status = "FAILED_PRECONDITION"
+    name, status = "SCHEMA_LIBRARY_MISSING", "FAILED_PRECONDITION"
 
 
 class SchemaCheckerUnavailableError(RetriableError):
     """The process that checks schemas is overloaded, or could not be started."""
+
+    name = "SCHEMA_CHECKER_UNAVAILABLE"
 
 
 def abbreviated(text: str) -> str:

@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection
 from functools import cached_property
 from typing import Final
-from uuid import UUID
 
 from ottla.model.errors import InvalidRecordError
-from ottla.model.registry import GUID_BYTES, Registry
+from ottla.model.registry import Registry
+from ottla.record.builder import Headers
+from ottla.schemas.codec.framing import Part, SchemaId, frame_of
 
-_BY_ID: Final = b"\x00"
-_BY_GUID: Final = b"\x01"
-_ID_END: Final = 5
+_PARTS: Final[tuple[Part, ...]] = ("key", "value")
 
 
 class UnknownSchemaIdError(InvalidRecordError):
@@ -22,14 +21,14 @@ class UnknownSchemaIdError(InvalidRecordError):
 class RequiredIds:
     """The schemas that the records of one topic may have, in one state of the registry."""
 
-    def __init__(self, topic: str, parts: Sequence[str], registry: Registry) -> None:
+    def __init__(self, topic: str, parts: Collection[str], registry: Registry) -> None:
         """``parts`` has ``key``, ``value`` or both."""
-        self._subjects = [_Subject(topic, part, registry) for part in parts]
+        self._subjects = [_Subject(topic, part, registry) for part in _PARTS if part in parts]
 
     def rejection(
-        self, key: bytes | None, value: bytes | None, headers: Sequence[tuple[str, bytes | None]]
+        self, key: bytes | None, value: bytes | None, headers: Headers
     ) -> InvalidRecordError | None:
-        """Return why the topic does not accept a record. Tombstones and missing keys pass."""
+        """Return why the topic does not accept a record. Tombstones and null keys pass."""
         if value is None:
             return None
         for subject in self._subjects:
@@ -40,41 +39,33 @@ class RequiredIds:
 
 
 class _Subject:
-    def __init__(self, topic: str, part: str, registry: Registry) -> None:
+    def __init__(self, topic: str, part: Part, registry: Registry) -> None:
         self.part: Final = part
         self._name = f"{topic}-{part}"
-        self._header = f"__{part}_schema_id"
         self._registry = registry
-        self._accepted: set[bytes] = set()
+        self._accepted: set[SchemaId] = set()
 
-    def rejection(
-        self, data: bytes, headers: Sequence[tuple[str, bytes | None]]
-    ) -> InvalidRecordError | None:
-        prefix = data[:_ID_END]
-        for name, content in headers:  # like deserializers, which prefer the last such header
-            if name == self._header and content is not None:
-                prefix = content[: 1 + GUID_BYTES if content[:1] == _BY_GUID else _ID_END]
-        if prefix in self._accepted:
-            return None
-        schema: int | UUID
-        if prefix[:1] == _BY_ID and len(prefix) == _ID_END:
-            schema = int.from_bytes(prefix[1:])
-            is_known = self._name in (self._registry.users.find(schema) or ())
-        elif prefix[:1] == _BY_GUID and len(prefix) == 1 + GUID_BYTES:
-            schema = UUID(bytes=prefix[1:])
-            is_known = schema.bytes in self._guids
-        else:
+    def rejection(self, data: bytes, headers: Headers) -> InvalidRecordError | None:
+        if (frame := frame_of(data, headers, self.part)) is None:
             return InvalidRecordError(
                 f"its {self.part} has no schema id, which the topic requires (schema.id.required); "
                 f"serialize it with a schema of subject {self._name!r}"
             )
-        if not is_known:
+        schema_id = frame.schema_id
+        if schema_id in self._accepted:
+            return None
+        if not self._has(schema_id):
             return UnknownSchemaIdError(
-                f"its {self.part} has schema {schema}, which is not a version of subject "
+                f"its {self.part} has schema {schema_id}, which is not a version of subject "
                 f"{self._name!r}; register it there, because the topic sets schema.id.required"
             )
-        self._accepted.add(prefix)
+        self._accepted.add(schema_id)
         return None
+
+    def _has(self, schema_id: SchemaId) -> bool:
+        if isinstance(schema_id, int):
+            return self._name in (self._registry.users.find(schema_id) or ())
+        return schema_id.bytes in self._guids
 
     @cached_property
     def _guids(self) -> frozenset[bytes]:

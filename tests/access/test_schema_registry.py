@@ -5,6 +5,7 @@ from collections import defaultdict
 
 import pytest
 
+from ottla.schemas.model import Schema, SchemaType
 from tests.access.registry_rows import REGISTRY_ROUTES, REGISTRY_ROWS
 from tests.access.rights import holding
 from tests.access.secured_broker import TOPIC
@@ -27,10 +28,15 @@ def case(held):
     return pytest.param(held, id=str(held), marks=[pytest.mark.slow] * (not is_quick))
 
 
-async def ask(broker, method, path, body=None, *, as_user=True):
-    headers = {"authorization": broker.authorization} if as_user else {}
+async def add(broker, subject, body):
+    """Register a schema as the super user."""
+    schema = Schema(SchemaType.AVRO, body["schema"])
+    return (await broker.broker.schemas.register(subject, schema)).registered
+
+
+async def ask(broker, method, path, body=None):
     port = port_of(broker.broker.addresses.schema_registry)
-    reply = await request(port, method, path, body, **headers)
+    reply = await request(port, method, path, body, authorization=broker.authorization)
     return reply.status, json.loads(reply.body)
 
 
@@ -56,9 +62,9 @@ async def test_user_is_served_exactly_what_its_rights_allow(broker, held):
 @in_module_loop
 async def test_schemas_of_other_topics_are_hidden(broker):
     own, secret = f"{TOPIC}-value", "salaries-value"
-    await ask(broker, "POST", f"/subjects/{own}/versions", avro("a"), as_user=False)
-    await ask(broker, "POST", f"/subjects/{secret}/versions", avro("a"), as_user=False)
-    _, added = await ask(broker, "POST", f"/subjects/{secret}/versions", avro(), as_user=False)
+    shared = await add(broker, own, avro("a"))
+    await add(broker, secret, avro("a"))
+    hidden = await add(broker, secret, avro())
     referrer = {
         "schema": '"Order"',
         "references": [{"name": "Order", "subject": secret, "version": 2}],
@@ -67,10 +73,10 @@ async def test_schemas_of_other_topics_are_hidden(broker):
     await broker.grant(holding("write topic"))
 
     assert await ask(broker, "GET", "/subjects") == (200, [own])
-    assert await ask(broker, "GET", f"/schemas/ids/{added['id'] - 1}/subjects") == (200, [own])
+    assert await ask(broker, "GET", f"/schemas/ids/{shared.schema_id}/subjects") == (200, [own])
     assert [each["subject"] for each in (await ask(broker, "GET", "/schemas"))[1]] == [own]
-    assert (await ask(broker, "GET", f"/schemas/ids/{added['id']}"))[0] == 403
-    assert (await ask(broker, "GET", f"/schemas/guids/{added['guid']}"))[0] == 403
+    assert (await ask(broker, "GET", f"/schemas/ids/{hidden.schema_id}"))[0] == 403
+    assert (await ask(broker, "GET", f"/schemas/guids/{hidden.content.guid}"))[0] == 403
     assert (await ask(broker, "POST", f"/subjects/{TOPIC}-key/versions", referrer))[0] == 403
 
 
@@ -81,7 +87,7 @@ async def test_producer_may_register_a_shared_schema_only_if_it_exists(broker):
     await broker.grant(holding("write topic"))
 
     assert (await ask(broker, "POST", path, avro("s")))[0] == 403
-    await ask(broker, "POST", path, avro("s"), as_user=False)
+    await add(broker, "shared", avro("s"))
     assert (await ask(broker, "POST", path, avro("s")))[0] == 200
     assert (await ask(broker, "POST", path, avro("s", "t?")))[0] == 403
 

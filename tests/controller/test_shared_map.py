@@ -19,5 +19,5 @@ def test_every_copy_equals_the_dictionary_of_its_time(history):
 
     for shared, plain in pairs:
         assert (dict(shared), len(shared)) == (plain, len(plain))
-        assert sorted(shared.each()) == sorted(plain.values())
+        assert sorted(shared.pairs()) == sorted(plain.items())
         assert all(shared.find(key) == plain.get(key) for key in range(301))

@@ -1,4 +1,4 @@
-"""Examines a submitted schema against one state of the registry. The checker does the parsing."""
+"""Examines a submitted schema against states of the registry. The checker does the parsing."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import hashlib
 import zlib
 from collections.abc import Sequence
 from functools import cache
+from itertools import islice
 from typing import Final
 
 from ottla.cluster.api.schemas import RegisteredSchema
@@ -20,8 +21,12 @@ from ottla.schemas.model import (
     Schema,
     SchemaChecker,
     SchemaVersion,
+    check_size,
     resolve,
 )
+
+VERBATIM_COMPARISONS_MAX: Final = 4
+"""Versions of the same size that are decompressed on the event loop, in search of the same text."""
 
 _COMPRESSION_LEVEL: Final = 3
 """A few milliseconds for the largest schema."""
@@ -44,104 +49,124 @@ class Resolver:
 
 
 class Candidate:
-    """A schema that a client has submitted for a subject.
+    """A schema that a client has submitted for a subject. It is parsed at most once.
 
-    With ``deleted``, soft-deleted versions count, also as references. Raises
-    :exc:`InvalidSchemaError` if a reference is missing or a limit is exceeded.
+    Its methods raise :exc:`InvalidSchemaError`, also if a reference is missing.
     """
 
     def __init__(
         self,
-        registry: Registry,
         subject: str,
         schema: Schema,
         checker: SchemaChecker,
         *,
+        normalize: bool = False,
         deleted: bool = False,
     ) -> None:
+        """With ``deleted``, soft-deleted versions count, also as references."""
         if len(schema.references) > SCHEMA_REFERENCES_MAX:
             raise SchemaLimitError(
                 f"the schema has {len(schema.references)} references; specify at most "
                 f"{SCHEMA_REFERENCES_MAX}"
             )
-        self._registry = registry
-        self._versions = registry.subject(subject).listed(deleted=deleted)
+        self.subject: Final = subject
+        self._schema = schema
         self._checker = checker
-        self._resolver = Resolver(registry)
-        referenced = [_referenced(registry, each, deleted=deleted) for each in schema.references]
-        self.reference_ids: Final = tuple(version.schema_id for version in referenced)
-        self._references = tuple(
-            StoredReference(each.name, each.subject, version.number)
-            for each, version in zip(schema.references, referenced, strict=True)
+        self._normalize = normalize
+        self._deleted = deleted
+        self._contents: dict[tuple[StoredVersion, ...], SchemaContent] = {}
+        """By the versions that its references meant."""
+
+    def reference_ids(self, registry: Registry) -> tuple[int, ...]:
+        """Return the schemas that its references mean."""
+        return tuple(version.schema_id for version in self._referenced(registry))
+
+    async def find(self, registry: Registry) -> StoredVersion | None:
+        """Return the subject's latest version with this schema; a live one if there is any."""
+        versions = registry.subject(self.subject).listed(deleted=self._deleted)
+        versions.sort(key=lambda version: (version.is_deleted, -version.number))
+        stored = [(version, registry.schemas[version.schema_id]) for version in versions]
+        # Producers repeat exactly what they have registered, and need not wait for the checker.
+        references = self._references(registry)
+        check_size(self._schema)
+        shape = (_size_bytes(self._schema.text, references), self._schema.type, references)
+        alike = (
+            (version, each)
+            for version, each in stored
+            if (each.size_bytes, each.schema_type, each.references) == shape
         )
-        pinned = tuple(Reference(*each) for each in self._references)  # none is "latest" any more
-        self._resolved = self._resolver.resolved(Schema(schema.type, schema.text, pinned))
-
-    def verbatim(self) -> StoredVersion | None:
-        """Return the version that has exactly this text; finding it needs no parsing."""
-        schema = self._resolved.schema
-        wanted = (self._size_bytes(schema.text), schema.type, self._references)
-        for version in self._newest_first():
-            stored = self._registry.schemas[version.schema_id]
-            if (stored.size_bytes, stored.schema_type, stored.references) == wanted:
-                return version if stored.text == schema.text else None
-        return None
-
-    async def content(self, *, normalize: bool, guid: bytes = b"") -> SchemaContent:
-        """Check that the schema is valid, and return it as it would be stored."""
-        identity = await self._checker.identify(self._resolved, normalize=normalize)
-        is_normal = identity.normalized_fingerprint == identity.fingerprint
-        return SchemaContent(
-            schema_type=self._resolved.schema.type.value,
-            compressed_text=zlib.compress(identity.text.encode(), _COMPRESSION_LEVEL),
-            size_bytes=self._size_bytes(identity.text),
-            fingerprint=self._fingerprint(identity.fingerprint),
-            normal_fingerprint=(
-                b"" if is_normal else self._fingerprint(identity.normalized_fingerprint)
-            ),
-            references=self._references,
-            imported_guid=guid,
-        )
-
-    def equivalent(self, content: SchemaContent, *, normalize: bool) -> StoredVersion | None:
-        """Return the version that has the same schema, or with ``normalize`` its normal form."""
-        for version in self._newest_first():
-            stored = self._registry.schemas[version.schema_id]
-            if stored.fingerprint == content.fingerprint or (
-                normalize and stored.normal_fingerprint == content.fingerprint
+        for version, each in islice(alike, VERBATIM_COMPARISONS_MAX):
+            if each.text == self._schema.text:
+                return version
+        wanted = (await self.content(registry)).fingerprint
+        for version, each in stored:
+            if wanted == each.fingerprint or (
+                self._normalize and wanted == each.normal_fingerprint
             ):
                 return version
         return None
 
+    async def content(self, registry: Registry) -> SchemaContent:
+        """Check that the schema is valid, and return it as it would be stored."""
+        referenced = self._referenced(registry)
+        if (known := self._contents.get(referenced)) is not None:
+            return known
+        references = self._references(registry)
+        resolved = Resolver(registry).resolved(self._pinned(registry))
+        identity = await self._checker.identify(resolved, normalize=self._normalize)
+        # The number of a deleted version can be used again, so its content is part of the identity.
+        targets = b"".join(sorted(registry.schemas[v.schema_id].fingerprint for v in referenced))
+        fingerprint, normal = (
+            hashlib.sha256(each.encode() + targets).digest()
+            for each in (identity.fingerprint, identity.normalized_fingerprint)
+        )
+        self._contents[referenced] = content = SchemaContent(
+            schema_type=self._schema.type.value,
+            compressed_text=zlib.compress(identity.text.encode(), _COMPRESSION_LEVEL),
+            size_bytes=_size_bytes(identity.text, references),
+            fingerprint=fingerprint,
+            normal_fingerprint=b"" if normal == fingerprint else normal,
+            references=references,
+        )
+        return content
+
     async def compare(
-        self, versions: Sequence[StoredVersion], level: CompatibilityLevel
+        self, registry: Registry, versions: Sequence[StoredVersion], level: CompatibilityLevel
     ) -> Sequence[Incompatibility]:
         """Return the conflicts with the newest of these versions that has any.
 
         Versions are decompressed one at a time, so a long history does not block the event loop.
         """
+        resolver = Resolver(registry)
+        resolved = resolver.resolved(self._pinned(registry))
         for number, schema_id, _ in reversed(versions):
-            earlier = self._resolver.resolved(registered_in(self._registry, schema_id).schema)
-            compared = (SchemaVersion(number, earlier),)
-            if found := await self._checker.compare(self._resolved, compared, level):
+            earlier = resolver.resolved(registered_in(registry, schema_id).schema)
+            if found := await self._checker.compare(
+                resolved, [SchemaVersion(number, earlier)], level
+            ):
                 return found
         return ()
 
-    def _newest_first(self) -> list[StoredVersion]:
-        """Return the subject's versions, with the soft-deleted ones last."""
-        return sorted(self._versions, key=lambda version: (version.is_deleted, -version.number))
+    def _referenced(self, registry: Registry) -> tuple[StoredVersion, ...]:
+        return tuple(
+            _version_of(registry, each, deleted=self._deleted) for each in self._schema.references
+        )
 
-    def _size_bytes(self, text: str) -> int:
-        names = "".join(each.name + each.subject for each in self._references)
-        return len(text.encode()) + len(names.encode())
+    def _references(self, registry: Registry) -> tuple[StoredReference, ...]:
+        """Return its references, with a number in place of "latest"."""
+        pairs = zip(self._schema.references, self._referenced(registry), strict=True)
+        return tuple(StoredReference(each.name, each.subject, v.number) for each, v in pairs)
 
-    def _fingerprint(self, own: str) -> bytes:
-        """Include the referenced schemas, because a deleted version's number can be used again."""
-        referenced = sorted(self._registry.schemas[each].fingerprint for each in self.reference_ids)
-        return hashlib.sha256(b"".join([own.encode(), *referenced])).digest()
+    def _pinned(self, registry: Registry) -> Schema:
+        references = tuple(Reference(*each) for each in self._references(registry))
+        return Schema(self._schema.type, self._schema.text, references)
 
 
-def _referenced(registry: Registry, reference: Reference, *, deleted: bool) -> StoredVersion:
+def _size_bytes(text: str, references: Sequence[StoredReference]) -> int:
+    return len("".join([text, *(each.name + each.subject for each in references)]).encode())
+
+
+def _version_of(registry: Registry, reference: Reference, *, deleted: bool) -> StoredVersion:
     found = registry.subject(reference.subject).find(reference.version, deleted=deleted)
     if found is None:
         raise InvalidSchemaError(

@@ -15,7 +15,6 @@ from typing import Final
 
 import msgspec
 
-from ottla.cluster.deadline import Deadline
 from ottla.model.limits import MIB
 from ottla.runtime.child_process import ChildProcess
 from ottla.schemas import worker
@@ -31,9 +30,6 @@ from ottla.schemas.model import (
 
 SCHEMA_CHECK_TIMEOUT_MS: Final = 10_000
 """How long the process may take to parse one schema, or to compare it with one version."""
-
-SCHEMA_HISTORY_TIMEOUT_MS: Final = 60_000
-"""How long the comparisons with all versions of a subject may take together."""
 
 SCHEMA_CHECK_WAIT_MS: Final = 20_000
 """How long a request waits for its turn."""
@@ -59,13 +55,11 @@ class ProcessSchemaChecker:
         self,
         *,
         timeout_ms: int = SCHEMA_CHECK_TIMEOUT_MS,
-        history_timeout_ms: int = SCHEMA_HISTORY_TIMEOUT_MS,
         idle_ms: int = SCHEMA_CHECKER_IDLE_MS,
         checks_max: int = SCHEMA_CHECKS_MAX,
         memory_bytes_max: int = SCHEMA_CHECKER_MEMORY_BYTES_MAX,
     ) -> None:
         self._timeout_s = timeout_ms / 1000
-        self._history_timeout_ms = history_timeout_ms
         self._idle_s = idle_ms / 1000
         self._checks_max = checks_max
         self._memory_bytes_max = memory_bytes_max
@@ -89,14 +83,7 @@ class ProcessSchemaChecker:
         self, schema: ResolvedSchema, earlier: Sequence[SchemaVersion], level: CompatibilityLevel
     ) -> tuple[Incompatibility, ...]:
         # One request per version keeps requests small, and lets other callers take turns.
-        deadline = Deadline(self._history_timeout_ms)
         for version in reversed(level.versions_to_check(earlier)):
-            if not deadline.left_ms:
-                raise SchemaLimitError(
-                    f"comparing the schema with {len(earlier)} versions took more than "
-                    f"{self._history_timeout_ms / 1000:g} s; delete old versions, or use a "
-                    "compatibility level that is not transitive"
-                )
             response = await self._call(worker.Compare(schema, version, level))
             if response.incompatibilities:
                 return response.incompatibilities

@@ -45,6 +45,7 @@ from ottla.model.registry import (
     RegistryError,
     StoredVersion,
 )
+from ottla.model.replacing import replace
 from ottla.runtime.logging import Event, emit
 from ottla.schemas.model import (
     CompatibilityLevel,
@@ -149,8 +150,8 @@ class BrokerSchemaService:
 
     async def referenced_by(self, subject: str, version: int) -> Sequence[int]:
         number = (await self.version(subject, version, deleted=version != LATEST)).version
-        registry = self._registry
-        return list(filter(registry.is_in_use, registry.referrers(subject).get(number, ())))
+        referrers = self._registry.referrers(subject, {number})
+        return sorted({each.schema_id for _, each in referrers if not each.is_deleted})
 
     def resolved(self, registered: RegisteredSchema) -> ResolvedSchema:
         resolved = Resolver(self._registry).resolved(registered.schema)
@@ -238,13 +239,11 @@ class BrokerSchemaService:
     ) -> SubjectVersion:
         self._rights.check_read(subject)
         self._check_references(schema)
+        candidate = Candidate(subject, schema, self._checker, normalize=normalize, deleted=deleted)
 
         async def find(registry: Registry) -> SubjectVersion:
             registry.existing(subject, deleted=deleted)
-            candidate = Candidate(registry, subject, schema, self._checker, deleted=deleted)
-            found = candidate.verbatim() or candidate.equivalent(
-                await candidate.content(normalize=normalize), normalize=normalize
-            )
+            found = await candidate.find(registry)
             if found is None:
                 raise RegistryError(
                     Code.SCHEMA_NOT_FOUND,
@@ -267,12 +266,11 @@ class BrokerSchemaService:
             if version is None
             else [registry.version(subject, version)]
         )
-        candidate = Candidate(registry, subject, schema, self._checker)
+        candidate = Candidate(subject, schema, self._checker)
         async with _time_limit(subject):
-            content = await candidate.content(normalize=False)
-            if version is None and candidate.equivalent(content, normalize=False):
+            if await candidate.find(registry) and version is None:
                 return ()
-            return await candidate.compare(level.versions_to_check(earlier), level)
+            return await candidate.compare(registry, level.versions_to_check(earlier), level)
 
     async def register(
         self,
@@ -294,57 +292,44 @@ class BrokerSchemaService:
         else:
             self._rights.check_read(subject)  # serializers register shared schemas that exist
         self._check_references(schema)
-        attempt = partial(
-            self._register,
-            subject=subject,
-            schema=schema,
-            normalize=normalize,
-            schema_id=schema_id,
-            version=version,
-            guid=b"" if guid is None or schema_id is None else guid.bytes,
-        )
-        async with _time_limit(subject), self._turns.setdefault(subject, asyncio.Lock()):
-            registered = await self._read(attempt)
-            while registered is None:
-                registered = await attempt(self._registry)
-            return registered
-
-    async def _register(
-        self,
-        registry: Registry,
-        *,
-        subject: str,
-        schema: Schema,
-        normalize: bool,
-        schema_id: int | None,
-        version: int | None,
-        guid: bytes,
-    ) -> SubjectVersion | None:
-        """Return ``None`` if the subject has changed since ``registry``."""
-        check_level(self._catch_up.image)
         is_import = schema_id is not None
-        may_exist = not is_import and version is None
-        candidate = Candidate(registry, subject, schema, self._checker, deleted=is_import)
-        if may_exist and (found := candidate.verbatim()):
-            return _described(registry, subject, found)
-        content = await candidate.content(normalize=normalize, guid=guid)
-        known = None if is_import else candidate.equivalent(content, normalize=normalize)
-        if known is not None and version in (None, known.number):
-            return _described(registry, subject, known)
-        level = CompatibilityLevel(registry.compatibility_of(subject))
-        compared: Sequence[StoredVersion] = ()
-        if not is_import:
+        candidate = Candidate(
+            subject, schema, self._checker, normalize=normalize, deleted=is_import
+        )
+        async with _time_limit(subject):
+            if not is_import and (known := await self._read(partial(_known, candidate, version))):
+                return known
             if topic_of(subject) is None:
-                self._rights.check_change(Operation.WRITE, subject)
+                self._rights.check_change(Operation.ALTER, None)
+            async with self._turns.setdefault(subject, asyncio.Lock()):
+                await self._catch_up.wait()
+                while not (added := await self._add(candidate, schema_id, version, guid)):
+                    continue  # each repetition has a newer state
+                return added
+
+    async def _add(
+        self, candidate: Candidate, schema_id: int | None, version: int | None, guid: UUID | None
+    ) -> SubjectVersion | None:
+        """Check and submit a version; return ``None`` if the subject has changed meanwhile."""
+        check_level(self._catch_up.image)
+        registry, subject = self._registry, candidate.subject
+        level = CompatibilityLevel(registry.compatibility_of(subject))
+        content = await candidate.content(registry)
+        compared: Sequence[StoredVersion] = ()
+        if schema_id is None:
+            if known := await _known(candidate, version, registry):
+                return known
             check_mode(registry, subject, is_import=False)
             compared = level.versions_to_check(registry.subject(subject).listed())
-            if reasons := await candidate.compare(compared, level):
+            if reasons := await candidate.compare(registry, compared, level):
                 raise _incompatible(subject, level, reasons)
+        elif guid is not None and guid != content.guid:
+            content = replace(content, imported_guid=guid.bytes)
         result = await self._submit(
             RegisterSchema(
                 subject=subject,
                 schema=content,
-                reference_ids=candidate.reference_ids,
+                reference_ids=candidate.reference_ids(registry),
                 compatibility=level.value,
                 compared_ids=tuple(each.schema_id for each in compared),
                 schema_id=schema_id,
@@ -411,6 +396,15 @@ class BrokerSchemaService:
         return result
 
 
+async def _known(
+    candidate: Candidate, number: int | None, registry: Registry
+) -> SubjectVersion | None:
+    found = await candidate.find(registry)
+    if found is None or number not in (None, found.number):
+        return None
+    return _described(registry, candidate.subject, found)
+
+
 def _described(registry: Registry, subject: str, version: StoredVersion) -> SubjectVersion:
     registered = registered_in(registry, version.schema_id)
     return SubjectVersion(subject, version.number, registered, version.is_deleted)
@@ -420,8 +414,7 @@ def _ids_for(registry: Registry, key: int | UUID) -> Sequence[int]:
     if isinstance(key, int):
         return () if registry.schemas.find(key) is None else (key,)
     guid = key.bytes
-    found = next((each for each in registry.schemas.each() if each.guid_bytes == guid), None)
-    return () if found is None else registry.ids[found.fingerprint]
+    return sorted(number for number, each in registry.schemas.pairs() if each.guid_bytes == guid)
 
 
 def _check_range(name: str, number: int | None, code: Code) -> None:

@@ -93,14 +93,6 @@ async def test_check_past_its_deadline_is_refused_and_the_next_one_works(make_ch
 
 
 @pytest.mark.slow
-async def test_comparisons_with_all_versions_share_a_deadline(make_checker):
-    history = [SchemaVersion(number, avro("int")) for number in (1, 2)]
-
-    with pytest.raises(SchemaLimitError, match="with 2 versions took more than"):
-        await make_checker(history_timeout_ms=1).compare(avro("int"), history, BACKWARD)
-
-
-@pytest.mark.slow
 async def test_response_to_a_cancelled_check_does_not_reach_the_next(make_checker):
     checker = make_checker()
     cancelled = asyncio.create_task(checker.identify(avro("long")))
