@@ -61,6 +61,7 @@ from ottla.model.errors import (
     TopicAuthorizationError,
     UnknownTopicOrPartitionError,
 )
+from ottla.schemas.errors import SchemaCheckerUnavailableError
 
 HERE: Final = Path(__file__).parent
 STATIC: Final = {
@@ -113,6 +114,7 @@ _STATUSES: Final[Sequence[tuple[type[OttlaError], int]]] = (
     (OffsetOutOfRangeError, 404),
     (SchemaNotFoundError, 404),
     (SchemaRegistryUnavailableError, 503),
+    (SchemaCheckerUnavailableError, 503),
     (NotStartedError, 503),
     (CannotConnectError, 503),
     (NoBrokersAvailableError, 503),

@@ -18,7 +18,8 @@ from __future__ import annotations
 import math
 import time
 from collections import defaultdict, deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import aclosing
 from dataclasses import dataclass, field
 from itertools import islice
 from typing import Final, NamedTuple
@@ -257,31 +258,44 @@ class _Search:
         ):
             await self._pacer.worked(time.thread_time() - began_s)
             return False
+
+        def keep(record: Record) -> bool:
+            """Keep a match, and return whether there are enough."""
+            self._keep(Row(each, record, self._fate(batch, record.offset, stable)))
+            return self._count == records_max
+
         records = iterate_records(batch)
         while some := list(islice(records, RECORDS_AT_ONCE)):
-            decoding = self._decoding if self._decoding and has_frames(some) else None
-            if decoding:  # which paces itself, but not this
+            inside = [record for record in some if begin <= record.offset < end]
+            if self._decoding is not None and has_frames(inside):
                 await self._pacer.worked(time.thread_time() - began_s)
-            for record in some:
-                if not begin <= record.offset < end:
-                    continue
-                if await self._matches(record, decoding) if decoding else wanted.matches(record):
-                    self._keep(Row(each, record, self._fate(batch, record.offset, stable)))
-                if self._count == records_max or (decoding and self._is_out_of_time()):
-                    self.positions[each] = record.offset + 1
-                    return True
-            if not decoding:
-                await self._pacer.worked(time.thread_time() - began_s)
+                last = await self._look_decoding(self._decoding, inside, keep)
+            else:
+                last = next((one for one in inside if wanted.matches(one) and keep(one)), None)
+                if last is None:
+                    await self._pacer.worked(time.thread_time() - began_s)
+            if last is not None:
+                self.positions[each] = last.offset + 1
+                return True
             began_s = time.thread_time()
         return False
 
-    async def _matches(self, record: Record, decoding: Decoding) -> bool:
-        began_s = time.monotonic()
-        is_selected, has_failed = await decoding.match(record, self._question.filter)
-        self.decoding_s += time.monotonic() - began_s
-        self.decoded_count += 1
-        self.undecoded_count += has_failed
-        return is_selected
+    async def _look_decoding(
+        self, decoding: Decoding, records: Sequence[Record], keep: Callable[[Record], bool]
+    ) -> Record | None:
+        """Keep the records that match when decoded; return the one after which the search ends."""
+        async with aclosing(decoding.decode_each(records)) as results:
+            for record in records:
+                began_s, began_work_s = time.monotonic(), time.thread_time()
+                decoded = await anext(results)
+                is_selected = decoded.matches(record, self._question.filter)
+                await self._pacer.worked(time.thread_time() - began_work_s)
+                self.decoding_s += time.monotonic() - began_s
+                self.decoded_count += 1
+                self.undecoded_count += decoding.has_failed(decoded)
+                if (is_selected and keep(record)) or self._is_out_of_time():
+                    return record
+        return None
 
     def _is_out_of_time(self) -> bool:
         return self.decoding_s > self.decoding_s_max or time.monotonic() > self._deadline_s

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from ottla.client.producer.producer import Producer
-from ottla.client.schemas.decoder import SHOWN_BYTES_MAX, RecordDecoder
+from ottla.client.schemas.decoder import RecordDecoder
 from ottla.client.schemas.registry import SchemaRegistry
 from ottla.client.settings import ConnectionOptions
 from ottla.console.checkup import Checkup
@@ -15,6 +15,7 @@ from ottla.console.lag_trends import LagTrends
 from ottla.console.log_reader import LogReader
 from ottla.console.rates import Rates
 from ottla.console.topic_list import TopicList
+from ottla.console.worker import ConsoleWorker
 from ottla.health.group_watch import GroupWatch
 from ottla.model.errors import OttlaError
 from ottla.model.limits import REQUEST_BYTES_MAX
@@ -63,10 +64,12 @@ class Reach(NamedTuple):
 class Viewer:
     """The connection of one user, and what has been read with that user's rights."""
 
-    def __init__(self, admin: LogReader, connect_worker: str, registry: SchemaRegistry) -> None:
+    def __init__(
+        self, admin: LogReader, connect_worker: str, registry: SchemaRegistry, worker: ConsoleWorker
+    ) -> None:
         self.admin = admin
         self.registry = registry
-        self.decoder = RecordDecoder(registry, size_max_bytes=SHOWN_BYTES_MAX)
+        self.decoder = RecordDecoder(registry, convert=worker.convert)
         self.rates = Rates()
         self.topics = TopicList(self.rates)
         self.trends = LagTrends()
@@ -87,6 +90,8 @@ class Clients:
     ) -> None:
         """``reach`` returns ``None`` until the broker serves clients."""
         self.connect_worker = connect_worker
+        self.worker = ConsoleWorker()
+        """Shared by all users. Its process runs only while it is needed."""
         self._other_registry = other_registry
         self._reach = reach
         self._connected: dict[Credentials, Viewer] = {}
@@ -139,7 +144,7 @@ class Clients:
         registry = self._registry(user)
         admin = LogReader(self._bootstrap(), **self._options(user))
         await admin.start()
-        return Viewer(admin, self.connect_worker, registry)
+        return Viewer(admin, self.connect_worker, registry, self.worker)
 
     def _tried(self, user: Credentials, done: asyncio.Future[Viewer]) -> None:
         del self._connecting[user]

@@ -1,15 +1,17 @@
-"""Decodes the records of one request with the viewer's schema registry, in short turns."""
+"""Decodes the records of one request with the viewer's schema registry."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import aclosing
 from typing import Final
 
-from ottla.client.schemas.decoder import NOT_DECODED, DecodedRecord, RecordDecoder
-from ottla.console.pace import Pacer
+from ottla.client.schemas.decoder import NOT_DECODED, Decoded, DecodedRecord, RecordDecoder
+from ottla.console.text import DECODED_BYTES_SEARCHED
 from ottla.model.errors import OttlaError
-from ottla.record.filters import Content, RecordFilter
+from ottla.model.replacing import replace
+from ottla.record.filters import Content
 
 LIST_S: Final = 5.0
 """The time for decoding the rows of a list. Later rows show their bytes until they are opened."""
@@ -20,39 +22,41 @@ class Decoding:
 
     def __init__(self, decoder: RecordDecoder) -> None:
         self._decoder = decoder
-        self._pacer = Pacer()
         self.failure: OttlaError | None = None
         """Why the registry could not be used."""
 
-    async def match(self, record: Content, wanted: RecordFilter) -> tuple[bool, bool]:
-        """Return whether a filter selects a record, and whether decoding it has failed."""
-        decoded = await self.decode(record)
-        began_s = time.thread_time()
-        is_selected = decoded.matches(record, wanted)
-        await self._pacer.worked(time.thread_time() - began_s)
-        return is_selected, self._has_failed(decoded)
+    async def decode_each(self, records: Sequence[Content]) -> AsyncGenerator[DecodedRecord]:
+        """Decode keys and values, as far as they name schemas."""
+        async with aclosing(self._decoder.decode_each(records)) as results:
+            async for decoded in results:
+                if self.has_failed(decoded):
+                    self.failure = self.failure or self._decoder.failure
+                yield decoded
 
     async def decode(self, record: Content) -> DecodedRecord:
-        """Decode a key and a value, as far as they name schemas."""
-        began_s = time.thread_time()
-        decoded = await self._decoder.decode(record)
-        if decoded is not NOT_DECODED and self._has_failed(decoded):
-            self.failure = self.failure or self._decoder.failure
-        await self._pacer.worked(time.thread_time() - began_s)
+        """Decode one record."""
+        (decoded,) = [each async for each in self.decode_each([record])]
         return decoded
 
-    async def decode_list(self, records: Iterable[Content]) -> list[DecodedRecord]:
-        """Decode the rows of a list."""
+    async def decode_list(self, records: Sequence[Content]) -> list[DecodedRecord]:
+        """Decode the rows of a list, and keep only as much JSON as a row needs."""
         deadline_s = time.monotonic() + LIST_S
-        return [
-            await self.decode(record) if time.monotonic() < deadline_s else NOT_DECODED
-            for record in records
-        ]
+        rows = []
+        async with aclosing(self.decode_each(records)) as results:
+            async for decoded in results:
+                rows.append(DecodedRecord(_for_row(decoded.key), _for_row(decoded.value)))
+                if time.monotonic() > deadline_s:
+                    break
+        return rows + [NOT_DECODED] * (len(records) - len(rows))
 
-    def _has_failed(self, decoded: DecodedRecord) -> bool:
+    def has_failed(self, decoded: DecodedRecord) -> bool:
         """Return whether a part stays undecoded, other than data that may only look framed."""
         return any(
             part.schema_type is not None or part.is_forbidden or self._decoder.failure is not None
             for part in (decoded.key, decoded.value)
             if part is not None and part.json is None
         )
+
+
+def _for_row(part: Decoded | None) -> Decoded | None:
+    return replace(part, json=part.json[:DECODED_BYTES_SEARCHED]) if part and part.json else part

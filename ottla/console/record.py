@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from typing import Final
 
 from starlette.responses import Response
@@ -16,7 +15,6 @@ from ottla.console.commands import consume_record, program_for
 from ottla.console.key_partition import partition_of
 from ottla.console.page import Page, number_in
 from ottla.console.records import matches_in
-from ottla.console.schemas import shown_schema
 from ottla.console.text import Shown, form_of, shown_as
 from ottla.model.errors import InvalidRequestError, OffsetOutOfRangeError
 from ottla.model.ids import TopicPartition
@@ -75,10 +73,10 @@ async def record_page(page: Page) -> Response:
 async def _shown(page: Page, form: str, value: bytes, decoded: Decoded | None) -> Shown:
     most = CHARACTERS_MAX if page.asked("whole") else CHARACTERS_SHOWN
     if decoded is not None and form == SCHEMA:
-        return await shown_schema(await (await page.viewer()).registry.schema(decoded.schema_id))
+        schema = await (await page.viewer()).registry.schema(decoded.schema_id)
+        return await page.clients.worker.shown_schema(schema)
     if decoded is not None and decoded.json is not None and form == DECODED:
-        # A few bytes can decode to megabytes.
-        return await asyncio.to_thread(shown_as, "JSON", decoded.json, characters_max=most)
+        return await page.clients.worker.shown_json(decoded.json, most)
     return shown_as(form, value, characters_max=most)
 
 

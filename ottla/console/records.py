@@ -71,7 +71,7 @@ async def records_page(page: Page) -> Response:
         summary=await summary_of(page, described),
         count=count,
         rows=found.rows,
-        decoded=await decoding.decode_list(row.record for row in found.rows),
+        decoded=await decoding.decode_list([row.record for row in found.rows]),
         registry_failure=decoding.failure,
         needs_login=await page.needs_registry_login(decoding.failure),
         undecoded=page.asked_number("undecoded", 0, most=1 << 62) + found.undecoded,

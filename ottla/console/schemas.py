@@ -6,8 +6,7 @@ credentials, so these pages show it only to users who may describe the cluster.
 
 from __future__ import annotations
 
-import asyncio
-from typing import Final, NamedTuple
+from typing import Final
 from uuid import UUID
 
 from starlette.responses import Response
@@ -16,29 +15,14 @@ from ottla.client.schemas.errors import SchemaNotFoundError
 from ottla.client.schemas.listing import latest_versions, summaries, version_numbers
 from ottla.client.schemas.registry import SchemaRegistry
 from ottla.console.page import Page, number_in
-from ottla.console.text import Shown, shown_as
 from ottla.model.errors import InvalidRequestError
 from ottla.model.registry import NUMBER_MAX
-from ottla.schemas.difference import Line, differences, readable_lines
-from ottla.schemas.model import Schema, SchemaType
+from ottla.schemas.model import SchemaType
 
 ROWS: Final = 50
 VERSIONS_SHOWN: Final = 10
 
-CHARACTERS_SHOWN: Final = 50_000
-"""Of a schema; the rest can be downloaded."""
-
-CHANGED_LINES_SHOWN: Final = 2_000
-LINE_CHARACTERS_SHOWN: Final = 2_000
-
 _ENDINGS: Final = {SchemaType.AVRO: "avsc", SchemaType.PROTOBUF: "proto", SchemaType.JSON: "json"}
-
-
-class Changes(NamedTuple):
-    """The differences between two versions: lines, each after the header of its hunk."""
-
-    lines: list[Line | str]
-    is_cut: bool
 
 
 async def subjects_page(page: Page) -> Response:
@@ -85,7 +69,7 @@ async def _subject_page(page: Page, subject: str) -> Response:
     changes = None
     if other:
         before = await registry.version(subject, other, deleted=True)
-        changes = await asyncio.to_thread(_changes, before.schema, version.schema)
+        changes = await page.clients.worker.changes(before.schema, version.schema)
     newest_first = list(reversed(numbers))
     position = newest_first.index(number) if number in numbers else 0
     skip = page.asked_number("skip", position - position % VERSIONS_SHOWN, most=len(numbers))
@@ -97,7 +81,7 @@ async def _subject_page(page: Page, subject: str) -> Response:
         subject=subject,
         version=version,
         schema=version.schema,
-        shown=await shown_schema(version.schema),
+        shown=await page.clients.worker.shown_schema(version.schema),
         other=other,
         changes=changes,
         rows=await summaries(registry, listed, deleted=True),
@@ -128,35 +112,10 @@ async def schema_page(page: Page) -> Response:
         "schema.html",
         schema_id=schema_id,
         schema=schema,
-        shown=await shown_schema(schema),
+        shown=await page.clients.worker.shown_schema(schema),
         uses=uses[:ROWS],
         more_uses=len(uses) - ROWS,
     )
-
-
-async def shown_schema(schema: Schema) -> Shown:
-    """Return the text of a schema. The largest takes a tenth of a second, so a thread does it."""
-
-    def shown() -> Shown:
-        text = "\n".join(readable_lines(schema))[: CHARACTERS_SHOWN + 1]
-        found = shown_as("text", text.encode(), characters_max=CHARACTERS_SHOWN)
-        return found if schema.type is SchemaType.PROTOBUF else found._replace(form="JSON")
-
-    return await asyncio.to_thread(shown)
-
-
-def _changes(old: Schema, new: Schema) -> Changes:
-    lines: list[Line | str] = []
-    for hunk in differences(old, new):
-        lines += [hunk.header, *hunk.lines]
-    shown: list[Line | str] = []
-    for line in lines[:CHANGED_LINES_SHOWN]:
-        if isinstance(line, str):
-            shown.append(line)
-        else:
-            text = shown_as("text", line.text.encode(), characters_max=LINE_CHARACTERS_SHOWN)
-            shown.append(Line(line.sign, text.text + "…" * text.is_cut))
-    return Changes(shown, len(lines) > CHANGED_LINES_SHOWN)
 
 
 async def _registry(page: Page) -> SchemaRegistry:

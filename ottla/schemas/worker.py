@@ -1,7 +1,8 @@
-"""The process in which a broker runs :mod:`ottla.schemas.checks`.
+"""The main loop of a broker's worker processes, which handle users' schemas.
 
-It reads one request per line, and writes one response per line. The broker enforces the deadline;
-the process limits its own memory, and exits by itself if the broker is gone.
+A process reads one request per line, and writes one response per line. The broker enforces the
+deadline (:mod:`ottla.schemas.worker_process`); the process limits its own memory, and exits by
+itself if the broker is gone.
 """
 
 from __future__ import annotations
@@ -10,28 +11,23 @@ import os
 import resource
 import signal
 import sys
+from collections.abc import Callable
 from contextlib import suppress
-from typing import Final
+from typing import Any, Final, Generic, TypeVar
 
 import msgspec
 from msgspec import Struct
 
 from ottla.model.errors import OttlaError
 from ottla.model.limits import MIB
-from ottla.schemas import checks
 from ottla.schemas.errors import (
     InvalidSchemaError,
     SchemaCheckerUnavailableError,
     SchemaLibraryMissingError,
     SchemaLimitError,
 )
-from ottla.schemas.model import (
-    CompatibilityLevel,
-    Identity,
-    Incompatibility,
-    ResolvedSchema,
-    SchemaVersion,
-)
+
+T = TypeVar("T")
 
 _NICENESS: Final = 5
 """Brokers on the same machine get the CPU first."""
@@ -50,82 +46,50 @@ _ERRORS: Final[dict[str, type[OttlaError]]] = {
 }
 
 
-class Identify(Struct, tag=True):
-    """A call of :func:`checks.identify`."""
+class Response(Struct, Generic[T]):
+    """The result of a request, or the name and the message of its error."""
 
-    schema: ResolvedSchema
-    normalize: bool
-
-
-class Compare(Struct, tag=True):
-    """A call of :func:`checks.compare` with one earlier version."""
-
-    schema: ResolvedSchema
-    earlier: SchemaVersion
-    level: CompatibilityLevel
-
-
-class Serialize(Struct, tag=True):
-    """A call of :func:`checks.serialize`."""
-
-    schema: ResolvedSchema
-
-
-class Response(Struct):
-    """The result of a request, or the name of its error with the message in ``text``."""
-
-    identity: Identity | None = None
-    incompatibilities: tuple[Incompatibility, ...] = ()
-    text: str = ""
+    result: T | None = None
     error: str | None = None
+    message: str = ""
 
-    def raise_error(self) -> None:
+    def unwrap(self) -> T:
+        """Return the result, or raise the error."""
         if self.error is not None:
-            raise _ERRORS[self.error](self.text)
+            raise _ERRORS[self.error](self.message)
+        assert self.result is not None
+        return self.result
 
 
-Request = Identify | Compare | Serialize
+def serve(request_type: object, respond: Callable[[Any], object]) -> None:
+    """Serve requests until the input ends.
 
-
-def _respond(request: Request) -> Response:
-    match request:
-        case Identify(schema, normalize):
-            return Response(identity=checks.identify(schema, normalize=normalize))
-        case Compare(schema, earlier, level):
-            return Response(incompatibilities=checks.compare(schema, [earlier], level))
-        case Serialize(schema):
-            return Response(text=checks.serialize(schema))
-
-
-def main(memory_bytes_max: int, alarm_s: int) -> None:
-    """Serve requests until the input ends; a request that takes ``alarm_s`` ends the process."""
+    The process's arguments are its memory in bytes, and the seconds after which a request ends it.
+    """
+    memory_bytes_max, alarm_s = map(int, sys.argv[1:])
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C is for the broker, which stops us.
     os.nice(_NICENESS)
     sys.setrecursionlimit(_RECURSION_LIMIT)
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     with suppress(ValueError, OSError):  # The limit is already lower, or macOS does not have it.
         resource.setrlimit(resource.RLIMIT_AS, (memory_bytes_max, memory_bytes_max))
-    out_of_memory = Response(
+    out_of_memory: Response[object] = Response(
         error=SchemaLimitError.__name__,
-        text=f"checking the schema needs more than {memory_bytes_max // MIB} MiB of memory; "
+        message=f"processing the schema needs more than {memory_bytes_max // MIB} MiB of memory; "
         "simplify it",
     )
-    decoder = msgspec.json.Decoder(Request)
+    decoder = msgspec.json.Decoder(request_type)
     with suppress(ConnectionError):
         for line in sys.stdin.buffer:
             if not line.endswith(b"\n"):
                 return
             signal.alarm(alarm_s)
             try:
-                response = _respond(decoder.decode(line))
+                response = Response(respond(decoder.decode(line)))
             except OttlaError as error:
-                response = Response(error=type(error).__name__, text=str(error))
+                response = Response(error=type(error).__name__, message=str(error))
             except MemoryError:
                 response = out_of_memory
             signal.alarm(0)
             sys.stdout.buffer.write(msgspec.json.encode(response) + b"\n")
             sys.stdout.buffer.flush()
-
-
-if __name__ == "__main__":
-    main(*map(int, sys.argv[1:]))

@@ -168,6 +168,33 @@ async def test_search_of_slow_records_responds_in_time_and_misses_none(site, reg
     assert max(pauses_s) < 0.5
 
 
+async def test_costly_schemas_and_records_take_no_time_of_the_brokers_process(site, registry):
+    topic = await site.topic()
+    subject = f"{topic}-value"
+    nulls = {"type": {"type": "array", "items": "null"}}
+    await registry.register(subject, record(nulls=nulls))
+    unused = record("Unused", **{f"f{number}": "int" for number in range(8_000)})
+    wide = {"type": ["null", json.loads(unused.text)], "default": None}
+    schema_id = await registry.register(subject, record(nulls=nulls, unused=wide))
+    block = encode(30) * 3_000  # each byte stands for 30 values
+    await produce(site, topic, *[prefix_of(schema_id) + block + b"\0\0"] * 20)
+    records = f"/topics/{topic}/records"
+    for path in (f"/topics/{await people(site, registry)}/records/0/0", "/subjects"):
+        await site.get(path)  # compiles templates
+
+    began_s = time.process_time()
+    assert "nulls" in await site.text(records)
+    assert "nulls" in await site.text(f"{records}/0/0")
+    assert "Further changes are not shown" in await site.text(f"/subjects/{subject}")
+    spent_s = time.process_time() - began_s
+
+    began_s = time.process_time()
+    codec = await registry.codec(schema_id)
+    for _ in range(20):
+        codec.to_json(block + b"\0\0")
+    assert spent_s < time.process_time() - began_s
+
+
 async def test_subject_shows_its_versions_and_their_differences_as_text(site, registry):
     subject = f"../{SCRIPT}"
     await registry.register(subject, record(id="int"))

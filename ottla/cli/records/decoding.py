@@ -33,8 +33,9 @@ class Decoding:
     async def decode(self, records: Sequence[ConsumerRecord]) -> dict[int, DecodedRecord]:
         """Return the decoded form of one partition's records, by offset."""
         decoded = {}
-        for record in records:
-            parts = decoded[record.offset] = await self._decoder.decode(record)
+        results = [each async for each in self._decoder.decode_each(records)]
+        for record, parts in zip(records, results, strict=True):
+            decoded[record.offset] = parts
             for name, part in (("key", parts.key), ("value", parts.value)):
                 if part is not None and part.json is None:
                     place = f"The {name} of {record.topic_partition} at offset {record.offset}"

@@ -10,27 +10,28 @@ of one length, further ids in data of that length are not looked up for a while.
 from __future__ import annotations
 
 import asyncio
-from collections import Counter
-from collections.abc import Callable, Iterable
+from collections import Counter, defaultdict, deque
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Final
+from functools import partial
+from typing import Final, TypeAlias
 
 from ottla.client.clock import monotonic_ms
 from ottla.client.schemas.errors import SchemaNotFoundError, SchemaRegistryAccessError
 from ottla.client.schemas.registry import SchemaRegistry
 from ottla.model.errors import OttlaError
-from ottla.model.limits import KIB, MIB
 from ottla.record.filters import Content, RecordFilter
-from ottla.schemas.codec.base import Codec, DecodingLimitError, SchemaMismatchError
+from ottla.schemas.cache import SchemaCache
+from ottla.schemas.codec.conversion import TURN_BYTES, Converted, JsonConverter
 from ottla.schemas.codec.framing import Frame, SchemaId, frame_of
 from ottla.schemas.errors import InvalidSchemaError
-from ottla.schemas.model import SchemaType
+from ottla.schemas.model import ResolvedSchema, SchemaType
 
-SHOWN_BYTES_MAX: Final = 8 * MIB
-"""A budget for decoding inside a broker: about 100,000 values."""
+Convert: TypeAlias = Callable[[ResolvedSchema, Sequence[bytes]], Awaitable[list[Converted]]]
+"""Runs :meth:`JsonConverter.convert` outside the event loop."""
 
-INLINE_BYTES_MAX: Final = 128 * KIB
-"""The budget on the event loop, about two milliseconds. Larger values are decoded in a thread."""
+TURN_BODIES_MAX: Final = 1_000
+"""Bodies that are offered for one turn. Those that it does not reach are offered again."""
 
 MISSES_MAX: Final = 10
 LENGTHS_MAX: Final = 40
@@ -85,78 +86,122 @@ def has_frames(records: Iterable[Content]) -> bool:
 
 
 class RecordDecoder:
-    """See above. Inside a broker, pass :data:`SHOWN_BYTES_MAX` as ``size_max_bytes``."""
+    """See above. It converts in a thread; inside a broker, ``convert`` must use a process."""
 
     def __init__(
         self,
         registry: SchemaRegistry,
         *,
-        size_max_bytes: int | None = None,
+        convert: Convert | None = None,
         clock_ms: Callable[[], float] = monotonic_ms,
     ) -> None:
         self.failure: OttlaError | None = None
         """Why the registry cannot be used at the moment; a search then misses records."""
         self._registry = registry
-        self._size_max_bytes = size_max_bytes
+        self._convert = convert or partial(_convert_in_thread, JsonConverter())
         self._clock_ms = clock_ms
         self._retry_ms = 0.0
+        self._schemas: SchemaCache[SchemaId, ResolvedSchema] = SchemaCache()
         self._problems: dict[SchemaId, Decoded] = {}
         self._misses: Counter[int] = Counter()
 
-    async def decode(self, record: Content) -> DecodedRecord:
-        """Decode the key and the value, as far as they name schemas. Never raises."""
-        key = frame_of(record.key, record.headers, "key")
-        value = frame_of(record.value, record.headers)
-        if key is None and value is None:
-            return NOT_DECODED
-        return DecodedRecord(
-            None if key is None else await self._decode(key),
-            None if value is None else await self._decode(value),
-        )
+    async def decode_each(self, records: Sequence[Content]) -> AsyncGenerator[DecodedRecord]:
+        """Decode the key and the value of each record, as far as they name schemas. Never raises.
 
-    async def _decode(self, frame: Frame) -> Decoded:
-        schema_id, body = frame
-        codec = self._registry.cached_codec(schema_id) or await self._load(frame)
-        if isinstance(codec, Decoded):
-            return codec
-        try:
-            try:
-                text = codec.to_json(body, INLINE_BYTES_MAX)
-            except DecodingLimitError:
-                text = await asyncio.to_thread(codec.to_json, body, self._size_max_bytes)
-        except SchemaMismatchError as error:
-            problem = f"the data does not match schema {schema_id}: {error}"
-            return Decoded(schema_id, None, codec.type, problem)
-        return Decoded(schema_id, text, codec.type)
+        Bodies with the same schema are converted together, at most one turn ahead of the caller.
+        """
+        frames = [
+            (frame_of(record.key, record.headers, "key"), frame_of(record.value, record.headers))
+            for record in records
+        ]
+        waiting: dict[SchemaId, deque[bytes]] = defaultdict(deque)
+        ready: dict[SchemaId, deque[Decoded]] = defaultdict(deque)
+        for pair in frames:
+            for schema_id, body in filter(None, pair):
+                waiting[schema_id].append(body)
 
-    async def _load(self, frame: Frame) -> Codec | Decoded:
-        """Return the codec, or why there is none."""
+        async def next_for(frame: Frame) -> Decoded:
+            bodies, results = waiting[frame.schema_id], ready[frame.schema_id]
+            if not results:
+                results.extend(await self._decode_turn(frame.schema_id, bodies))
+            bodies.popleft()
+            return results.popleft()
+
+        for key, value in frames:
+            if key is None and value is None:
+                yield NOT_DECODED
+            else:
+                yield DecodedRecord(
+                    None if key is None else await next_for(key),
+                    None if value is None else await next_for(value),
+                )
+
+    async def _decode_turn(self, schema_id: SchemaId, bodies: deque[bytes]) -> list[Decoded]:
+        """Decode the first of these bodies, and possibly some that follow."""
         if self._clock_ms() >= self._retry_ms:
             self._retry_ms = self._clock_ms() + RETRY_MS
             self.failure = None
             self._problems.clear()
             self._misses.clear()
-        schema_id, length = frame.schema_id, min(len(frame.body), LENGTHS_MAX)
-        if self.failure is not None:
-            return Decoded(schema_id, problem=str(self.failure))
+        length = min(len(bodies[0]), LENGTHS_MAX)
+        schema = self._schemas.get(schema_id)
         if schema_id in self._problems:
-            return self._problems[schema_id]
-        if self._misses[length] >= MISSES_MAX:
-            problem = f"schema {schema_id} was not looked up, because many ids were unknown"
-            return Decoded(schema_id, problem=problem)
-        is_forbidden = False
+            return [self._problems[schema_id]]
+        if schema is None and (reason := self._why_not_looked_up(schema_id, length)):
+            return [Decoded(schema_id, problem=reason)]
         try:
-            return await self._registry.codec(schema_id)
-        except SchemaNotFoundError:
-            problem = f"the registry has no schema {schema_id}"
-        except InvalidSchemaError as error:
-            problem = f"schema {schema_id} cannot be used: {error}"
+            if schema is None:
+                schema = await self._registry.resolved(schema_id)
+                self._schemas.put_for(schema, schema_id, schema)
+            results = await self._convert(schema, _offered(bodies))
         except OttlaError as error:
-            problem = str(error)
-            is_forbidden = isinstance(error, SchemaRegistryAccessError) and error.is_forbidden
-            if not is_forbidden:
-                self.failure = error
-                self._retry_ms = self._clock_ms() + RETRY_MS
-        self._misses[length] += 1
-        missing = self._problems[schema_id] = Decoded(schema_id, None, None, problem, is_forbidden)
-        return missing
+            self._misses[length] += 1
+            self._problems[schema_id] = problem = self._noted(error, schema_id, schema)
+            return [problem]
+        mismatch = f"the data does not match schema {schema_id}: "
+        return [
+            Decoded(
+                schema_id, each.json, schema.schema.type, each.problem and mismatch + each.problem
+            )
+            for each in results
+        ]
+
+    def _why_not_looked_up(self, schema_id: SchemaId, length: int) -> str | None:
+        if self.failure is not None:
+            return str(self.failure)
+        if self._misses[length] >= MISSES_MAX:
+            return f"schema {schema_id} was not looked up, because many ids were unknown"
+        return None
+
+    def _noted(
+        self, error: OttlaError, schema_id: SchemaId, schema: ResolvedSchema | None
+    ) -> Decoded:
+        """Return the result for an error, and note it as a failure unless it concerns one id."""
+        if isinstance(error, SchemaNotFoundError):
+            return Decoded(schema_id, problem=f"the registry has no schema {schema_id}")
+        if isinstance(error, InvalidSchemaError):
+            kind = None if schema is None else schema.schema.type
+            return Decoded(schema_id, None, kind, f"schema {schema_id} cannot be used: {error}")
+        is_forbidden = isinstance(error, SchemaRegistryAccessError) and error.is_forbidden
+        if not is_forbidden:
+            self.failure = error
+            self._retry_ms = self._clock_ms() + RETRY_MS
+        return Decoded(schema_id, None, None, str(error), is_forbidden)
+
+
+async def _convert_in_thread(
+    converter: JsonConverter, schema: ResolvedSchema, bodies: Sequence[bytes]
+) -> list[Converted]:
+    return await asyncio.to_thread(converter.convert, schema, bodies)
+
+
+def _offered(bodies: Iterable[bytes]) -> list[bytes]:
+    """Return as many of the first bodies as one turn may convert."""
+    offered: list[bytes] = []
+    size_bytes = 0
+    for body in bodies:
+        size_bytes += len(body)
+        if offered and (size_bytes > TURN_BYTES or len(offered) == TURN_BODIES_MAX):
+            break
+        offered.append(body)
+    return offered

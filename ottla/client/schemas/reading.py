@@ -19,7 +19,6 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final
 
 from ottla.client.clock import monotonic_ms
-from ottla.client.schemas.cache import Cache
 from ottla.client.schemas.errors import NoSchemaRegistryError, SchemaNotFoundError
 from ottla.client.serialization import converter_for, protobuf_class
 from ottla.client.settings import (
@@ -31,6 +30,7 @@ from ottla.client.settings import (
 from ottla.model.errors import OttlaError
 from ottla.record.builder import Headers
 from ottla.runtime.futures import may_go_unretrieved
+from ottla.schemas.cache import Cache
 from ottla.schemas.codec.base import Codec, SchemaMismatchError
 from ottla.schemas.codec.framing import (
     Part,

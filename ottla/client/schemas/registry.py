@@ -16,7 +16,7 @@ import asyncio
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final, Self, TypeVar, Unpack
+from typing import Any, Self, TypeVar, Unpack
 from urllib.parse import quote, urlencode
 from uuid import UUID
 
@@ -24,7 +24,6 @@ import msgspec
 
 from ottla.client.admin.cluster import ClusterAdmin
 from ottla.client.admin.session import AdminSession
-from ottla.client.schemas.cache import Cache
 from ottla.client.schemas.errors import (
     NoSchemaRegistryError,
     SchemaNotFoundError,
@@ -40,7 +39,7 @@ from ottla.client.settings import (
     read_settings,
 )
 from ottla.model.errors import InvalidRequestError
-from ottla.model.limits import KIB, MIB
+from ottla.schemas.cache import SchemaCache
 from ottla.schemas.codec.base import Codec
 from ottla.schemas.codec.formats import codec_for
 from ottla.schemas.model import (
@@ -55,10 +54,6 @@ from ottla.schemas.model import (
 )
 
 T = TypeVar("T")
-
-CACHED_SCHEMA_BYTES_MAX: Final = 8 * MIB
-CACHED_SCHEMA_BYTES_MIN: Final = 8 * KIB
-"""Bound the texts whose codecs are cached, and so their number: 1,024."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -212,7 +207,7 @@ class SchemaRegistry(RegistryClient):
 
     def _use(self, transport: Transport) -> None:
         self._transport = transport
-        self._codecs: Cache[int | UUID, Codec] = Cache(CACHED_SCHEMA_BYTES_MAX)
+        self._codecs: SchemaCache[int | UUID, Codec] = SchemaCache()
 
     async def urls(self) -> list[str]:
         """Return the registry's URLs, without credentials."""
@@ -341,6 +336,14 @@ class SchemaRegistry(RegistryClient):
         """Return a schema with all that it refers to."""
         return await self._resolve(schema, "")
 
+    async def resolved(self, schema_id: int | UUID) -> ResolvedSchema:
+        """Return the schema with this id and all that it refers to; Protobuf as descriptors."""
+        schema, form = await self.schema(schema_id), ""
+        if schema.type is SchemaType.PROTOBUF:
+            form = "serialized"  # a descriptor needs no compiler
+            schema = (await self._get(_Document, _path_of(schema_id), format=form)).as_schema()
+        return await self._resolve(schema, form)
+
     async def codec(self, schema_id: int | UUID, *, message: str | None = None) -> Codec:
         """Return the codec of a schema, which is cached. It encodes the Protobuf ``message``.
 
@@ -348,16 +351,10 @@ class SchemaRegistry(RegistryClient):
         """
         if message is None and (codec := self._codecs.get(schema_id)):
             return codec
-        schema = await self.schema(schema_id)
-        form = ""
-        if schema.type is SchemaType.PROTOBUF:
-            form = "serialized"  # a descriptor needs no compiler
-            schema = (await self._get(_Document, _path_of(schema_id), format=form)).as_schema()
-        resolved = await self._resolve(schema, form)
+        resolved = await self.resolved(schema_id)
         codec = await asyncio.to_thread(codec_for, resolved, message)
         if message is None:
-            size_bytes = len(schema.text) + sum(len(each.text) for _, each in resolved.dependencies)
-            self._codecs.put(schema_id, codec, max(size_bytes, CACHED_SCHEMA_BYTES_MIN))
+            self._codecs.put_for(resolved, schema_id, codec)
         return codec
 
     def cached_codec(self, schema_id: int | UUID) -> Codec | None:

@@ -14,7 +14,6 @@ from typing import Any, Final, TypeAlias
 
 from google.protobuf.json_format import MessageToDict
 
-from ottla.client.schemas.cache import Cache
 from ottla.client.schemas.deriving import avro_schema, json_schema
 from ottla.client.schemas.errors import (
     SchemaNotFoundError,
@@ -24,6 +23,7 @@ from ottla.client.schemas.reading import registry_of
 from ottla.client.serialization import deserializer_for, protobuf_class, to_json, to_plain
 from ottla.client.settings import ProducerSettings
 from ottla.model.errors import InvalidConfigError
+from ottla.schemas.cache import Cache
 from ottla.schemas.codec.base import SchemaMismatchError
 from ottla.schemas.codec.formats import codec_for
 from ottla.schemas.codec.framing import Part, encode_message_path, prefix_of

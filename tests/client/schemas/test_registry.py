@@ -16,9 +16,9 @@ from ottla.client import (
     SchemaRegistryUnavailableError,
     SchemaType,
 )
-from ottla.client.schemas.cache import Cache
 from ottla.client.schemas.transport import RESPONSE_BYTES_MAX
 from ottla.model.errors import InvalidConfigError, InvalidRequestError
+from ottla.schemas.cache import Cache
 from ottla.security.tls import server_context
 from tests.client.schemas.fake_registry import ANN, USER, FakeRegistry
 from tests.security.test_tls import Authority

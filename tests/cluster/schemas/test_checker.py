@@ -68,7 +68,7 @@ async def test_one_process_starts_at_first_use_and_gives_the_results_of_the_chec
 
 
 async def test_full_queue_rejects_at_once_and_stop_fails_the_waiting(make_checker):
-    checker = make_checker(checks_max=2)
+    checker = make_checker(requests_max=2)
     waiting = [asyncio.create_task(endless(checker)) for _ in range(2)]
     await until(lambda: checker.pid)
     pid = checker.pid
