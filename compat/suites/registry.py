@@ -1,4 +1,4 @@
-"""Clients of the schema registry: confluent-kafka's own tests, and scenarios for two others."""
+"""Clients of the schema registry: confluent-kafka's own tests, and scenarios for three others."""
 
 from __future__ import annotations
 
@@ -10,8 +10,10 @@ from compat.installation import (
     CACHE,
     CONFLUENT_TESTS_VERSION,
     FRANZ_GO_REGISTRY_VERSION,
+    QUIXSTREAMS_VERSION,
     REGISTRY_JAVASCRIPT_VERSION,
     node,
+    python_of,
 )
 from compat.results import CaseResult
 from compat.suites.confluent_tests import NEEDS, run_tests
@@ -40,6 +42,11 @@ def _javascript(run: Run) -> list[CaseResult]:
     return run_scenario(run, (node(), program, *run.target.schema_registries))
 
 
+def _quix_streams(run: Run) -> list[CaseResult]:
+    program = (python_of("quixstreams"), "-m", "compat.clients.quixstreams.registry")
+    return run_scenario(run, (*program, run.target.bootstrap, *run.target.schema_registries))
+
+
 SUITES: Final = (
     Suite(
         name="confluent-kafka-registry",
@@ -62,6 +69,14 @@ SUITES: Final = (
         title=f"@confluentinc/schemaregistry {REGISTRY_JAVASCRIPT_VERSION}",
         needs=("confluent-registry-javascript",),
         cases=_javascript,
+        in_quick=False,
+        targets=_ONLY_OTTLA,
+    ),
+    Suite(
+        name="quixstreams-registry",
+        title=f"Quix Streams {QUIXSTREAMS_VERSION}, with the schema registry",
+        needs=("quixstreams",),
+        cases=_quix_streams,
         in_quick=False,
         targets=_ONLY_OTTLA,
     ),
