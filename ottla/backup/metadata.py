@@ -37,11 +37,16 @@ from ottla.model.ids import (
     ProducerId,
 )
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
+from ottla.model.metadata_levels import SCHEMAS
+from ottla.model.registry import NUMBER_MAX, Registry
 from ottla.model.replacing import replace
 from ottla.storage.uuid_text import uuid_to_text
 
 PRODUCER_IDS_SKIPPED: Final = 10**9
 """The source may have issued more producer ids after the backup, to producers that still run."""
+
+SCHEMA_IDS_SKIPPED: Final = 10_000
+"""The same for schema ids, which running clients have cached. Those have only 31 bits."""
 
 _NAMESPACE: Final = UUID("0b1c5a0e-6f57-4c58-9f0c-6f74746c6162")
 
@@ -111,11 +116,18 @@ def restored_metadata(
         client_quotas=image.client_quotas,
         acls=image.acls,
         user_credentials=image.user_credentials,
-        registry=image.registry,
+        registry=_restored_registry(image),
         metadata_level=image.metadata_level,
     )
     next_producer_id = ProducerId(source.next_producer_id + PRODUCER_IDS_SKIPPED)
     return replace(source, image=restored, version=version, next_producer_id=next_producer_id)
+
+
+def _restored_registry(source: ClusterImage) -> Registry:
+    registry = source.registry
+    if source.metadata_level < SCHEMAS:
+        return registry
+    return replace(registry, next_id=min(registry.next_id + SCHEMA_IDS_SKIPPED, NUMBER_MAX + 1))
 
 
 def _replicas(

@@ -130,7 +130,17 @@ async def test_restored_schemas_keep_their_ids_and_versions(world, source):
 
     for path in ("/schemas?deleted=true", "/subjects", "/subjects/web/versions/2", "/config/web"):
         assert await restored.registry.ok("GET", path) == await source.registry.ok("GET", path)
-    assert await restored.registry.register("new", avro("z")) == 4
+
+
+@slow
+async def test_schema_id_from_after_the_backup_is_not_reused(world, source):
+    await world.back_up(source)
+    later = await source.registry.register("web", avro("a"))
+
+    restored = await world.restored()
+
+    assert await restored.registry.register("new", avro("z")) > later
+    assert await restored.registry.code("GET", f"/schemas/ids/{later}") == 40403
 
 
 def test_every_part_of_the_metadata_is_either_restored_or_left_out_on_purpose():
