@@ -65,13 +65,30 @@ def json_schema(kind: type) -> Schema:
     for each in (document, *definitions.values()):
         if "properties" in each:
             each.setdefault("additionalProperties", False)
+    _relax_tagged_unions([document, definitions])
     document = {"$schema": _DRAFT, **document, **({"$defs": definitions} if definitions else {})}
     return Schema(SchemaType.JSON, json.dumps(document))
+
+
+def _relax_tagged_unions(document: object) -> None:
+    """Replace ``oneOf`` with ``anyOf`` where a tag selects the branch.
+
+    A tag with a default is not required, so a new branch of ``oneOf`` could overlap with others.
+    """
+    if isinstance(document, dict):
+        if "discriminator" in document and isinstance(document.get("oneOf"), list):
+            document["anyOf"] = document.pop("oneOf")
+        document = list(document.values())
+    if isinstance(document, list):
+        for each in document:
+            _relax_tagged_unions(each)
 
 
 class _Avro:
     def __init__(self) -> None:
         self._names: dict[object, str] = {}
+        self._definitions: dict[str, Any] = {}
+        """The records and enums that are complete, by name."""
 
     def of(self, kind: Any, path: str) -> Any:  # noqa: ANN401, PLR0911 -- a type, to JSON
         kind = _unwrapped(kind)
@@ -96,7 +113,7 @@ class _Avro:
     def _enum(self, kind: type[Enum], path: str) -> Any:  # noqa: ANN401
         values = [member.value for member in kind]
         if all(isinstance(value, str) and _NAME.fullmatch(value) for value in values):
-            return {"type": "enum", "name": self._name(kind), "symbols": values}
+            return self._define({"type": "enum", "name": self._name(kind), "symbols": values})
         return _union([self.of(type(value), path) for value in values])
 
     def _record(self, kind: Any, path: str) -> dict[str, Any]:  # noqa: ANN401
@@ -108,9 +125,13 @@ class _Avro:
         for member, annotation, default in members:
             field = {"name": member, "type": self.of(annotation, f"{path}.{member}")}
             if default is not _NO_DEFAULT:
-                field |= _with_default(field["type"], to_plain(default))
+                field |= _with_default(field["type"], to_plain(default), self._definitions)
             fields.append(field)
-        return {"type": "record", "name": name, "fields": fields}
+        return self._define({"type": "record", "name": name, "fields": fields})
+
+    def _define(self, schema: dict[str, Any]) -> dict[str, Any]:
+        self._definitions[schema["name"]] = schema
+        return schema
 
     def _name(self, kind: type) -> str:
         name = re.sub("[^A-Za-z0-9_]", "_", kind.__name__)
@@ -164,8 +185,14 @@ def _default(field: Any, *, has_default: bool) -> object:  # noqa: ANN401
     """Return a field's default. Factories such as ``uuid4`` would change the schema each time."""
     if has_default:
         return field.default
-    is_constant = field.default_factory in (list, dict, set, frozenset, tuple)
-    return field.default_factory() if is_constant else _NO_DEFAULT
+    factory = field.default_factory
+    if factory in (list, dict, set, frozenset, tuple):
+        return factory()
+    try:
+        defaults = {name: default for name, _, default in _fields_of(factory)}
+    except (TypeError, NameError):  # it is not a class with fields
+        return _NO_DEFAULT
+    return _NO_DEFAULT if any(each is _NO_DEFAULT for each in defaults.values()) else defaults
 
 
 def _union(branches: list[Any]) -> Any:  # noqa: ANN401
@@ -178,11 +205,11 @@ def _union(branches: list[Any]) -> Any:  # noqa: ANN401
     return sorted(flat, key=lambda each: each != "null") if len(flat) > 1 else flat[0]
 
 
-def _with_default(schema: Any, value: Any) -> dict[str, Any]:  # noqa: ANN401
+def _with_default(schema: Any, value: Any, named: Mapping[str, Any]) -> dict[str, Any]:  # noqa: ANN401
     """Return a field's type and default; nothing if that default cannot be expressed."""
     branches = schema if isinstance(schema, list) else [schema]
     for branch in branches:
-        default = _avro_default(branch, value)
+        default = _avro_default(branch, value, named)
         if default is not _NO_DEFAULT:
             # Avro requires the default's branch to be the first.
             ordered = sorted(branches, key=lambda each: each is not branch)
@@ -190,7 +217,9 @@ def _with_default(schema: Any, value: Any) -> dict[str, Any]:  # noqa: ANN401
     return {}
 
 
-def _avro_default(schema: Any, value: Any) -> object:  # noqa: ANN401, PLR0911
+def _avro_default(schema: Any, value: Any, named: Mapping[str, Any]) -> object:  # noqa: ANN401
+    schema = schema[0] if isinstance(schema, list) else schema
+    schema = named.get(schema, schema) if isinstance(schema, str) else schema
     if schema == _SCALARS.get(type(value)) or (schema == "double" and type(value) is int):
         if isinstance(schema, dict) and (logical := logical_type(schema["type"], schema)):
             try:
@@ -199,13 +228,16 @@ def _avro_default(schema: Any, value: Any) -> object:  # noqa: ANN401, PLR0911
                 return _NO_DEFAULT
         return value.decode("latin-1") if isinstance(value, bytes) else value
     match schema, value:
-        case {"type": "array", "items": items}, list() | tuple():
-            defaults = [_avro_default(items, each) for each in value]
-            return _NO_DEFAULT if _NO_DEFAULT in defaults else defaults
-        case {"type": "map"}, dict() if not value:
-            return value
         case {"type": "enum"}, str():
             return value
-        case str(), str() if schema not in _SCALARS.values():
-            return value  # the name of an enum
-    return _NO_DEFAULT
+        case {"type": "array", "items": items}, list() | tuple():
+            defaults = [_avro_default(items, each, named) for each in value]
+            return _NO_DEFAULT if _NO_DEFAULT in defaults else defaults
+        case {"type": "map", "values": values}, dict():
+            types = dict.fromkeys(value, values)
+        case {"type": "record", "fields": fields}, dict():
+            types = {field["name"]: field["type"] for field in fields}
+        case _:
+            return _NO_DEFAULT
+    members = {key: _avro_default(types[key], value.get(key, _NO_DEFAULT), named) for key in types}
+    return _NO_DEFAULT if _NO_DEFAULT in members.values() else members
