@@ -38,12 +38,13 @@ async def transactions_page(page: Page) -> Response:
         key=lambda row: (row[1] is None, (row[1] and row[1].started_at_ms) or now),
     )
     skip = page.asked_number("skip", 0, most=len(rows))
+    asked = {"find": page.asked("find"), "all": "1" if wants_all else ""}
     return page.render(
         "transactions.html",
         rows=rows[skip : skip + ROWS],
         count=len(rows),
         skip=skip,
-        more=skip + ROWS if skip + ROWS < len(rows) else None,
+        pages=page.pages(("transactions",), asked, skip=skip, rows=ROWS, count=len(rows)),
         hanging=[name for name, each in opened.items() if each.is_hanging(now)],
         find=page.asked("find"),
         wants_all=wants_all,
