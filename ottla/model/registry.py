@@ -64,6 +64,8 @@ class Code(IntEnum):
     NOT_PERMITTED = 42205
     STILL_REFERENCED = 42206
     INVALID_SUBJECT = 42208
+    LIBRARY_MISSING = 42290
+    """Only in Ottla. It is not a 5xx status, because clients would retry that."""
 
 
 class RegistryError(RefusedError):

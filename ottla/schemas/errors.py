@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
@@ -10,6 +11,9 @@ from ottla.model.errors import RefusedError, RetriableError
 
 _QUOTED_CHARACTERS_MAX: Final = 300
 """How much of a schema, or of a library's message about it, an error repeats."""
+
+VALIDATION_ERRORS: Final = (re.error, OverflowError, ValueError)
+"""What validating by a valid JSON schema raises if Python cannot evaluate a pattern or a number."""
 
 
 class InvalidSchemaError(RefusedError):

@@ -11,7 +11,6 @@ fails after all, everything that was proved in the meantime is discarded.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator
 from fractions import Fraction
 from itertools import islice
@@ -20,7 +19,7 @@ from typing import Final, TypeAlias
 from msgspec.structs import replace
 
 from ottla.schemas.direction import Direction
-from ottla.schemas.errors import SchemaLimitError, abbreviated
+from ottla.schemas.errors import VALIDATION_ERRORS, SchemaLimitError, abbreviated
 from ottla.schemas.json_schema import ANYTHING, NOTHING, JsonSchema, Node
 from ottla.schemas.json_text import Json, compact, quoted
 from ottla.schemas.json_values import (
@@ -94,7 +93,7 @@ class _Comparison:
         try:
             found = islice(self._prove(reader, values), INCOMPATIBILITIES_MAX)
             problems = tuple(dict.fromkeys(found))
-        except (re.error, OverflowError) as error:
+        except VALIDATION_ERRORS as error:
             reason = f"a pattern or number cannot be evaluated ({error}), so changes are unchecked"
             problems = (self._direction.problem("", reason, "keep this part of the schema"),)
         if problems:

@@ -146,6 +146,7 @@ def test_compatible_change_is_accepted(old, new):
         ({"anyOf": [tagged("a"), tagged("b")]}, {"anyOf": [tagged("a"), NULL]}, "no branch"),
         (*({"anyOf": [NULL, closed(a=one)]} for one in (STRING, INTEGER)), r"\$\.a: "),
         ({"const": "a"}, {"pattern": r"\p{L}"}, "cannot be evaluated"),
+        ({"const": "a"}, {"pattern": "(?a)(?u)a"}, "cannot be evaluated"),
         (DRAFT_2020, {"allOf": [{}], "unevaluatedProperties": False}, "unevaluatedProperties"),
         ({}, {"$dynamicAnchor": "a", "items": {"$dynamicRef": "#a"}}, "cannot be checked"),
     ],

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from typing import Final
 
 import click
 
@@ -24,9 +23,6 @@ from ottla.model.registry import Code
 from ottla.model.wording import counted
 from ottla.schemas.errors import InvalidSchemaError
 from ottla.schemas.model import Reference, Schema, SchemaType, check_size
-
-_MISSING_LIBRARY: Final = "ottla[schemas]"
-"""A broker without the extra responds with the code of an invalid schema, and names it."""
 
 
 class IncompatibleSchemaFileError(CommandError):
@@ -124,7 +120,7 @@ def _exit_statuses(file: SchemaFile) -> Iterator[None]:
     except InvalidSchemaError as error:
         raise InvalidSchemaFileError(f"{file.name}: {error}") from None
     except SchemaRegistryError as error:
-        if error.error_code != Code.INVALID_SCHEMA or _MISSING_LIBRARY in str(error):
+        if error.error_code != Code.INVALID_SCHEMA:
             raise
         raise InvalidSchemaFileError(f"{file.name}: {error}") from None
 

@@ -14,10 +14,10 @@ from typing import Final
 
 from msgspec import Struct, field
 
-from ottla.client.schemas.errors import SchemaNotFoundError, SchemaRegistryError
+from ottla.client.schemas.errors import SchemaNotFoundError, SchemaRegistryError, UnknownRouteError
 from ottla.client.schemas.listing import for_each, version_numbers
 from ottla.client.schemas.registry import RegisteredSchema, SchemaRegistry
-from ottla.model.registry import IMPORT, READWRITE
+from ottla.model.registry import IMPORT, READWRITE, Code
 from ottla.model.wording import named
 from ottla.schemas.model import CompatibilityLevel, Schema
 
@@ -161,10 +161,7 @@ async def _read(registry: SchemaRegistry, name: str, *, exists: bool = True) -> 
 async def _mode(registry: SchemaRegistry, subject: str | None) -> str | None:
     try:
         return await registry.mode(subject)
-    except SchemaRegistryError as error:
-        # Older registries have no modes, and so no such route.
-        if type(error) is not SchemaRegistryError:
-            raise
+    except UnknownRouteError:  # older registries have no modes
         return None
 
 
@@ -206,7 +203,9 @@ async def _is_same(target: SchemaRegistry, version: RegisteredSchema, present: S
     for subject, _ in (await target.uses(version.id, deleted=True))[:1]:
         try:
             return (await target.look_up(subject, version.schema, deleted=True)).id == version.id
+        except SchemaNotFoundError:
+            return False
         except SchemaRegistryError as error:
-            if error.retriable:
+            if error.error_code != Code.INVALID_SCHEMA:
                 raise
     return False

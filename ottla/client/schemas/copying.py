@@ -19,18 +19,18 @@ from ottla.client.schemas.errors import (
     SchemaRegistryAccessError,
     SchemaRegistryError,
     SchemaRegistryUnavailableError,
+    UnknownRouteError,
 )
 from ottla.client.schemas.listing import for_each
 from ottla.client.schemas.registry import RegisteredSchema, SchemaRegistry
 from ottla.model.errors import OttlaError
-from ottla.model.registry import IMPORT, NUMBER_MAX
+from ottla.model.registry import IMPORT, NUMBER_MAX, Code
 from ottla.model.wording import named
 
 MODE_ATTEMPTS_MAX: Final = 3
 """The client does not repeat a DELETE whose response was lost, but that of a mode is harmless."""
 
 _FATAL: Final = (SchemaRegistryUnavailableError, SchemaRegistryAccessError)
-_NO_SUCH_ROUTE: Final = (0, 404, 405)
 
 
 class RegistryCopy:
@@ -57,9 +57,7 @@ class RegistryCopy:
         body = {"nextId": min(self._plan.highest_id + 1 + gap, NUMBER_MAX)}
         try:
             return int((await self._target.request("PUT", "/schemas/next-id", body))["nextId"])
-        except SchemaRegistryError as error:
-            if isinstance(error, _FATAL) or error.error_code not in _NO_SUCH_ROUTE:
-                raise
+        except UnknownRouteError:
             return None
 
     async def run(self) -> None:
@@ -138,9 +136,9 @@ class RegistryCopy:
     async def _noting_rejection(self, what: str) -> AsyncIterator[None]:
         try:
             yield
-        except _FATAL:
-            raise
         except SchemaRegistryError as error:
+            if isinstance(error, _FATAL) or error.error_code == Code.LIBRARY_MISSING:
+                raise
             self._plan.failures.append(f"{what}: {error}")
 
     @asynccontextmanager

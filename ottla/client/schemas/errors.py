@@ -21,6 +21,10 @@ class SchemaNotFoundError(SchemaRegistryError):
     name = "SCHEMA_NOT_FOUND"
 
 
+class UnknownRouteError(SchemaRegistryError):
+    """The server has no such route: it lacks that feature, or is not a schema registry."""
+
+
 class IncompatibleSchemaError(SchemaRegistryError):
     """The subject's compatibility level rejects the schema."""
 

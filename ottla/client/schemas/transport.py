@@ -31,6 +31,7 @@ from ottla.client.schemas.errors import (
     SchemaRegistryAccessError,
     SchemaRegistryError,
     SchemaRegistryUnavailableError,
+    UnknownRouteError,
 )
 from ottla.client.schemas.urls import Endpoint
 from ottla.client.settings import ConnectionSettings
@@ -49,6 +50,7 @@ CONNECT_TIMEOUT_S: Final = 3.0
 
 _CONTENT_TYPE: Final = "application/vnd.schemaregistry.v1+json"
 _TRANSIENT: Final = frozenset({408, 429, 500, 502, 503, 504})
+_UNKNOWN_ROUTE: Final = frozenset({404, 405, 501})
 _NOT_FOUND_CODES: Final = range(40401, 40410)
 
 
@@ -231,8 +233,8 @@ def _result(endpoint: Endpoint, status: int, content: bytes) -> object:
         raise SchemaNotFoundError(message, code)
     if code and status == HTTPStatus.CONFLICT:
         raise IncompatibleSchemaError(message, code)
-    if code and status != HTTPStatus.NOT_FOUND:
+    if code and status not in _UNKNOWN_ROUTE:
         raise SchemaRegistryError(message, code)
-    raise SchemaRegistryError(
+    raise (UnknownRouteError if status in _UNKNOWN_ROUTE else SchemaRegistryError)(
         f"{endpoint} did not respond like a schema registry ({message}); check the URL", code
     )

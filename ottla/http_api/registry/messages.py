@@ -210,7 +210,7 @@ def error_json(error: OttlaError) -> tuple[int, bytes]:
     elif isinstance(error, InvalidSchemaError):
         code, message = Code.INVALID_SCHEMA, f"Invalid schema: {message}"
     elif isinstance(error, SchemaLibraryMissingError):
-        code = Code.INVALID_SCHEMA
+        code, message = Code.LIBRARY_MISSING, f"on the broker, {message}"
     elif isinstance(error, RequestTimedOutError):
         code = _TIMED_OUT
     else:

@@ -16,7 +16,7 @@ import msgspec
 
 from ottla.schemas import parsing
 from ottla.schemas.codec.base import VALUE_BYTES, Budget, DecodingLimitError, SchemaMismatchError
-from ottla.schemas.errors import InvalidSchemaError
+from ottla.schemas.errors import VALIDATION_ERRORS, InvalidSchemaError, abbreviated
 from ottla.schemas.model import ResolvedSchema, SchemaType
 
 REASON_CHARACTERS_MAX: Final = 300
@@ -48,10 +48,13 @@ class JsonCodec:
             errors = list(self._validator.iter_errors(value))
         except RecursionError:
             raise DecodingLimitError("the value is nested too deeply to be validated") from None
-        except re.error as error:
+        except VALIDATION_ERRORS as error:
+            what = "a pattern or number"
+            if isinstance(error, re.error):
+                what = f"the pattern {abbreviated(str(error.pattern))}"
             raise InvalidSchemaError(
-                f"the schema's pattern {error.pattern!r} is not a Python regular expression "
-                f"({error.msg}), so values cannot be validated; rewrite the pattern"
+                f"values cannot be validated, because Python cannot evaluate {what} of the schema "
+                f"({error}); register a version without it"
             ) from None
         if not errors:
             return text.strip()

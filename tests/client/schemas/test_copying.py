@@ -11,6 +11,7 @@ from ottla.client.schemas.copying import RegistryCopy
 from ottla.client.schemas.errors import SchemaRegistryError, SchemaRegistryUnavailableError
 from ottla.client.schemas.listing import SINGLE_REQUESTS_MAX, latest_versions
 from ottla.client.schemas.registry import SchemaRegistry
+from ottla.model.registry import Code
 from ottla.schemas.model import Reference, Schema, SchemaType
 from tests.client.schemas.fake_registry import FakeRegistry
 from tests.registry.served import served
@@ -213,3 +214,45 @@ async def test_many_subjects_are_listed_even_without_a_request_for_all():
             fake.add(name, '"int"')
         found = await latest_versions(SchemaRegistry(fake.url), [*names, "deleted meanwhile"])
     assert [each.subject for each in found] == names
+
+
+class Diverted(SchemaRegistry):
+    """Gets a fixed response to the requests with one method and prefix."""
+
+    def __init__(self, url, fake, method, prefix):
+        super().__init__(url)
+        self._other, self._method, self._prefix = SchemaRegistry(fake.url), method, prefix
+
+    async def request(self, method, path, body=None, **query):
+        is_diverted = method == self._method and path.startswith(self._prefix)
+        return await (self._other if is_diverted else super()).request(method, path, body, **query)
+
+
+@pytest.mark.parametrize(
+    "failure", [(404, b"<html>"), (404, {"error_code": 404, "message": "Not Found"}), (405, b"")]
+)
+async def test_source_without_modes_is_copied(pair, urls, fake, failure):
+    fake.failure, pair.source = failure, Diverted(urls[0], fake, "GET", "/mode")
+    assert len((await pair.plan()).imports) == 4
+
+
+@pytest.mark.parametrize(
+    "failure", [(400, b""), (302, b""), (200, {}), (422, {"error_code": 42204, "message": "no"})]
+)
+async def test_mode_that_cannot_be_read_is_not_taken_for_no_mode(pair, urls, fake, failure):
+    fake.failure, pair.source = failure, Diverted(urls[0], fake, "GET", "/mode")
+    with pytest.raises(SchemaRegistryError):
+        await pair.plan()
+
+
+async def test_ids_that_cannot_be_reserved_fail_the_copy(pair, urls, fake):
+    fake.failure, target = (400, b""), Diverted(urls[1], fake, "PUT", "/schemas/next-id")
+    with pytest.raises(SchemaRegistryError, match="400"):
+        await RegistryCopy(target, await pair.plan(), len).reserve_ids(1)
+
+
+async def test_target_without_the_libraries_ends_the_copy_at_once(pair, urls, fake):
+    fake.failure = 422, {"error_code": Code.LIBRARY_MISSING, "message": "install them"}
+    target = Diverted(urls[1], fake, "POST", "/subjects")
+    with pytest.raises(SchemaRegistryError, match="install them"):
+        await RegistryCopy(target, await pair.plan(), len).run()

@@ -16,6 +16,7 @@ from ottla.client import (
     SchemaRegistryUnavailableError,
     SchemaType,
 )
+from ottla.client.schemas.errors import UnknownRouteError
 from ottla.client.schemas.transport import RESPONSE_BYTES_MAX
 from ottla.model.errors import InvalidConfigError, InvalidRequestError
 from ottla.schemas.cache import Cache
@@ -67,8 +68,8 @@ async def test_codec_follows_references_and_is_fetched_once(fake):
         (401, b"<html>", SchemaRegistryAccessError),
         (403, {"error_code": 40301, "message": "no"}, SchemaRegistryAccessError),
         (422, {"error_code": 42201, "message": "no"}, SchemaRegistryError),
-        (404, b"<html>a proxy's page</html>", SchemaRegistryError),
-        (404, {"error_code": 404, "message": "no such route"}, SchemaRegistryError),
+        (404, b"<html>a proxy's page</html>", UnknownRouteError),
+        (404, {"error_code": 404, "message": "no such route"}, UnknownRouteError),
         (302, b"", SchemaRegistryError),
         (200, b"<html>", SchemaRegistryError),
         (200, {"other": "service"}, SchemaRegistryError),

@@ -198,3 +198,13 @@ def test_json_error_names_the_field(text, message):
 def test_body_that_is_not_usable_json_is_a_mismatch(body):
     with pytest.raises(SchemaMismatchError):
         json_codec().to_json(body)
+
+
+@pytest.mark.parametrize("pattern", [r"\p{L}", "(?<name>a)", "a{99999999999}", "(?a)(?u)a"])
+@pytest.mark.parametrize("is_for_names", [False, True])
+def test_pattern_that_python_cannot_compile_is_an_error_of_the_schema(pattern, is_for_names):
+    document = {"patternProperties": {pattern: {}}} if is_for_names else {"pattern": pattern}
+    codec = codec_for(ResolvedSchema(Schema(SchemaType.JSON, json.dumps(document))))
+
+    with pytest.raises(InvalidSchemaError, match=r"Python cannot evaluate .* pattern"):
+        codec.encode({"a": 1} if is_for_names else "a")
