@@ -102,10 +102,9 @@ def _python(module: str, component: str | None = None) -> Suite:
 
 
 def _pinned(package: str) -> str:
-    for path in sorted(REQUIREMENTS.glob("*.txt")):
-        match = re.search(rf"^{re.escape(package)}==(\S+)$", path.read_text(), re.MULTILINE)
-        if match:
-            return match[1]
+    current = (REQUIREMENTS / "python-clients.txt").read_text()  # other files pin old versions
+    if match := re.search(rf"^{re.escape(package)}==(\S+)$", current, re.MULTILINE):
+        return match[1]
     for path in sorted(REQUIREMENTS.glob("*/package.json")):
         match = re.search(rf'"{re.escape(package)}": "([^"]+)"', path.read_text())
         if match:
