@@ -31,6 +31,7 @@ def main() -> None:
         assert ready, up.communicate()[1].decode()
         by_command_line(json.loads(ready)["grpc"])
         by_client(json.loads(ready)["grpc"])
+        without_the_extra(json.loads(ready)["grpc"])
         assert up.poll() is None, "the broker has ended"
     finally:
         up.terminate()
@@ -64,6 +65,16 @@ def by_client(address: str) -> None:
     with Admin(address) as admin:
         admin.delete_topics(["web"])
         assert admin.list_topics() == ["tour"]
+
+
+def without_the_extra(address: str) -> None:
+    """Check that registering a schema says what to install, and does not blame the file."""
+    command = [OTTLA, "--bootstrap", address, "schema", "register", "web-value", "-"]
+    done = subprocess.run(
+        [*command, "--type", "avro"], input=b'"int"', capture_output=True, check=False
+    )
+    assert done.returncode == 1, done
+    assert b"pip install 'ottla[schemas]'" in done.stderr, done
 
 
 if __name__ == "__main__":
