@@ -22,9 +22,9 @@ from ottla.record.batch import BatchHeader, RecordBatch, crc_matches
 from ottla.record.checksum import crc32c
 from ottla.runtime.files import Buffer, File
 
-CHUNK_BYTES: Final = 24 * MIB
-"""A chunk ends with the response that takes it to this size. A restore holds whole chunks in
-memory, and a backup copies a whole chunk again if any of its records was removed."""
+CHUNK_BYTES: Final = 8 * MIB
+"""A chunk ends with the response that takes it to this size, so it has up to 15 MiB. A restore
+reads whole chunks, and the allocator reuses buffers of that size without page faults."""
 
 SYNCS_AT_ONCE: Final = 4
 """Files that are being synced; writing waits when there are more."""

@@ -59,7 +59,7 @@ async def test_frequent_backups_do_not_multiply_small_chunks(world, source):
 
 async def test_long_log_is_divided_into_chunks(world, source):
     producer = await source.producer(compression_type="none")
-    for _ in range(45):
+    for _ in range(24):
         await producer.send_and_wait("web", os.urandom(LARGE_BYTES), partition=0)
 
     await world.back_up(source)

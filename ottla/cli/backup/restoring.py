@@ -23,6 +23,7 @@ from ottla.cli.status_line import Progress
 from ottla.controller.registration import BROKER_ID_MAX
 from ottla.model.ids import BrokerId
 from ottla.model.image import ClusterImage
+from ottla.runtime.memory import keep_freed_memory
 from ottla.runtime.open_files import OpenFiles
 from ottla.runtime.posix import PosixFileSystem, open_files_limit
 from ottla.runtime.read_only import ReadOnlyFileSystem
@@ -49,6 +50,7 @@ def select(
     configs: Mapping[str, str],
 ) -> Selection:
     """Choose the backup to restore."""
+    keep_freed_memory()  # otherwise every chunk begins with page faults
     store = BackupStore(directory, file_system=ReadOnlyFileSystem())
     return Selection(store, number=number, topic=topic, until_ms=until_ms, configs=configs)
 
