@@ -88,7 +88,7 @@ def _round(home: Path, address: str) -> dict[str, tuple[float, int]]:
 
 
 def main() -> None:
-    """Measure, and print the median of each figure."""
+    """Measure, and print the medians as a table for ``docs/benchmarks.md``."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--gb", type=float, default=1.0, help="size of the topic (1)")
     parser.add_argument("--partitions", type=int, default=4, help="of the topic (4)")
@@ -107,11 +107,13 @@ def main() -> None:
             asyncio.run(_fill(address, size_bytes, options.partitions, options.batch_bytes))
             rounds = [_round(home, address) for _ in range(options.rounds)]
     seconds = {step: statistics.median(each[step][0] for each in rounds) for step in rounds[0]}
+    print(f"| {options.gb:g} GB | time | speed | relative to `cp` | memory, at most |")
+    print("| --- | --: | --: | --: | --: |")
     for step, took_s in seconds.items():
         print(
-            f"{step:18} {took_s:7.2f} s {size_bytes / took_s / 1e6:7.0f} MB/s "
-            f"{seconds['cp and sync'] / took_s:6.2f} of cp "
-            f"{max(each[step][1] for each in rounds) / 2**20:5.0f} MiB of memory"
+            f"| {step} | {took_s:.1f} s | {size_bytes / took_s / 1e6:,.0f} MB/s "
+            f"| {seconds['cp and sync'] / took_s:.2f} "
+            f"| {max(each[step][1] for each in rounds) / 2**20:.0f} MiB |"
         )
 
 

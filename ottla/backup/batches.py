@@ -13,6 +13,7 @@ Records are decoded only in markers, and in a batch that is divided by the start
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import pairwise
 from typing import Final
@@ -51,6 +52,8 @@ class Cut(Struct, frozen=True, kw_only=True):
     first_late_offset: int
     """From here on, only transactional batches are kept."""
     end_offset: int
+    unknown_outcomes: tuple[range, ...] = ()
+    """Skipped offsets that may have had markers. Transactions that are open there are aborted."""
 
 
 def batches_in(content: Buffer) -> Iterator[RecordBatch]:
@@ -130,10 +133,21 @@ def up_to(batches: Iterable[RecordBatch], cut: Cut) -> Iterator[RecordBatch]:
     """Yield the batches before a cut, followed by an abort marker for each open transaction."""
     open_epochs: dict[int, int] = {}
     leader_epoch = 0
+    skipped = deque(cut.unknown_outcomes)
+
+    def abort_open(offsets: range) -> Iterator[RecordBatch]:
+        for offset, producer_id in zip(offsets, list(open_epochs), strict=False):
+            place = gap(offset, offset + 1, leader_epoch=leader_epoch).header._replace(
+                producer_id=producer_id, producer_epoch=open_epochs.pop(producer_id)
+            )
+            yield _abort(place, cut.time_ms)
+
     for batch in batches:
         header = batch.header
         if header.base_offset >= cut.end_offset:
             break
+        while skipped and skipped[0].start < header.base_offset:
+            yield from abort_open(skipped.popleft())
         leader_epoch = header.partition_leader_epoch
         if header.is_control:
             open_epochs.pop(header.producer_id, None)
@@ -148,9 +162,7 @@ def up_to(batches: Iterable[RecordBatch], cut: Cut) -> Iterator[RecordBatch]:
             part := only_offsets(batch, range(cut.first_late_offset))
         ):
             yield part
-    for offset, (producer_id, epoch) in enumerate(open_epochs.items(), cut.end_offset):
-        place = gap(offset, offset + 1, leader_epoch=leader_epoch).header
-        yield _abort(place._replace(producer_id=producer_id, producer_epoch=epoch), cut.time_ms)
+    yield from abort_open(range(cut.end_offset, cut.end_offset + len(open_epochs)))
 
 
 def _abort(place: BatchHeader, time_ms: int) -> RecordBatch:

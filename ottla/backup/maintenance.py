@@ -18,24 +18,16 @@ def verify(store: BackupStore, numbers: Iterable[int], advance: Advance) -> dict
     problems: dict[int, list[str]] = {}
     for number in numbers:
         try:
-            files = list(store.manifest(number).files())
+            files = store.manifest(number).contents()
         except DamagedBackupError as error:
             problems[number] = [str(error)]
             continue
         for file in files:
             if file not in checked:
-                checked[file] = _problem_of(store, file)
+                checked[file] = store.problem_of(file)
                 advance(0, file.size_bytes)
-        problems[number] = [checked[file] for file in files if checked[file]]
+        problems[number] = [f"{checked[file]} ({files[file]})" for file in files if checked[file]]
     return problems
-
-
-def _problem_of(store: BackupStore, file: StoredFile) -> str:
-    try:
-        store.read(file)
-    except DamagedBackupError as error:
-        return str(error)
-    return ""
 
 
 def prunable(store: BackupStore, *, keep: int, since_ms: int | None) -> list[int]:

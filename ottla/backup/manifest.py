@@ -96,6 +96,15 @@ class Manifest(Struct, frozen=True, kw_only=True):
         for topic in self.topics:
             yield from (chunk.file for chunk in topic.chunks())
 
+    def contents(self) -> dict[StoredFile, str]:
+        """Return what each file has, for messages."""
+        return {self.metadata: "the cluster's metadata"} | {
+            each.file: f"offsets {each.start_offset} to {each.end_offset - 1} of {topic.name}-{n}"
+            for topic in self.topics
+            for n, partition in enumerate(topic.partitions)
+            for each in partition.chunks
+        }
+
 
 def encode_manifest(manifest: Manifest) -> bytes:
     """Return the file: a line with the SHA-256 of the rest, then one line of JSON."""

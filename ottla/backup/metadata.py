@@ -17,13 +17,13 @@ of the source cannot commit a transaction of which the backup has only a part.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 from uuid import UUID, uuid5
 
 from msgspec import Struct
 
-from ottla.backup.manifest import Manifest
+from ottla.backup.manifest import Manifest, StoredFile
 from ottla.controller.placement import place
 from ottla.controller.snapshot import decode_snapshot
 from ottla.controller.state import MetadataState
@@ -69,13 +69,14 @@ def restored_metadata(
     layout: Layout,
     *,
     until_ms: int | None,
+    skipped: Iterable[StoredFile],
     configs: Mapping[str, Mapping[str, str]],
 ) -> MetadataState:
     """Return the first state of the restored cluster; ``configs`` has each topic's settings."""
     image = source.image
     options = (
         *(manifest.cluster_id, manifest.time_ms, until_ms),
-        *(sorted(layout.brokers), sorted(layout.voters)),
+        *(sorted(layout.brokers), sorted(layout.voters), sorted(file.name for file in skipped)),
         sorted((name, sorted(its.items())) for name, its in configs.items()),
     )
     cluster_id = uuid5(_NAMESPACE, repr(options))

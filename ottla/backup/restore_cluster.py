@@ -64,6 +64,7 @@ def restore_cluster(
         selection.manifest,
         layout,
         until_ms=selection.until_ms,
+        skipped=selection.skipped,
         configs={topic.name: selection.configs_of(topic) for topic in selection.topics},
     )
     for directory in directories.values():

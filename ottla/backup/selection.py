@@ -4,14 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Executor, Future
+from contextlib import contextmanager
+from itertools import dropwhile
 
 from ottla.backup.batches import Cut, batches_in, find_cut, up_to
 from ottla.backup.errors import BackupError, DamagedBackupError
-from ottla.backup.manifest import Chunk, Manifest, PartitionBackup, TopicBackup
+from ottla.backup.maintenance import Advance
+from ottla.backup.manifest import Chunk, Manifest, PartitionBackup, StoredFile, TopicBackup
 from ottla.backup.metadata import decode_metadata
 from ottla.backup.store import BackupStore
+from ottla.config.settings import SETTINGS
 from ottla.config.topic_settings import canonical_values, resolve_topic_settings
-from ottla.model.topic_names import INTERNAL_TOPICS
+from ottla.model.replacing import replace
+from ottla.model.topic_names import CONSUMER_OFFSETS, INTERNAL_TOPICS
 from ottla.model.wording import duration, named
 from ottla.record.batch import RecordBatch
 
@@ -40,7 +45,19 @@ class Selection:
             each for each in self.manifest.topics if topic in (None, each.name)
         ]
         self._topic = topic
-        self.metadata = decode_metadata(store.read(self.manifest.metadata))
+        self._is_newest = number is None and until_ms is None
+        self.skipped: set[StoredFile] = set()
+        """Damaged chunks, whose offsets become gaps."""
+        with _or_another_backup():
+            self.metadata = decode_metadata(store.read(self.manifest.metadata))
+
+    def skip_damaged(self, advance: Advance) -> None:
+        """Read all chunks, and leave those that are damaged out of the restore."""
+        for topic in self.topics:
+            for chunk in topic.chunks():
+                if self.store.problem_of(chunk.file):
+                    self.skipped.add(chunk.file)
+                advance(chunk.records, chunk.file.size_bytes)
 
     def configs_of(self, topic: TopicBackup) -> dict[str, str]:
         """Return the settings that a topic is restored with."""
@@ -49,12 +66,28 @@ class Selection:
 
     def cut(self, partition: PartitionBackup) -> Cut:
         """Return where a restored partition ends."""
-        return find_cut(
-            partition,
+        intact = tuple(each for each in partition.chunks if each.file not in self.skipped)
+        cut = find_cut(
+            replace(partition, chunks=intact),
             backup_ms=self.manifest.time_ms,
             until_ms=self.until_ms,
-            read=lambda chunk: self.store.read(chunk.file),
+            read=self._read,
         )
+        unknown_outcomes = tuple(
+            range(each.start_offset, each.end_offset)
+            for each in partition.chunks
+            if each.file in self.skipped and each.has_transactions
+        )
+        return replace(cut, unknown_outcomes=unknown_outcomes)
+
+    def _read(self, chunk: Chunk) -> bytes:
+        try:
+            return self.store.read(chunk.file)
+        except DamagedBackupError as error:
+            raise DamagedBackupError(
+                f"{error} ({self.manifest.contents()[chunk.file]}); choose another backup with "
+                "--backup, or restore the remaining records with --skip-damaged"
+            ) from error
 
     def batches(self, chunks: Iterable[Chunk], cut: Cut, reader: Executor) -> Iterator[RecordBatch]:
         """Yield the batches of a partition's chunks; ``reader`` reads one chunk ahead."""
@@ -63,8 +96,8 @@ class Selection:
     def _stored(self, chunks: Iterable[Chunk], cut: Cut, reader: Executor) -> Iterator[RecordBatch]:
         ahead: Future[bytes] | None = None
         for chunk in chunks:
-            if chunk.start_offset < cut.end_offset:
-                current, ahead = ahead, reader.submit(self.store.read, chunk.file)
+            if chunk.start_offset < cut.end_offset and chunk.file not in self.skipped:
+                current, ahead = ahead, reader.submit(self._read, chunk)
                 if current is not None:
                     yield from batches_in(current.result())
         if ahead is not None:
@@ -72,16 +105,41 @@ class Selection:
 
     def warnings(self, *, now_ms: int) -> Iterator[str]:
         """Yield the reasons why the result may lack records that the user expects."""
-        number = self.manifest.number
+        for file, contents in self.manifest.contents().items():
+            if file in self.skipped:
+                yield f"{contents} are not restored, because {file.name} is missing or damaged"
+        yield from self._expiry_warnings(now_ms)
+        if self.until_ms is not None:
+            yield from self._until_warnings(self.until_ms)
+        elif self._is_newest and (before := self._before_recreation()) is not None:
+            yield (
+                f"topic {self._topic} was deleted and created again after backup {before}; "
+                f"--backup {before} has its earlier records"
+            )
+
+    def _expiry_warnings(self, now_ms: int) -> Iterator[str]:
         if expired := [topic.name for topic in self.topics if self._has_expired(topic, now_ms)]:
             yield (
                 f"records of {named(expired)} are older than retention.ms, so the brokers may "
                 "delete them within minutes; --config retention.ms=-1 keeps them"
             )
-        if self.until_ms is None:
-            return
-        if self.until_ms > self.manifest.time_ms:
-            ends_ms = self.until_ms - self.manifest.time_ms
+        age_ms = now_ms - min(self.manifest.time_ms, self.until_ms or now_ms)
+        has_groups = any(topic.name == CONSUMER_OFFSETS for topic in self.topics)
+        if has_groups and age_ms > int(SETTINGS["offsets.retention.minutes"].default) * 60_000:
+            yield (
+                f"the groups' offsets are {duration(age_ms)} old, so they may expire within "
+                "minutes; start the brokers with a higher offsets.retention.minutes"
+            )
+
+    def _until_warnings(self, until_ms: int) -> Iterator[str]:
+        number = self.manifest.number
+        if disordered := [each.name for each in self.topics if _is_disordered(each, until_ms)]:
+            yield (
+                f"in {named(disordered)}, records from before the time of --until follow one with "
+                "a later timestamp, and are not restored; a restore without --until has them"
+            )
+        if until_ms > self.manifest.time_ms:
+            ends_ms = until_ms - self.manifest.time_ms
             yield f"backup {number} was created {duration(ends_ms)} before the time of --until"
             return
         if compacted := [topic.name for topic in self.topics if _has_lost_history(topic)]:
@@ -94,6 +152,15 @@ class Selection:
                 f"the records of {named(deleted)} were deleted before backup {number}; "
                 f"--backup {self._earlier.number} has them"
             )
+
+    def _before_recreation(self) -> int | None:
+        """Return the newest backup with another topic of the selected topic's name."""
+        if self._topic is not None:
+            for manifest in self.store.newest_first():
+                was = manifest.topic(self._topic)
+                if was is not None and was.topic_id != self.topics[0].topic_id:
+                    return manifest.number
+        return None
 
     def _has_expired(self, topic: TopicBackup, now_ms: int) -> bool:
         defaults = self.metadata.image.settings_of_broker(None, {})
@@ -123,6 +190,23 @@ class Selection:
         ]
 
 
+def _is_disordered(topic: TopicBackup, until_ms: int) -> bool:
+    """Whether a whole chunk is in time, but follows a later record, as after a wrong clock."""
+    return any(
+        chunk.records and chunk.max_timestamp_ms <= until_ms
+        for partition in topic.partitions
+        for chunk in dropwhile(lambda each: each.max_timestamp_ms <= until_ms, partition.chunks)
+    )
+
+
+@contextmanager
+def _or_another_backup() -> Iterator[None]:
+    try:
+        yield
+    except DamagedBackupError as error:
+        raise DamagedBackupError(f"{error}; choose another backup with --backup") from error
+
+
 def _has_lost_history(topic: TopicBackup) -> bool:
     """Whether a topic keeps only the latest state, and has fewer records than offsets."""
     holds_state = topic.is_compacted or topic.name in INTERNAL_TOPICS
@@ -137,10 +221,8 @@ def _choose(
     numbers = store.numbers()
     chosen: Manifest | None = None
     for each in reversed(numbers) if number is None else (number,):
-        try:
+        with _or_another_backup():
             manifest = store.manifest(each)
-        except DamagedBackupError as error:
-            raise DamagedBackupError(f"{error}; choose another backup with --backup") from error
         if topic is not None and manifest.topic(topic) is None:
             continue
         if until_ms is None:

@@ -12,6 +12,7 @@ lock, so that they work on read-only media.
 
 from __future__ import annotations
 
+import errno
 import re
 from collections.abc import Collection, Iterator
 from contextlib import closing, contextmanager
@@ -42,6 +43,17 @@ _MANIFEST: Final = re.compile(r"([0-9]+)\.manifest")
 _NUMBER: Final = re.compile(r"[0-9]+")
 
 
+@contextmanager
+def _reading(path: Path) -> Iterator[None]:
+    """Report a bad sector as damage to one file, so that the others are still read."""
+    try:
+        yield
+    except OSError as error:
+        if error.errno == errno.EIO:
+            raise DamagedBackupError(f"{path} is damaged: {error.strerror}") from error
+        raise
+
+
 class BackupStore:
     """The backups in one directory. Every method waits for the disk."""
 
@@ -68,7 +80,8 @@ class BackupStore:
                     f"{self.directory} has no backup {number}; it has "
                     f"{named(self.numbers()[::-1]) or 'none'}"
                 )
-            content = self.file_system.read(path)
+            with _reading(path):
+                content = self.file_system.read(path)
         try:
             return decode_manifest(content)
         except ValueError as error:
@@ -88,7 +101,7 @@ class BackupStore:
         with using_files(self.directory):
             if not self.file_system.exists(path):
                 raise DamagedBackupError(f"{path} is missing")
-            with closing(self.file_system.open(path)) as opened:
+            with _reading(path), closing(self.file_system.open(path)) as opened:
                 if opened.size != file.size_bytes:
                     raise DamagedBackupError(
                         f"{path} is damaged: it has {opened.size} bytes, not {file.size_bytes}"
@@ -97,6 +110,14 @@ class BackupStore:
         if crc32c(content) != file.crc32c:
             raise DamagedBackupError(f"{path} is damaged: it does not match its checksum")
         return content
+
+    def problem_of(self, file: StoredFile) -> str:
+        """Read a file, and return how it is damaged; empty if it is intact."""
+        try:
+            self.read(file)
+        except DamagedBackupError as error:
+            return str(error)
+        return ""
 
     def has(self, file: StoredFile) -> bool:
         """Return whether a file exists with the right size; its content is not read."""

@@ -5,7 +5,9 @@ import os
 import shutil
 import signal
 import subprocess
+import sys
 import time
+from pathlib import Path
 
 import pytest
 
@@ -75,6 +77,26 @@ def test_impossible_restore_writes_nothing(user, tmp_path, options, message):  #
 
     assert message in user.run(*arguments, status=1)
     assert not (tmp_path / "new").exists()
+
+
+@pytest.mark.slow
+def test_restore_from_a_damaged_backup_names_the_option_that_completes_it(user, tmp_path):  # noqa: F811
+    backups = shutil.copytree(SAMPLE.directory, tmp_path / "backups")
+    (backups / "data" / next(SAMPLE.manifest(2).topic("table").chunks()).file.name).unlink()
+    arguments = ("restore", backups, "--data", tmp_path / "new")
+
+    assert "of table-0); choose another backup" in user.run(*arguments, status=1)
+    assert "of table-0 are not restored" in user.run(*arguments, "--skip-damaged")
+
+
+@pytest.mark.integration
+@pytest.mark.slow
+def test_benchmark_prints_a_row_for_every_step(tmp_path):
+    command = [sys.executable, "-m", "benchmarks.backup", "--gb=0.01", f"--data={tmp_path}"]
+
+    printed = subprocess.check_output(command, text=True, cwd=Path(__file__).parents[2])
+
+    assert printed.count(" MiB |") == 6
 
 
 def records(user, topic):  # noqa: F811

@@ -4,6 +4,7 @@ import asyncio
 import copy
 import errno
 import itertools
+import os
 import threading
 from contextlib import suppress
 
@@ -15,7 +16,7 @@ from ottla.backup.store import BackupStore
 from ottla.simulation.disk import SimulatedCrash, SimulatedDisk
 from ottla.storage.directory.claim import DataDirectoryError
 from ottla.storage.directory.restore_mark import RESTORE_MARK
-from tests.backup.world import BACKUPS, DATA, unreported
+from tests.backup.world import BACKUPS, DATA, now_ms, unreported
 
 pytestmark = pytest.mark.slow
 
@@ -166,6 +167,57 @@ async def test_damaged_file_fails_verification_and_restores(world, source, name)
     with pytest.raises(DamagedBackupError, match=name):
         await world.restore_topic(source, "web", "copy")
     assert await source.admin.list_topics() == ["web"]
+
+
+@pytest.mark.usefixtures("backed_up")
+async def test_unreadable_file_is_reported_with_its_records_and_the_others_are_verified(world):
+    world.disk.fail("read", errno.EIO, name_suffix=".log")
+    world.disk.flip_bit(BACKUPS / "data/000001/000001.metadata", 70)
+
+    assert "Input/output error (offsets 0 to 0 of web-0)" in damaged(world)[1]
+    assert "(the cluster's metadata)" in damaged(world)[1]
+
+
+async def test_damaged_chunk_is_skipped_on_request_and_its_aborted_records_stay_hidden(
+    world, source
+):
+    producer = await source.producer(transactional_id="shop", compression_type="none")
+
+    async def end_chunk():
+        await source.write("web", os.urandom(700_000))
+        await source.write("web", os.urandom(700_000))
+        await world.back_up(source)
+
+    await producer.begin_transaction()
+    await producer.send_and_wait("web", b"aborted", partition=0)
+    await end_chunk()
+    await producer.abort_transaction()
+    await producer.begin_transaction()  # waits for the marker
+    await producer.send_and_wait("web", b"lost", partition=0)
+    await end_chunk()
+    await producer.send_and_wait("web", b"committed", partition=0)
+    await producer.commit_transaction()
+    await world.back_up(source)
+    world.disk.flip_bit(world.chunk_paths(3, "web")[1], 70)
+    with pytest.raises(DamagedBackupError, match=r"offsets 3 to 6 of web-0.* --skip-damaged"):
+        world.write_directory(SimulatedDisk(seed=0))
+
+    restored = await world.restored(skip_damaged=True)
+    await world.restore_topic(source, "web", "copy", skip_damaged=True)
+
+    for cluster, topic in ((restored, "web"), (source, "copy")):
+        assert [each.offset for each in await cluster.records(topic, committed=True)] == [1, 2, 7]
+    assert list(world.select(skip_damaged=True).warnings(now_ms=now_ms())) == [
+        "offsets 3 to 6 of web-0 are not restored, because 000002/000000.log is missing or damaged"
+    ]
+
+
+@pytest.mark.usefixtures("backed_up")
+async def test_servers_that_skip_different_files_cannot_form_a_cluster(world):
+    intact_id = world.write_directory(SimulatedDisk(seed=0), skip_damaged=True)
+    world.disk.remove(world.chunk_paths(1, "web")[0])
+
+    assert world.write_directory(SimulatedDisk(seed=0), skip_damaged=True) != intact_id
 
 
 @pytest.mark.usefixtures("backed_up")

@@ -162,6 +162,41 @@ async def test_restore_warns_of_records_that_retention_would_delete(world, sourc
     assert not [*Selection(world.store, configs={"retention.ms": "-1"}).warnings(now_ms=later_ms)]
 
 
+async def test_restore_warns_of_group_offsets_that_would_expire(world, source):
+    await source.admin.alter_group_offsets("billing", {WEB: 0})
+    await world.back_up(source)
+
+    (warning,) = Selection(world.store).warnings(now_ms=now_ms() + 8 * 86_400_000)
+
+    assert "higher offsets.retention.minutes" in warning
+    assert not [*Selection(world.store).warnings(now_ms=now_ms() + 6 * 86_400_000)]
+
+
+async def test_restore_of_a_recreated_topic_names_the_backup_of_its_predecessor(world, source):
+    await world.back_up(source)
+    await world.back_up(source)
+    await source.admin.delete_topics(["web"])
+    await source.create("web")
+    await world.back_up(source)
+
+    (warning,) = Selection(world.store, topic="web").warnings(now_ms=now_ms())
+
+    assert "--backup 2 has its earlier records" in warning
+    assert not [*Selection(world.store, topic="web", number=2).warnings(now_ms=now_ms())]
+
+
+async def test_point_in_time_warns_of_records_after_one_with_a_wrong_clock(world, source):
+    await source.write("web", b"early clock", timestamp_ms=now_ms() + 600_000)
+    await write_large_chunk(source)
+    await world.back_up(source)
+    await source.write("web", b"in time")
+    until_ms = (await world.back_up(source)).manifest.time_ms
+
+    (warning,) = Selection(world.store, until_ms=until_ms).warnings(now_ms=now_ms())
+
+    assert "in web, records from before the time of --until follow one" in warning
+
+
 async def paused_backup(world, cluster, topic):
     """Begin a backup that has not yet read the last of the five partitions of ``topic``."""
     for partition in range(5):

@@ -10,7 +10,7 @@ import pytest
 
 from ottla.backup.batches import commit_time_ms
 from ottla.backup.errors import BackupError
-from ottla.client import Admin, ConfigChange, ConfigResource
+from ottla.client import Admin, ConfigChange, ConfigResource, Worker
 from ottla.client.admin.session import session_of
 from ottla.model.administration import ConfigResourceType
 from ottla.model.errors import (
@@ -167,6 +167,36 @@ async def test_restored_queue_continues_at_its_position(world, source):
 
     (partition,) = (await restored.admin.describe_queue("jobs")).partitions
     assert partition.start_offset == 1
+
+
+@slow
+async def test_restored_queue_delivers_exactly_the_records_that_were_not_acknowledged(
+    world, source
+):
+    await source.admin.create_queue("jobs", partitions=1)
+    await source.write("jobs", b"done", b"held", b"done too")
+    released, seen = asyncio.Event(), []
+
+    async def hold(value):
+        if value == b"held":
+            await released.wait()
+
+    async def note(value):
+        seen.append(value)
+
+    async def stands_at(cluster, start_offset, *, locked):
+        (found,) = (await cluster.admin.describe_queue("jobs")).partitions
+        return (found.start_offset, found.locked, found.waiting) == (start_offset, locked, 0)
+
+    async with Worker("jobs", hold, bootstrap_servers=source.address, slots=3):
+        await eventually(lambda: stands_at(source, 1, locked=1))
+        await world.back_up(source)
+        released.set()
+
+    restored = await world.restored()
+    async with Worker("jobs", note, bootstrap_servers=restored.address):
+        await eventually(lambda: stands_at(restored, 3, locked=0))
+    assert seen == [b"held"]
 
 
 @slow

@@ -170,9 +170,15 @@ class World:
 
         return await create_backup(cluster.admin, self.store, advance=advance, **options)
 
+    def select(self, *, skip_damaged=False, **selected):
+        selection = Selection(self.store, **selected)
+        if skip_damaged:
+            selection.skip_damaged(unreported)
+        return selection
+
     def write_directory(self, disk, **selected):
         return restore_cluster(
-            Selection(self.store, **selected),
+            self.select(**selected),
             ONE_BROKER,
             {0: DATA},
             file_system=disk,
@@ -187,7 +193,7 @@ class World:
         return await self.start(disk, **(settings or {}))
 
     async def restore_topic(self, cluster, topic, name, advance=unreported, **selected):
-        selection = Selection(self.store, topic=topic, **selected)
+        selection = self.select(topic=topic, **selected)
         await restore_topic(cluster.admin, selection, name, advance=advance)
 
     def chunk_paths(self, number, topic):

@@ -137,6 +137,11 @@ def prune(directory: Path, *, keep: int | None, keep_since: AtTime | None, dry_r
 )
 @_ids_option("--broker-ids", "The new cluster's brokers, e.g. 0,1,2.  [default: as in the backup]")
 @_ids_option("--voter-ids", "The ids in its controller.quorum.voters.  [default: as in the backup]")
+@click.option(
+    "--skip-damaged",
+    is_flag=True,
+    help="Verify the backup first, and leave out the records of missing and damaged files.",
+)
 @click.option("--yes", "-y", is_flag=True, help="Do not ask after a warning.")
 @connection_options
 def restore(
@@ -147,6 +152,7 @@ def restore(
     configs: Mapping[str, str],
     topic: str | None,
     new_name: str | None,
+    skip_damaged: bool,
     yes: bool,
     connection: Connection,
     **target: Any,  # noqa: ANN401 -- the fields of a Target
@@ -171,6 +177,8 @@ def restore(
 
     until_ms = None if until is None else until.timestamp_ms
     selection = restoring.select(directory, number, topic, until_ms=until_ms, configs=configs)
+    if skip_damaged:
+        restoring.skip_damaged(selection)
     if topic is None:
         restoring.cluster(selection, restoring.Target(**target), yes=yes)
     else:

@@ -55,6 +55,12 @@ def select(
     return Selection(store, number=number, topic=topic, until_ms=until_ms, configs=configs)
 
 
+def skip_damaged(selection: Selection) -> None:
+    """Find the damaged files, which the restore then leaves out."""
+    with Progress("verified") as progress:
+        selection.skip_damaged(progress.advance)
+
+
 def topic(connection: Connection, selection: Selection, name: str, *, yes: bool) -> None:
     """Restore one topic as ``name``."""
     warn(list(selection.warnings(now_ms=SystemClock().wall_ms())), yes=yes)
