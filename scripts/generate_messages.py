@@ -34,7 +34,7 @@ CLIENT_APIS = (
     *range(4),
     *range(8, 38),
     *range(42, 52),
-    *(55, 57, 60, 61, 64, 65, 66, 68, 69, 71, 72, 74, 75, 76, 77, 78, 79, 90, 91, 92),
+    *(55, 57, 60, 61, 64, 65, 66, 68, 69, 71, 72, 74, 75, 76, 77, 78, 79, 80, 81, 90, 91, 92),
 )
 """What clients and tools send; what Kafka's brokers and controllers send each other is left out."""
 

@@ -53,7 +53,7 @@ class BrokerAuthentication:
         self._config = config
         self._parts = parts
         self._metrics = metrics
-        self._is_sole_voter = config.quorum.is_alone(parts.broker_id)
+        self._is_sole_voter = parts.control.is_sole_voter
         self._is_undecided = False
         self._mark_path = config.storage.log_dir / AUTHENTICATION_FILE
         self._is_mark_missing = False

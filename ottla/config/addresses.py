@@ -51,6 +51,14 @@ def parse_address(text: str) -> Address:
     return Address(match["ipv6"] or match["host"], int(match["port"]))
 
 
+def parse_addresses(text: str) -> tuple[Address, ...]:
+    """Return the distinct addresses in ``host:7092,other:7092``; :exc:`ValueError` if invalid."""
+    parts = text.split(",") if text else []
+    if any("@" in part for part in parts):
+        raise ValueError(text)
+    return tuple(dict.fromkeys(map(parse_address, parts)))
+
+
 def parse_voters(text: str) -> dict[int, Address]:
     """Return the address of each node in ``0@host:7092,1@other:7092``, by ascending id.
 

@@ -18,7 +18,7 @@ from typing import Final
 from msgspec import Struct
 
 from ottla.config.access_settings import AccessConfig, access_config
-from ottla.config.addresses import Address, parse_address, parse_voters
+from ottla.config.addresses import Address, parse_address, parse_addresses, parse_voters
 from ottla.config.group_settings import GroupsConfig, group_contradictions, groups_config
 from ottla.config.grpc_listeners import Problem, grpc_contradictions, grpc_listeners
 from ottla.config.http_api_settings import HttpApiConfig, http_api_config
@@ -69,16 +69,20 @@ class QuorumConfig(Struct, frozen=True, kw_only=True):
     """Who keeps the cluster's metadata."""
 
     voters: Mapping[BrokerId, Address]
-    """By ascending id; empty: this broker alone, which then needs no address."""
+    """The founders, by ascending id. Later voters may be listed for their addresses."""
+    bootstrap_servers: tuple[Address, ...] = ()
+    """Brokers that know the current voters."""
     accepts_copies: bool = False
     """Voters may vote with copies of their directories, whatever those have forgotten."""
 
     def ids(self, node_id: BrokerId) -> frozenset[BrokerId]:
-        """Return the voters in the configuration of broker ``node_id``."""
-        return frozenset(self.voters) or frozenset({node_id})
+        """Return the founders in the configuration of broker ``node_id``; none if it only joins."""
+        if self.voters or self.bootstrap_servers:
+            return frozenset(self.voters)
+        return frozenset({node_id})
 
     def is_alone(self, node_id: BrokerId) -> bool:
-        """Return whether broker ``node_id`` is the only voter."""
+        """Return whether broker ``node_id`` is configured as the only founder."""
         return self.ids(node_id) == {node_id}
 
     def address_of(self, broker_id: BrokerId, registered: Address) -> Address:
@@ -376,6 +380,7 @@ def _assemble(reader: _Reader, default_log_dir: Path) -> BrokerConfig:
         node=NodeConfig(node_id=BrokerId(node_id), rack=reader.text("broker.rack")),
         quorum=QuorumConfig(
             voters=reader.voters("controller.quorum.voters"),
+            bootstrap_servers=parse_addresses(reader.text("controller.quorum.bootstrap.servers")),
             accepts_copies=reader.flag("controller.quorum.copies.enable"),
         ),
         replication=ReplicationConfig(

@@ -9,6 +9,7 @@ from msgspec import Struct
 from ottla.config.topic_settings import INT32_MAX, SettingType
 from ottla.config.values import (
     HIDDEN,
+    Addresses,
     Flag,
     Fraction,
     Kind,
@@ -69,7 +70,7 @@ class BrokerSetting(Struct, frozen=True, kw_only=True):
                 return SettingType.DOUBLE
             case Number(maximum=maximum):
                 return SettingType.INT if maximum <= INT32_MAX else SettingType.LONG
-            case Voters() | Listeners():
+            case Addresses() | Voters() | Listeners():
                 return SettingType.LIST
             case TopicDefault(row=row):
                 return row.type

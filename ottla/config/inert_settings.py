@@ -118,7 +118,6 @@ INERT_ROWS: Final = (
 RENAMED: Final = {
     "broker.id": "node.id",
     "log.dirs": "log.dir",
-    "controller.quorum.bootstrap.servers": "controller.quorum.voters",
     "zookeeper.connect": "controller.quorum.voters",
     "ssl.keystore.location": "ssl.certificate.location",
     "ssl.truststore.location": "ssl.ca.location",

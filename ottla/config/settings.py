@@ -41,6 +41,7 @@ from ottla.config.topic_settings import (
 )
 from ottla.config.transaction_settings import TRANSACTION_ROWS
 from ottla.config.values import (
+    Addresses,
     Choice,
     FilePath,
     Flag,
@@ -98,10 +99,21 @@ _OWN_ROWS: Final = (
         section=Section.NODE,
         kind=Voters(),
         default="",
-        documentation="The 1, 3 or 5 brokers that form the metadata quorum, with their gRPC "
-        "addresses: `0@host-a:7092,1@host-b:7092,2@host-c:7092`. It must be the same on every "
-        "broker. Other brokers join the cluster without voting. If not set, this broker is a "
-        "single-node cluster.",
+        documentation="The 1, 3 or 5 brokers that found the metadata quorum, with their gRPC "
+        "addresses: `0@host-a:7092,1@host-b:7092,2@host-c:7092`. The ids must be the same on every "
+        "broker that sets it. Once `ottla cluster voters set` has changed the voters, it only "
+        "overrides addresses. If neither this nor `controller.quorum.bootstrap.servers` is set, a "
+        "new broker founds a cluster by itself.",
+    ),
+    BrokerSetting(
+        key="controller.quorum.bootstrap.servers",
+        section=Section.NODE,
+        kind=Addresses(),
+        default="",
+        documentation="The gRPC addresses of some brokers of the cluster to join: "
+        "`host-a:7092,host-b:7092`. One running broker is enough, whether or not it is a voter. "
+        "The broker remembers the voters, and uses these addresses again only while it cannot "
+        "reach a majority of them.",
     ),
     BrokerSetting(
         key="controller.quorum.copies.enable",

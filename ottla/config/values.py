@@ -13,7 +13,7 @@ from typing import Final, Protocol
 
 from msgspec import Struct
 
-from ottla.config.addresses import parse_address, parse_voters
+from ottla.config.addresses import parse_address, parse_addresses, parse_voters
 from ottla.config.listeners import (
     parse_grpc_listeners,
     parse_listeners,
@@ -197,6 +197,22 @@ class HostPort(Struct, frozen=True):
             return ""
         try:
             return str(parse_address(text))
+        except ValueError:
+            return None
+
+
+class Addresses(Struct, frozen=True):
+    """Addresses with commas between them; or nothing."""
+
+    @property
+    def takes(self) -> str:
+        """For the documentation."""
+        return "HOST:PORT for each broker, separated by commas"
+
+    def canonical(self, text: str) -> str | None:
+        """See :class:`Kind`."""
+        try:
+            return ",".join(map(str, parse_addresses(text)))
         except ValueError:
             return None
 

@@ -124,7 +124,7 @@ def unregister_broker(state: MetadataState, request: UnregisterBroker) -> Decisi
     if broker.broker_id in state.image.voters:
         raise InvalidRequestError(
             f"broker {broker.broker_id} is a voter in the metadata quorum and cannot be "
-            "unregistered"
+            "unregistered; first replace it with 'ottla cluster voters set'"
         )
     replicas = sum(
         broker.broker_id in partition.replicas

@@ -13,6 +13,7 @@ from typing import Final, Generic, TypeVar
 
 from msgspec import Struct
 
+from ottla.controller.raft.voters import VoterChange
 from ottla.controller.records import encode_batch, level_needed
 from ottla.controller.state import MetadataState
 from ottla.model.ids import ControllerEpoch
@@ -46,6 +47,8 @@ class Decision(Struct, Generic[Response_co], frozen=True, kw_only=True):
     what this node knows, or after :meth:`Consensus.barrier` and another look if it is not."""
     response: Response_co
     """To be given when all entries were answered ``APPLIED``, and not before."""
+    voter_change: VoterChange | None = None
+    """To be proposed together with the only entry."""
 
     @property
     def records(self) -> Step:

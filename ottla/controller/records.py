@@ -12,7 +12,7 @@ says so.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from enum import Enum
 from typing import Final
 from uuid import UUID
@@ -54,6 +54,17 @@ NO_BASE_VERSION: Final = 0
 def cluster_created(cluster_id: str) -> pb.MetadataRecord:
     """The cluster has its identity; there is one such record in a log."""
     return pb.MetadataRecord(cluster_created=pb.ClusterCreated(cluster_id=cluster_id))
+
+
+def voters_changed(
+    broker_ids: Iterable[BrokerId], directories: Mapping[BrokerId, bytes]
+) -> pb.MetadataRecord:
+    """These brokers are the voters, with those of their directories that are known."""
+    voters = [
+        pb.VoterAdmitted(broker_id=each, directory_id=directories.get(each, b""))
+        for each in sorted(broker_ids)
+    ]
+    return pb.MetadataRecord(voters_changed=pb.VotersChanged(voters=voters))
 
 
 def voter_admitted(broker_id: BrokerId, directory_id: bytes) -> pb.MetadataRecord:

@@ -127,7 +127,8 @@ def register_broker(
         last.append(records.broker_registered(broker, clean_shutdown=request.clean_shutdown))
     if known is None:
         last.extend(goals_of_new_broker(state.image, request.broker_id))
-    if request.voter and state.image.voters.get(request.broker_id) != request.directory_id:
+    admitted = state.image.voters.get(request.broker_id)
+    if _is_voter(state, request) and admitted != request.directory_id:
         last.append(records.voter_admitted(request.broker_id, request.directory_id))
     steps: list[Step] = []
     if not same_incarnation:
@@ -161,6 +162,12 @@ def _new_incarnation_steps(
     )
 
 
+def _is_voter(state: MetadataState, request: RegisterBroker) -> bool:
+    """The founders are not in the metadata, so they say so themselves."""
+    voter_ids = state.image.voter_ids
+    return request.broker_id in voter_ids if voter_ids else request.voter
+
+
 def _check_identity(state: MetadataState, request: RegisterBroker) -> None:
     """Check that the broker is of this cluster and, if it votes, that it has its memory."""
     image = state.image
@@ -176,7 +183,8 @@ def _check_identity(state: MetadataState, request: RegisterBroker) -> None:
             f"{VERSIONS[image.metadata_level]} or later; start the broker with that version"
         )
     admitted = image.voters.get(request.broker_id)
-    if request.voter and admitted not in (None, request.directory_id) and not request.copied_from:
+    is_voter = _is_voter(state, request)
+    if is_voter and admitted not in (None, request.directory_id) and not request.copied_from:
         # The quorum's handshake rejects such a voter first, and says how to readmit it.
         raise InconsistentVoterSetError(
             f"voter {request.broker_id} has data directory {request.directory_id.hex()}, but its "
@@ -211,7 +219,7 @@ def _check_registration(state: MetadataState, request: RegisterBroker) -> None:
         ),
         f"directory id has {len(request.directory_id)} bytes, not {DIRECTORY_ID_BYTES}": (
             len(request.directory_id) != DIRECTORY_ID_BYTES
-            and (request.voter or request.directory_id != b"")
+            and (_is_voter(state, request) or request.directory_id != b"")
         ),
         f"version has more than {BROKER_VERSION_CHARACTERS_MAX} characters": (
             len(request.version) > BROKER_VERSION_CHARACTERS_MAX

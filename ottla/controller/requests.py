@@ -176,7 +176,7 @@ class RegisterBroker(TypedRequest[BrokerEpoch], frozen=True, kw_only=True):
     """16 bytes that came with its data directory; a new directory means that its replicas are
     gone."""
     voter: bool = False
-    """It is a voter of the metadata quorum; the first registration of one admits its directory."""
+    """It is a founding voter of the quorum; its first registration admits its directory."""
     listeners: tuple[BrokerListener, ...] = ()
     """Where it serves Kafka's protocol."""
     metadata_level: int = LATEST_LEVEL
@@ -447,6 +447,26 @@ class ReadmitVoter(TypedRequest[None], frozen=True, kw_only=True):
     directory_id: bytes
 
 
+class AddVoter(TypedRequest[None], frozen=True, kw_only=True):
+    """Make an observer a voter, unless it is one. Answer: ``None``.
+
+    Refused: ``BROKER_ID_NOT_REGISTERED``; ``INVALID_REQUEST`` if it or a majority of the new voters
+    is not running; ``THROTTLING_QUOTA_EXCEEDED`` if a retry may soon succeed.
+    """
+
+    broker_id: BrokerId
+
+
+class RemoveVoter(TypedRequest[None], frozen=True, kw_only=True):
+    """Make a voter an observer, unless it is one. Answer: ``None``.
+
+    Refused as :class:`AddVoter`. A controller that is asked to remove itself resigns, and responds
+    with ``NOT_CONTROLLER``.
+    """
+
+    broker_id: BrokerId
+
+
 class AlterBrokerConfigs(TypedRequest[tuple[TopicResult, ...]], frozen=True, kw_only=True):
     """Change settings of brokers while they run. Answer: a :class:`TopicResult` each.
 
@@ -630,6 +650,8 @@ Request = (
     | ElectLeaders
     | EstablishCluster
     | ReadmitVoter
+    | AddVoter
+    | RemoveVoter
     | AlterBrokerConfigs
     | AlterClientQuotas
     | AlterGroupConfigs

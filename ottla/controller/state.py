@@ -98,6 +98,7 @@ class Replay:
         self._controller = (state.image.controller_id, state.image.controller_epoch)
         self._cluster_id = state.image.cluster_id
         self._voters = state.image.voters
+        self._voter_ids = state.image.voter_ids
         self._broker_configs = state.image.broker_configs
         self._group_configs = state.image.group_configs
         self._acls = state.image.acls
@@ -109,6 +110,7 @@ class Replay:
             "cluster_created": self._cluster_created,
             "controller_elected": self._controller_elected,
             "voter_admitted": self._voter_admitted,
+            "voters_changed": self._voters_changed,
             "broker_registered": self._broker_registered,
             "broker_fencing_changed": self._broker_fencing_changed,
             "broker_shutting_down": self._broker_shutting_down,
@@ -160,6 +162,7 @@ class Replay:
             topics=topics,
             topic_names=topic_names,
             voters=self._voters,
+            voter_ids=self._voter_ids,
             broker_configs=self._broker_configs,
             group_configs=self._group_configs,
             client_quotas=(
@@ -190,6 +193,14 @@ class Replay:
         record = whole.voter_admitted
         assert record.directory_id, record
         self._voters = {**self._voters, BrokerId(record.broker_id): record.directory_id}
+
+    def _voters_changed(self, whole: pb.MetadataRecord) -> None:
+        voters = {
+            BrokerId(each.broker_id): each.directory_id for each in whole.voters_changed.voters
+        }
+        assert voters, whole
+        self._voter_ids = frozenset(voters)
+        self._voters = {voter: directory for voter, directory in voters.items() if directory}
 
     def _controller_elected(self, whole: pb.MetadataRecord) -> None:
         record = whole.controller_elected

@@ -22,6 +22,9 @@ deposed. Three checks make that harmless; none depends on how the proposer behav
 3. *The retry.* A batch that was already applied is recognised by client and sequence, and gets its
    original result (:mod:`ottla.controller.recent_responses`).
 
+A change of the voters passes the first two checks unconditionally. It counts in the quorum once it
+is in the log, so the state must follow it; the engine appends it only in the term of its decision.
+
 A proposer that makes one decision at a time never sees ``CONFLICT``; one that makes several decides
 again, and is eventually correct. It may also chain batches: a batch decided on version 7 produces
 version 8, so the decision's next batch can name 8 as its base without waiting for the first result.
@@ -114,6 +117,8 @@ class MetadataStateMachine:
         if elected is not None:
             late = elected.controller_epoch < image.controller_epoch
             return AnswerOutcome.NOT_CONTROLLER if late else None
+        if any(record.HasField("voters_changed") for record in batch.records[:1]):
+            return None
         if batch.controller_epoch != image.controller_epoch:
             return AnswerOutcome.NOT_CONTROLLER
         if batch.base_version != self._state.version:

@@ -219,6 +219,8 @@ class ClusterImage:
     topic_names: Mapping[TopicId, str] = field(default_factory=dict)
     voters: Mapping[BrokerId, bytes] = field(default_factory=dict)
     """The data directory that each voter of the metadata quorum is known to have."""
+    voter_ids: frozenset[BrokerId] = frozenset()
+    """The voters after the last applied change; empty while they are the founders."""
     broker_configs: Mapping[BrokerId | None, Mapping[str, str]] = field(default_factory=dict)
     """Settings changed while running: of one broker, or by ``None`` the default of all."""
     group_configs: Mapping[str, Mapping[str, str]] = field(default_factory=dict)

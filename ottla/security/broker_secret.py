@@ -5,6 +5,8 @@ brokers that it is meant for, and the time::
 
     1:1767225600000:2:9f86d081...        version:issued_ms:callees:signature
 
+A broker that joins does not know the id of its bootstrap server, and signs that one call for ``*``.
+
 Someone who reads a proof can repeat it for that method and broker until it expires. Only TLS
 prevents that, as it does for the passwords of clients.
 """
@@ -33,7 +35,9 @@ BROKER_SECRET_FILE_BYTES_MAX: Final = 4_096
 
 PROOF_HEADER: Final = "ottla-broker-proof"
 
-_PROOF: Final = re.compile(r"(1:([0-9]{1,19}):([0-9,]*)):([0-9a-f]{64})")
+_ANY_BROKER: Final = "*"
+
+_PROOF: Final = re.compile(r"(1:([0-9]{1,19}):([0-9,]*|\*)):([0-9a-f]{64})")
 
 
 class BrokerSecret:
@@ -43,9 +47,10 @@ class BrokerSecret:
         assert texts, "no secret"
         self._keys = [text.encode() for text in texts]
 
-    def proof(self, method: str, callees: Iterable[BrokerId], *, wall_ms: int) -> str:
-        """Return the proof for one call of ``method``, valid at any of ``callees``."""
-        claim = f"1:{wall_ms}:{','.join(map(str, sorted(callees)))}"
+    def proof(self, method: str, callees: Iterable[BrokerId] | None, *, wall_ms: int) -> str:
+        """Return the proof for one call of ``method`` at any of ``callees``; ``None``: anywhere."""
+        listed = _ANY_BROKER if callees is None else ",".join(map(str, sorted(callees)))
+        claim = f"1:{wall_ms}:{listed}"
         return f"{claim}:{_signature(self._keys[0], claim, method)}"
 
     def check(self, proof: str, method: str, callee: BrokerId, *, wall_ms: int) -> None:
@@ -58,7 +63,7 @@ class BrokerSecret:
                 f"the call is not signed with a secret of broker {callee}; give all brokers the "
                 f"same secret ({SECRET_LOCATION})"
             )
-        if str(callee) not in match[3].split(","):
+        if match[3] != _ANY_BROKER and str(callee) not in match[3].split(","):
             raise ClusterAuthorizationError(
                 f"the call is signed for broker {match[3] or '(unknown)'}, and this is broker "
                 f"{callee}; check controller.quorum.voters and grpc.advertised"

@@ -13,6 +13,7 @@ from uuid import UUID
 
 from ottla.broker.environment import BrokerEnvironment
 from ottla.broker.lifecycle import Broker
+from ottla.broker.stored_voters import load_voters
 from ottla.broker.wiring import BrokerParts, between_brokers
 from ottla.cluster.api.gate import Gate
 from ottla.cluster.api.services import QuotasService, Services
@@ -174,6 +175,7 @@ class SimulatedBroker(Broker):
         )
         assert isinstance(logs, WatchedLogs)
         logs.machine = machine
+        self._voters = load_voters(self._config, file_system=self._file_system)
         machine.directory_id = logs.meta.directory_id.bytes
         return logs
 
@@ -207,7 +209,10 @@ def _config(machine: Machine) -> BrokerConfig:
     return broker_config(
         {
             "node.id": str(machine.id),
-            "controller.quorum.voters": voters,
+            "controller.quorum.voters": voters if machine.has_founders else "",
+            "controller.quorum.bootstrap.servers": ",".join(
+                str(address_of(each)) for each in machine.bootstrap_servers
+            ),
             "log.dir": "/data",
             "schema.registry.listen": "off",
             "log.disk.reserve.bytes": "0",

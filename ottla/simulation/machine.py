@@ -39,6 +39,7 @@ class ClusterSettings:
     """What all brokers of a world have in common."""
 
     voters: frozenset[BrokerId]
+    """The founders."""
     raft: RaftSettings
     session_timeout_ms: int
     replica_lag_time_max_ms: int
@@ -101,6 +102,11 @@ class Machine:
         self.wall_offset_ms = 0
         self.directory_id = b""
         """Of the data directory on its disk, once a broker has claimed it."""
+        self.has_founders = True
+        """Whether its broker is configured with ``controller.quorum.voters``."""
+        self.bootstrap_servers: Sequence[BrokerId] = ()
+        self.voters_min = 1
+        """The operator never asks for fewer voters, so late requests for that are dropped."""
         self.keeps_page_cache = False
         """Whether a kill leaves what was written, synced or not, as that of a process does."""
         self.disk_was_hurt = False

@@ -220,6 +220,9 @@ class Nemesis:
 
         self._world.after(self._world.between(*bounds), "nemesis", act)
 
+    def _voters(self) -> frozenset[BrokerId]:
+        return self._invariants.image.voter_ids or self._machines[0].settings.voters
+
     def _running(self) -> list[BrokerMachine]:
         return [machine for machine in self._machines if machine.process is not None]
 
@@ -304,7 +307,7 @@ class Nemesis:
         its vote hangs for a moment, in its disk. When the third has voted for the other it dies,
         and is back before the first one gets to ask.
         """
-        voters = [machine for machine in self._machines if machine.id in machine.settings.voters]
+        voters = [machine for machine in self._machines if machine.id in self._voters()]
         one, other = self._world.random.sample(voters, 2)
         self._count("partitions", f"lets brokers {one.id} and {other.id} contest an election")
         self._network.heal()
@@ -496,7 +499,7 @@ class Nemesis:
 
     def _may_lose_its_votes(self, machine: BrokerMachine) -> bool:
         """Whether the other voters are up, remember theirs, and will know it for another."""
-        voters = machine.settings.voters
+        voters = self._voters()
         known = self._invariants.image.voters
         if machine.id not in voters:
             return True

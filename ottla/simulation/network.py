@@ -237,6 +237,12 @@ class Network:
         """Let nothing through in one direction."""
         self.blocked.add((source, target))
 
+    def block_only(self, directions: set[tuple[int, int]]) -> None:
+        """Block these directions, and open all others."""
+        self.blocked = directions
+        for link in list(self._links.values()):
+            link.resume()
+
     def heal(self) -> None:
         """Let everything through again, and quickly."""
         self.blocked.clear()

@@ -24,6 +24,7 @@ from ottla.replication.follower import PartitionFollower
 from ottla.replication.follower_progress import FollowerProgress
 from ottla.replication.leader import PartitionLeader
 from ottla.replication.removals import RemovalGuard
+from ottla.simulation import planted_in_voters as voters
 from ottla.simulation.disk import SimulatedDisk
 from ottla.simulation.machine import Machinery
 from ottla.simulation.planted_in_coordinators import (
@@ -53,7 +54,7 @@ from ottla.simulation.planted_in_queues import (
 from ottla.simulation.planted_in_schedules import cancel_replacements, forget_cancellations
 from ottla.simulation.publishers import PublishWorkload
 from ottla.simulation.queue_workload import QueueWorkload
-from ottla.simulation.scenario import Profile
+from ottla.simulation.scenario import VOTERS, Profile
 from ottla.simulation.schedules import ScheduleWorkload
 from ottla.simulation.schemas import NeverCatchesUp, SchemaWorkload
 from ottla.simulation.subscribers import SubscribeWorkload, commit_what_is_delivered
@@ -273,6 +274,16 @@ _RESTORED: Final = {
     "lost controller": 2,
 }
 _LATE_METADATA: Final = {"kill": 3, "lost answers": 4, "slow disk": 3}
+
+
+def _in_voters(
+    what: str, machinery: Machinery, fault: str, *found_by: str, founders: int = 3
+) -> PlantedFault:
+    profile = replace(VOTERS, machinery=machinery, weights={fault: 1}, founders=(founders,))
+    return PlantedFault(what=what, profile=profile, found_by=frozenset(found_by), seeds_max=60)
+
+
+_TWO_MAJORITIES: Final = ("ElectionSafety", "MetadataLogMatching", "BrokerKeepsRunning")
 
 PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
     "committed-before-acknowledged": PlantedFault(
@@ -616,6 +627,50 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             pause_max_ms=(500, 900),
         ),
         found_by=frozenset({"SchemaIsKnownEverywhere"}),
+    ),
+    "several-voters": _in_voters(
+        "one change adds several voters",
+        Machinery(engine=voters.AddsAllObservers),
+        "split change",
+        *_TWO_MAJORITIES,
+    ),
+    "early-voter-change": _in_voters(
+        "a leader changes the voters before it has committed an entry of its term",
+        Machinery(engine=voters.ChangesBeforeOwnCommit, plant=voters.change_voters_at_once),
+        "rival changes",
+        *_TWO_MAJORITIES,
+    ),
+    "overlapping-voter-changes": _in_voters(
+        "a leader changes the voters while an earlier change is uncommitted",
+        Machinery(engine=voters.OverlapsChanges, plant=voters.change_voters_at_once),
+        "split change",
+        *_TWO_MAJORITIES,
+    ),
+    "dead-majority": _in_voters(
+        "a change of the voters leaves no running majority",
+        Machinery(engine=voters.IgnoresAvailability),
+        "kill",
+        "ChangeKeepsMajority",
+    ),
+    "truncated-voters": _in_voters(
+        "a set of voters still counts after its entry was truncated",
+        Machinery(engine=voters.KeepsTruncatedVoters),
+        "lost change",
+        *_TWO_MAJORITIES,
+        "Recovers",
+    ),
+    "old-majority": _in_voters(
+        "a change commits by a majority of the old voters",
+        Machinery(engine=voters.CommitsByOldVoters),
+        "split change",
+        "ChangeIsOnMajority",
+    ),
+    "unknown-candidate": _in_voters(
+        "a broker does not vote until it knows that it is a voter",
+        Machinery(engine=voters.VotesOnlyAmongVoters),
+        "lost change",
+        "Recovers",
+        founders=1,
     ),
     "two-owners": PlantedFault(
         what="a partition is given to a member before another has given it up",

@@ -64,6 +64,8 @@ from ottla.simulation.schemas import SchemaWorkload
 from ottla.simulation.service_workload import Plan, ServiceWorkload, partitions_of
 from ottla.simulation.subscribers import SubscribeWorkload
 from ottla.simulation.values import Updates
+from ottla.simulation.voter_nemesis import VOTER_WEIGHTS, VoterNemesis
+from ottla.simulation.voter_workload import VoterWorkload, WatchedEngine
 from ottla.simulation.workload import (
     ACCOUNTS,
     PROCESSED,
@@ -101,6 +103,9 @@ class Profile:
     """How a scenario differs from the usual one."""
 
     machinery: Machinery = PLAIN
+    nemesis: type[Nemesis] = Nemesis
+    founders: Sequence[int] = (3,)
+    """How many voters the cluster starts with; drawn for each seed."""
     weights: Mapping[str, int] = field(default_factory=lambda: WEIGHTS)
     interval_ms: tuple[int, int] = (300, 1_500)
     """Between two faults, on average; drawn for each seed."""
@@ -136,6 +141,7 @@ class Profile:
     """Of the seeds with transactions."""
     lag_time_max_ms: tuple[int, int] = (1_000, 3_000)
     """``replica.lag.time.max.ms``; drawn for each seed."""
+    topics_min: int = 1
     topics_max: int = 3
     replication_factors: Sequence[int] = (1, 2, 3, 3, 3)
     services: Sequence[tuple[float, Callable[[Plan], ServiceWorkload]]] = ()
@@ -170,7 +176,7 @@ class Scenario:
         brokers = 5 if world.chance(profile.five_brokers) else 3
         compacts = world.chance(profile.compaction)
         settings = ClusterSettings(
-            voters=frozenset(map(BrokerId, range(3))),
+            voters=frozenset(map(BrokerId, range(profile.founders[seed % len(profile.founders)]))),
             raft=_raft_settings(world),
             session_timeout_ms=world.between(1_000, 2_500),
             replica_lag_time_max_ms=world.between(*profile.lag_time_max_ms),
@@ -196,7 +202,7 @@ class Scenario:
         self._write_caching = world.chance(profile.write_caching)
         for machine in self.machines:
             machine.keeps_page_cache = self._write_caching
-        self.nemesis = Nemesis(
+        self.nemesis = profile.nemesis(
             world,
             self.network,
             self.machines,
@@ -206,7 +212,7 @@ class Scenario:
         )
         self.topics = [
             self._topic(f"topic{number}", brokers, configs=self._retention())
-            for number in range(world.between(1, profile.topics_max))
+            for number in range(world.between(profile.topics_min, profile.topics_max))
         ]
         self.transactional_topics: list[NewTopic] = []
         if world.chance(profile.transactions):
@@ -354,7 +360,8 @@ class Scenario:
 
     def _create_topics(self) -> None:
         own = (topic for service in self.services for topic in service.topics)
-        self._submit(CreateTopics(topics=(*self._all_topics(), *own)))
+        if topics := (*self._all_topics(), *own):
+            self._submit(CreateTopics(topics=topics))
         for service in self.services:
             for request in service.requests:
                 self._submit(request)
@@ -571,6 +578,25 @@ SCHEMAS: Final = replace(
     QUEUES, transactions=0.0, compaction=0.0, services=((1.0, SchemaWorkload),)
 )
 """Clients of the schema registry."""
+VOTERS: Final = Profile(
+    machinery=Machinery(engine=WatchedEngine),
+    nemesis=VoterNemesis,
+    founders=(3, 1, 3, 3, 1, 3, 5),
+    weights=VOTER_WEIGHTS,
+    interval_ms=(200, 700),
+    duration_ms=(3_000, 6_000),
+    five_brokers=1.0,
+    write_caching=0.0,
+    groups=0.0,
+    members=0.0,
+    transactions=0.0,
+    compaction=0.0,
+    hanging_disk_drill=0.0,
+    topics_min=0,
+    topics_max=0,
+    services=((1.0, VoterWorkload),),
+)
+"""The voters change all the time. There are no topics, so that a seed is fast."""
 
 MOVES: Final = replace(
     QUEUES,
@@ -590,6 +616,7 @@ PROFILES: Final = {
     "queues": QUEUES,
     "schemas": SCHEMAS,
     "moves": MOVES,
+    "voters": VOTERS,
 }
 """By their names in ``ottla simulate --profile``."""
 

@@ -567,6 +567,30 @@ class ReadmitVoterResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
+class AddVoterRequest(_message.Message):
+    __slots__ = ("broker_id",)
+    BROKER_ID_FIELD_NUMBER: _ClassVar[int]
+    broker_id: int
+    def __init__(self, broker_id: _Optional[int] = ...) -> None: ...
+
+class AddVoterResponse(_message.Message):
+    __slots__ = ("voters",)
+    VOTERS_FIELD_NUMBER: _ClassVar[int]
+    voters: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, voters: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class RemoveVoterRequest(_message.Message):
+    __slots__ = ("broker_id",)
+    BROKER_ID_FIELD_NUMBER: _ClassVar[int]
+    broker_id: int
+    def __init__(self, broker_id: _Optional[int] = ...) -> None: ...
+
+class RemoveVoterResponse(_message.Message):
+    __slots__ = ("voters",)
+    VOTERS_FIELD_NUMBER: _ClassVar[int]
+    voters: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, voters: _Optional[_Iterable[int]] = ...) -> None: ...
+
 class RaiseMetadataLevelRequest(_message.Message):
     __slots__ = ("level", "validate_only")
     LEVEL_FIELD_NUMBER: _ClassVar[int]

@@ -95,6 +95,16 @@ class ClusterStub:
                 request_serializer=ottla_dot_v1_dot_cluster__pb2.ReadmitVoterRequest.SerializeToString,
                 response_deserializer=ottla_dot_v1_dot_cluster__pb2.ReadmitVoterResponse.FromString,
                 _registered_method=True)
+        self.AddVoter = channel.unary_unary(
+                '/ottla.v1.Cluster/AddVoter',
+                request_serializer=ottla_dot_v1_dot_cluster__pb2.AddVoterRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_cluster__pb2.AddVoterResponse.FromString,
+                _registered_method=True)
+        self.RemoveVoter = channel.unary_unary(
+                '/ottla.v1.Cluster/RemoveVoter',
+                request_serializer=ottla_dot_v1_dot_cluster__pb2.RemoveVoterRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_cluster__pb2.RemoveVoterResponse.FromString,
+                _registered_method=True)
         self.RaiseMetadataLevel = channel.unary_unary(
                 '/ottla.v1.Cluster/RaiseMetadataLevel',
                 request_serializer=ottla_dot_v1_dot_cluster__pb2.RaiseMetadataLevelRequest.SerializeToString,
@@ -220,6 +230,21 @@ class ClusterServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def AddVoter(self, request, context):
+        """Make a running broker a voter of the metadata quorum. Does nothing if it is one.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def RemoveVoter(self, request, context):
+        """Make a voter an observer, also if it is the controller. Does nothing if it is not a voter. Both
+        fail with INVALID_REQUEST if a majority of the new voters would not be running.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def RaiseMetadataLevel(self, request, context):
         """Finish an upgrade: enable the features of the brokers' version. Afterwards no older broker can
         rejoin. Fails with INVALID_REQUEST while a registered broker is older.
@@ -310,6 +335,16 @@ def add_ClusterServicer_to_server(servicer, server):
                     servicer.ReadmitVoter,
                     request_deserializer=ottla_dot_v1_dot_cluster__pb2.ReadmitVoterRequest.FromString,
                     response_serializer=ottla_dot_v1_dot_cluster__pb2.ReadmitVoterResponse.SerializeToString,
+            ),
+            'AddVoter': grpc.unary_unary_rpc_method_handler(
+                    servicer.AddVoter,
+                    request_deserializer=ottla_dot_v1_dot_cluster__pb2.AddVoterRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_cluster__pb2.AddVoterResponse.SerializeToString,
+            ),
+            'RemoveVoter': grpc.unary_unary_rpc_method_handler(
+                    servicer.RemoveVoter,
+                    request_deserializer=ottla_dot_v1_dot_cluster__pb2.RemoveVoterRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_cluster__pb2.RemoveVoterResponse.SerializeToString,
             ),
             'RaiseMetadataLevel': grpc.unary_unary_rpc_method_handler(
                     servicer.RaiseMetadataLevel,
@@ -749,6 +784,60 @@ class Cluster:
             '/ottla.v1.Cluster/ReadmitVoter',
             ottla_dot_v1_dot_cluster__pb2.ReadmitVoterRequest.SerializeToString,
             ottla_dot_v1_dot_cluster__pb2.ReadmitVoterResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def AddVoter(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/ottla.v1.Cluster/AddVoter',
+            ottla_dot_v1_dot_cluster__pb2.AddVoterRequest.SerializeToString,
+            ottla_dot_v1_dot_cluster__pb2.AddVoterResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RemoveVoter(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/ottla.v1.Cluster/RemoveVoter',
+            ottla_dot_v1_dot_cluster__pb2.RemoveVoterRequest.SerializeToString,
+            ottla_dot_v1_dot_cluster__pb2.RemoveVoterResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -69,6 +69,12 @@ class ClusterStub:
     """Unregister a broker that is permanently gone. It must be fenced and have no replicas."""
     ReadmitVoter: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.ReadmitVoterRequest, _cluster_pb2.ReadmitVoterResponse]
     """Let a voter that has lost its data directory vote again, with the empty one it has now."""
+    AddVoter: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.AddVoterRequest, _cluster_pb2.AddVoterResponse]
+    """Make a running broker a voter of the metadata quorum. Does nothing if it is one."""
+    RemoveVoter: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.RemoveVoterRequest, _cluster_pb2.RemoveVoterResponse]
+    """Make a voter an observer, also if it is the controller. Does nothing if it is not a voter. Both
+    fail with INVALID_REQUEST if a majority of the new voters would not be running.
+    """
     RaiseMetadataLevel: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.RaiseMetadataLevelRequest, _cluster_pb2.RaiseMetadataLevelResponse]
     """Finish an upgrade: enable the features of the brokers' version. Afterwards no older broker can
     rejoin. Fails with INVALID_REQUEST while a registered broker is older.
@@ -115,6 +121,12 @@ class ClusterAsyncStub(ClusterStub):
     """Unregister a broker that is permanently gone. It must be fenced and have no replicas."""
     ReadmitVoter: _aio.UnaryUnaryMultiCallable[_cluster_pb2.ReadmitVoterRequest, _cluster_pb2.ReadmitVoterResponse]  # type: ignore[assignment]
     """Let a voter that has lost its data directory vote again, with the empty one it has now."""
+    AddVoter: _aio.UnaryUnaryMultiCallable[_cluster_pb2.AddVoterRequest, _cluster_pb2.AddVoterResponse]  # type: ignore[assignment]
+    """Make a running broker a voter of the metadata quorum. Does nothing if it is one."""
+    RemoveVoter: _aio.UnaryUnaryMultiCallable[_cluster_pb2.RemoveVoterRequest, _cluster_pb2.RemoveVoterResponse]  # type: ignore[assignment]
+    """Make a voter an observer, also if it is the controller. Does nothing if it is not a voter. Both
+    fail with INVALID_REQUEST if a majority of the new voters would not be running.
+    """
     RaiseMetadataLevel: _aio.UnaryUnaryMultiCallable[_cluster_pb2.RaiseMetadataLevelRequest, _cluster_pb2.RaiseMetadataLevelResponse]  # type: ignore[assignment]
     """Finish an upgrade: enable the features of the brokers' version. Afterwards no older broker can
     rejoin. Fails with INVALID_REQUEST while a registered broker is older.
@@ -254,6 +266,24 @@ class ClusterServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_cluster_pb2.ReadmitVoterResponse, _abc.Awaitable[_cluster_pb2.ReadmitVoterResponse]]:
         """Let a voter that has lost its data directory vote again, with the empty one it has now."""
+
+    @_abc_1.abstractmethod
+    def AddVoter(
+        self,
+        request: _cluster_pb2.AddVoterRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_cluster_pb2.AddVoterResponse, _abc.Awaitable[_cluster_pb2.AddVoterResponse]]:
+        """Make a running broker a voter of the metadata quorum. Does nothing if it is one."""
+
+    @_abc_1.abstractmethod
+    def RemoveVoter(
+        self,
+        request: _cluster_pb2.RemoveVoterRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_cluster_pb2.RemoveVoterResponse, _abc.Awaitable[_cluster_pb2.RemoveVoterResponse]]:
+        """Make a voter an observer, also if it is the controller. Does nothing if it is not a voter. Both
+        fail with INVALID_REQUEST if a majority of the new voters would not be running.
+        """
 
     @_abc_1.abstractmethod
     def RaiseMetadataLevel(

@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class QuorumFrame(_message.Message):
-    __slots__ = ("hello", "vote_request", "vote_response", "append_request", "append_response", "snapshot_chunk", "snapshot_response", "refusal", "accepted")
+    __slots__ = ("hello", "vote_request", "vote_response", "append_request", "append_response", "snapshot_chunk", "snapshot_response", "refusal", "accepted", "voters_committed", "resigned")
     HELLO_FIELD_NUMBER: _ClassVar[int]
     VOTE_REQUEST_FIELD_NUMBER: _ClassVar[int]
     VOTE_RESPONSE_FIELD_NUMBER: _ClassVar[int]
@@ -18,6 +18,8 @@ class QuorumFrame(_message.Message):
     SNAPSHOT_RESPONSE_FIELD_NUMBER: _ClassVar[int]
     REFUSAL_FIELD_NUMBER: _ClassVar[int]
     ACCEPTED_FIELD_NUMBER: _ClassVar[int]
+    VOTERS_COMMITTED_FIELD_NUMBER: _ClassVar[int]
+    RESIGNED_FIELD_NUMBER: _ClassVar[int]
     hello: QuorumHello
     vote_request: VoteRequest
     vote_response: VoteResponse
@@ -27,14 +29,16 @@ class QuorumFrame(_message.Message):
     snapshot_response: SnapshotResponse
     refusal: _types_pb2.Error
     accepted: QuorumAccepted
-    def __init__(self, hello: _Optional[_Union[QuorumHello, _Mapping]] = ..., vote_request: _Optional[_Union[VoteRequest, _Mapping]] = ..., vote_response: _Optional[_Union[VoteResponse, _Mapping]] = ..., append_request: _Optional[_Union[AppendRequest, _Mapping]] = ..., append_response: _Optional[_Union[AppendResponse, _Mapping]] = ..., snapshot_chunk: _Optional[_Union[SnapshotChunk, _Mapping]] = ..., snapshot_response: _Optional[_Union[SnapshotResponse, _Mapping]] = ..., refusal: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., accepted: _Optional[_Union[QuorumAccepted, _Mapping]] = ...) -> None: ...
+    voters_committed: bytes
+    resigned: int
+    def __init__(self, hello: _Optional[_Union[QuorumHello, _Mapping]] = ..., vote_request: _Optional[_Union[VoteRequest, _Mapping]] = ..., vote_response: _Optional[_Union[VoteResponse, _Mapping]] = ..., append_request: _Optional[_Union[AppendRequest, _Mapping]] = ..., append_response: _Optional[_Union[AppendResponse, _Mapping]] = ..., snapshot_chunk: _Optional[_Union[SnapshotChunk, _Mapping]] = ..., snapshot_response: _Optional[_Union[SnapshotResponse, _Mapping]] = ..., refusal: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., accepted: _Optional[_Union[QuorumAccepted, _Mapping]] = ..., voters_committed: _Optional[bytes] = ..., resigned: _Optional[int] = ...) -> None: ...
 
 class QuorumAccepted(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
 class QuorumHello(_message.Message):
-    __slots__ = ("node_id", "peer_id", "cluster_id", "voters", "directory_id", "incarnation_id", "known_directory_id", "metadata_offset", "copied_from")
+    __slots__ = ("node_id", "peer_id", "cluster_id", "voters", "directory_id", "incarnation_id", "known_directory_id", "metadata_offset", "copied_from", "voters_index", "committed_voters")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     PEER_ID_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -44,6 +48,8 @@ class QuorumHello(_message.Message):
     KNOWN_DIRECTORY_ID_FIELD_NUMBER: _ClassVar[int]
     METADATA_OFFSET_FIELD_NUMBER: _ClassVar[int]
     COPIED_FROM_FIELD_NUMBER: _ClassVar[int]
+    VOTERS_INDEX_FIELD_NUMBER: _ClassVar[int]
+    COMMITTED_VOTERS_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     peer_id: int
     cluster_id: str
@@ -53,7 +59,9 @@ class QuorumHello(_message.Message):
     known_directory_id: bytes
     metadata_offset: int
     copied_from: bytes
-    def __init__(self, node_id: _Optional[int] = ..., peer_id: _Optional[int] = ..., cluster_id: _Optional[str] = ..., voters: _Optional[_Iterable[int]] = ..., directory_id: _Optional[bytes] = ..., incarnation_id: _Optional[bytes] = ..., known_directory_id: _Optional[bytes] = ..., metadata_offset: _Optional[int] = ..., copied_from: _Optional[bytes] = ...) -> None: ...
+    voters_index: int
+    committed_voters: bytes
+    def __init__(self, node_id: _Optional[int] = ..., peer_id: _Optional[int] = ..., cluster_id: _Optional[str] = ..., voters: _Optional[_Iterable[int]] = ..., directory_id: _Optional[bytes] = ..., incarnation_id: _Optional[bytes] = ..., known_directory_id: _Optional[bytes] = ..., metadata_offset: _Optional[int] = ..., copied_from: _Optional[bytes] = ..., voters_index: _Optional[int] = ..., committed_voters: _Optional[bytes] = ...) -> None: ...
 
 class VoteRequest(_message.Message):
     __slots__ = ("campaign_term", "last_log_index", "last_log_term", "pre_vote")

@@ -30,7 +30,8 @@ class QuorumServicer:
         a Refusal, which ends the link; every later one is a message. The end of the call, in whatever
         way, is the end of the link.
 
-        Who calls: an observer calls every voter; of two voters, the one with the larger id calls.
+        Who calls: an observer calls every voter; of two voters, the one with the larger id calls. Once
+        the voters have changed, either may call. A new broker calls any broker.
 
         Refused with: INCONSISTENT_CLUSTER_ID; INCONSISTENT_VOTER_SET, also for a voter that has lost its data
         directory; INVALID_REQUEST for a frame that makes no sense; CLUSTER_AUTHORIZATION_FAILED if the

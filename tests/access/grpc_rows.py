@@ -291,6 +291,8 @@ GRPC_ROWS = [
     row("Cluster.SetDraining", "alter cluster", broker_id=UNKNOWN_BROKER),
     row("Cluster.UnregisterBroker", "alter cluster", broker_id=UNKNOWN_BROKER),
     row("Cluster.ReadmitVoter", "alter cluster", broker_id=UNKNOWN_BROKER, directory_id=b"d" * 16),
+    row("Cluster.AddVoter", "alter cluster", broker_id=UNKNOWN_BROKER),
+    row("Cluster.RemoveVoter", "alter cluster", broker_id=UNKNOWN_BROKER),
     row("Cluster.RaiseMetadataLevel", "alter cluster", validate_only=True),
 
     row("Backups.SettleTransactions", "alter cluster"),

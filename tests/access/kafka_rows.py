@@ -301,6 +301,8 @@ KAFKA_ROWS = [
     row("UPDATE_FEATURES", "alter cluster", feature="metadata.version", max_version_level=1),
     row("UPDATE_FEATURES", "alter cluster", "unchanged",
         feature="group.version", max_version_level=1),
+    row("ADD_RAFT_VOTER", "alter cluster", voter_id=UNKNOWN_BROKER, cluster_id=None),
+    row("REMOVE_RAFT_VOTER", "alter cluster", voter_id=UNKNOWN_BROKER, cluster_id=None),
     row("UNREGISTER_BROKER", "alter cluster", broker_id=UNKNOWN_BROKER),
     # Users, rules and quotas
     row("DESCRIBE_CLIENT_QUOTAS", "describe_configs cluster", components=[]),

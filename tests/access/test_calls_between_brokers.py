@@ -319,7 +319,7 @@ async def test_earlier_cluster_warns_while_it_needs_no_proof(cluster, caplog, se
 
 def test_warning_is_repeated(caplog):
     config = broker_config({**RULES, "log.dir": "/data"})
-    control = SimpleNamespace(guard=SimpleNamespace(is_waived=True))
+    control = SimpleNamespace(is_sole_voter=False, guard=SimpleNamespace(is_waived=True))
     authentication = BrokerAuthentication(
         config, SimpleNamespace(broker_id=0, control=control), None
     )
@@ -346,7 +346,9 @@ def start_on_a_full_disk(*, full_for_ms):
         log_thread=AtOnce(),
         logs=SimpleNamespace(meta=SimpleNamespace(cluster_id="earlier")),
         control=SimpleNamespace(
-            guard=SimpleNamespace(is_waived=False), surroundings=SimpleNamespace(file_system=disk)
+            is_sole_voter=True,
+            guard=SimpleNamespace(is_waived=False),
+            surroundings=SimpleNamespace(file_system=disk),
         ),
     )
 

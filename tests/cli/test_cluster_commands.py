@@ -86,6 +86,35 @@ def test_only_a_voter_that_is_refused_is_readmitted(
     assert message in refused(served, capsys, "cluster", "readmit-voter", voter, "--yes")
 
 
+def test_voters_are_listed_with_their_state(served, capsys):
+    assert json.loads(done(served, capsys, "cluster", "voters", "list", "--json")) == [
+        {"broker_id": 1, "role": "controller", "state": "connected"},
+        {"broker_id": 2, "role": "voter", "state": "rejected: lost its data"},
+    ]
+
+
+def test_voters_are_added_first_and_the_controller_is_removed_last(capsys):
+    with ServedCluster(brokers=3) as served:
+        assert run(["--bootstrap", served.bootstrap, "cluster", "voters", "set", "3"]) == 0
+
+        changes = served.do(lambda cluster: list(cluster.changes))
+
+    printed = capsys.readouterr()
+    assert changes == [("added", 3), ("removed", 2), ("removed", 1)]
+    assert printed.out == "the voters are now 3\n"
+    assert "with one voter, there is no controller while it is down" in printed.err
+
+
+def test_voters_stay_unchanged_if_one_of_the_new_ones_does_not_exist(served, capsys):
+    assert "there is no broker 9" in refused(served, capsys, "cluster", "voters", "set", "1,2,9")
+    assert not served.do(lambda cluster: [c for c in cluster.changes if c[0] == "added"])
+
+
+@pytest.mark.parametrize("voters", ["", "1,1,2", "one"])
+def test_invalid_list_of_voters_is_a_usage_error(served, voters):
+    assert run(["--bootstrap", served.bootstrap, "cluster", "voters", "set", voters]) == 2
+
+
 # --- Moves ----------------------------------------------------------------------------
 
 

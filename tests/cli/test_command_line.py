@@ -94,9 +94,11 @@ def test_line_in_the_list_is_the_first_line_of_the_commands_own_help(name: str) 
                 "remove",
                 "elect-leaders",
                 "readmit-voter",
+                "voters",
                 "config",
             )
         ),
+        *(["cluster", "voters", verb] for verb in ("list", "set")),
         *(["cluster", "config", verb] for verb in ("list", "set", "unset")),
     ],
     ids=" ".join,

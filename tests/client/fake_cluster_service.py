@@ -145,6 +145,23 @@ class FakeClusterService(cluster_pb2_grpc.ClusterServicer):
         self.cluster.changes.append(("readmitted", request.broker_id, request.directory_id))
         return cluster_pb2.ReadmitVoterResponse()
 
+    async def AddVoter(self, request, context):
+        return cluster_pb2.AddVoterResponse(voters=self._change_voters("added", request.broker_id))
+
+    async def RemoveVoter(self, request, context):
+        voters = self._change_voters("removed", request.broker_id)
+        return cluster_pb2.RemoveVoterResponse(voters=voters)
+
+    def _change_voters(self, kind, broker_id):
+        voters = {1, 2}
+        for change in self.cluster.changes:
+            if change[0] in {"added", "removed"}:
+                voters ^= {change[1]}
+        if (broker_id in voters) == (kind == "removed"):
+            self.cluster.changes.append((kind, broker_id))
+            voters ^= {broker_id}
+        return sorted(voters)
+
     async def DescribeBroker(
         self, request: cluster_pb2.DescribeBrokerRequest, context: Any
     ) -> cluster_pb2.DescribeBrokerResponse:

@@ -39,6 +39,7 @@ from ottla.controller.requests import (
 )
 from ottla.controller.state_machine import MetadataStateMachine
 from ottla.controller.topics import TopicDefaults
+from ottla.controller.voters import QuorumFacts
 from ottla.model.administration import ConfigChange
 from ottla.model.ids import (
     BrokerEpoch,
@@ -70,11 +71,15 @@ class Metadata:
         defaults: TopicDefaults | None = None,
         epoch: int = 1,
         of_first_version: bool = False,
+        quorum: QuorumFacts | None = None,
     ) -> None:
         self.log: list[bytes] = []
         self.machine = MetadataStateMachine()
         self.controller = Controller(
-            self.machine, new_topic_id=self._new_topic_id, defaults=defaults or TopicDefaults()
+            self.machine,
+            new_topic_id=self._new_topic_id,
+            defaults=defaults or TopicDefaults(),
+            quorum=quorum,
         )
         self._topic_ids = 0
         self._sequence = 0

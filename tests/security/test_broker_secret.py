@@ -19,6 +19,7 @@ OLD, NEW = "old-" * 8, "new-" * 8
 METHOD = "/ottla.v1.Controller/Submit"
 NOW_MS = 1_800_000_000_000
 PROOF = BrokerSecret([OLD]).proof(METHOD, [1, 12], wall_ms=NOW_MS)
+TO_ANY_BROKER = BrokerSecret([OLD]).proof(METHOD, None, wall_ms=NOW_MS)
 
 
 def check(proof=PROOF, *, secrets=(OLD,), method=METHOD, callee=1, wall_ms=NOW_MS):
@@ -35,6 +36,7 @@ def from_file(file):
     [
         {},
         {"callee": 12},
+        {"proof": TO_ANY_BROKER, "callee": 7},
         {"secrets": (NEW, OLD)},
         {"wall_ms": NOW_MS + BROKER_PROOF_LIFETIME_MS},
         {"wall_ms": NOW_MS - BROKER_PROOF_LIFETIME_MS},
@@ -48,6 +50,8 @@ def test_proof_is_valid(call):
     ("call", "remedy"),
     [
         ({"secrets": (NEW,)}, "same secret"),
+        ({"proof": TO_ANY_BROKER, "method": "/ottla.v1.Quorum/Link"}, "same secret"),
+        ({"proof": PROOF.replace(":1,12:", ":*:")}, "same secret"),
         ({"method": "/ottla.v1.Quorum/Link"}, "same secret"),
         ({"callee": 2}, "controller.quorum.voters"),
         ({"wall_ms": NOW_MS + BROKER_PROOF_LIFETIME_MS + 1}, "clocks"),

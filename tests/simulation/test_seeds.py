@@ -14,6 +14,7 @@ from ottla.simulation.scenario import (
     QUEUES,
     SCHEMAS,
     TRANSACTIONS,
+    VOTERS,
     WRONG_FILES,
     Profile,
     run_seed,
@@ -80,6 +81,13 @@ def test_move_goals_are_reached_during_faults():
 
     assert [outcome.violation for outcome in outcomes] == [None] * 3
     assert all(outcome.counts["controller.move_goal_reached"] for outcome in outcomes)
+
+
+def test_no_metadata_is_lost_while_the_voters_change():
+    outcomes = [run_seed(seed, VOTERS) for seed in range(1, 8)]
+
+    assert [outcome.violation for outcome in outcomes] == [None] * 7
+    assert sum(outcome.counts["voter changes"] for outcome in outcomes) >= 7
 
 
 def test_idle_followers_stay_in_sync_however_their_clocks_run() -> None:

@@ -155,3 +155,21 @@ def test_finishing_the_upgrade_unblocks_schemas(release, user, tmp_path):  # noq
 
         assert call(*register)[1]["id"] == 1
         user.run(*create)
+
+
+@pytest.mark.parametrize("release", SECOND, indirect=True, ids=str)
+def test_finishing_the_upgrade_unblocks_changes_of_the_voters(release, user, tmp_path):  # noqa: F811
+    with cluster_of(Version.of(release), release, 2, tmp_path) as cluster:
+        founder, observer = cluster.brokers
+        upgrade(observer)
+        upgrade(founder)
+        user.connect_to(cluster.bootstrap)
+        blocked = user.run("cluster", "voters", "set", 1, status=1)
+
+        user.run(*user.copy("controller/voters.py", "cluster finish-upgrade", blocked), "--yes")
+
+        user.run("cluster", "voters", "set", 1)
+        founder.stop()
+        observer.stop()
+        observer.start()
+        user.run("topic", "create", "web", "--replication-factor", 1)

@@ -220,7 +220,7 @@ def readmit_voter(connection: Connection, broker_id: int, *, yes: bool) -> None:
 
 
 async def _voter(admin: Admin, broker_id: int) -> QuorumNode:
-    quorum = await _quorum(admin)
+    quorum = await leaders_quorum(admin)
     for node in quorum.nodes:
         if node.broker_id == broker_id and node.is_voter:
             return node
@@ -230,7 +230,7 @@ async def _voter(admin: Admin, broker_id: int) -> QuorumNode:
     )
 
 
-async def _quorum(admin: Admin) -> QuorumDescription:
+async def leaders_quorum(admin: Admin) -> QuorumDescription:
     """Return the quorum as its leader sees it, or any broker if there is none."""
     seen = await admin.describe_quorum()
     if seen.leader_id == NO_BROKER:

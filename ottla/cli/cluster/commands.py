@@ -12,6 +12,7 @@ from typing import Final
 import click
 
 from ottla.cli.arguments import parse_broker_ids, parse_configs
+from ottla.cli.cluster.voter_commands import voters
 from ottla.cli.connection import Connection, connection_options
 from ottla.model.moves import AT_ONCE_DEFAULT
 
@@ -173,7 +174,8 @@ def undrain(broker_id: int, *, connection: Connection) -> None:
 def remove(broker_id: int, *, connection: Connection) -> None:
     """Unregister a broker permanently.
 
-    The broker must be drained and stopped. A voter of the metadata quorum cannot be removed.
+    The broker must be drained and stopped. If it is a voter of the metadata quorum, first replace
+    it with 'ottla cluster voters set'.
     """
     from ottla.cli.cluster import rebalance as cluster_moving  # noqa: PLC0415 -- brings gRPC along
 
@@ -181,6 +183,8 @@ def remove(broker_id: int, *, connection: Connection) -> None:
 
 
 # --- Leaders and voters ---------------------------------------------------------------
+
+cluster.add_command(voters)
 
 
 @cluster.command

@@ -308,7 +308,7 @@ def _voters(directories: Sequence[Path]) -> frozenset[BrokerId]:
     file_system = PosixFileSystem()
     for directory in directories:
         known = read_voters(directory, file_system=file_system)
-        if known is None or known == wanted:
+        if not known or known == wanted:
             continue
         # More brokers than those that vote are fine; but one voter is not what three promise.
         if len(known) >= COPIES and max(known) < count:

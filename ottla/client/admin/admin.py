@@ -22,13 +22,13 @@ from types import TracebackType
 from typing import Self, Unpack
 
 from ottla.client.admin.access import AccessAdmin
-from ottla.client.admin.cluster import ClusterAdmin
 from ottla.client.admin.moves import MovesAdmin
 from ottla.client.admin.queues import QueueAdmin
 from ottla.client.admin.session import AdminSession
 from ottla.client.admin.transactions import (
     TransactionAdmin,
 )
+from ottla.client.admin.voters import VoterAdmin
 from ottla.client.settings import (
     BOOTSTRAP_DEFAULT,
     ConnectionOptions,
@@ -37,7 +37,7 @@ from ottla.client.settings import (
 )
 
 
-class Admin(ClusterAdmin, MovesAdmin, QueueAdmin, TransactionAdmin, AccessAdmin):
+class Admin(VoterAdmin, MovesAdmin, QueueAdmin, TransactionAdmin, AccessAdmin):
     """Administers a cluster; see the module for errors.
 
     Args:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Unpack
 
 from ottla.client.admin.access import AccessVerdict
@@ -203,6 +203,20 @@ class Admin(BlockingClient):
     def readmit_voter(self, broker_id: int, directory_id: bytes) -> None:
         """Let a voter that lost its data directory vote again, with the one it has now."""
         self._call(self._admin.readmit_voter, broker_id, directory_id)
+
+    def add_voter(self, broker_id: int) -> list[int]:
+        """Make a running broker a voter, unless it is one, and return the voters."""
+        return self._call(self._admin.add_voter, broker_id)
+
+    def remove_voter(self, broker_id: int) -> list[int]:
+        """Make a voter an observer, unless it is one, and return the voters."""
+        return self._call(self._admin.remove_voter, broker_id)
+
+    def set_voters(
+        self, broker_ids: Iterable[int], *, on_change: Callable[[list[int]], None] | None = None
+    ) -> list[int]:
+        """Add and then remove voters, one at a time, until ``broker_ids`` are the voters."""
+        return self._call(self._admin.set_voters, broker_ids, on_change=on_change)
 
     def raise_metadata_level(self, level: int | None = None, *, validate_only: bool = False) -> int:
         """Finish an upgrade by raising the metadata level, and return the new level."""

@@ -438,6 +438,12 @@ class AuthorizedAdministrationService:
     async def readmit_voter(self, broker_id: BrokerId, directory_id: bytes) -> None:
         await self._check(Operation.ALTER).readmit_voter(broker_id, directory_id)
 
+    async def add_voter(self, broker_id: BrokerId) -> Sequence[BrokerId]:
+        return await self._check(Operation.ALTER).add_voter(broker_id)
+
+    async def remove_voter(self, broker_id: BrokerId) -> Sequence[BrokerId]:
+        return await self._check(Operation.ALTER).remove_voter(broker_id)
+
     async def alter_client_quotas(
         self, entities: Sequence[QuotaChanges], *, validate_only: bool
     ) -> list[Result[None]]:

@@ -135,6 +135,12 @@ class AdministrationService(Protocol):
     async def readmit_voter(self, broker_id: BrokerId, directory_id: bytes) -> None:
         """Let a voter vote with another data directory."""
 
+    async def add_voter(self, broker_id: BrokerId) -> Sequence[BrokerId]:
+        """Make a broker a voter, unless it is one; return the voters."""
+
+    async def remove_voter(self, broker_id: BrokerId) -> Sequence[BrokerId]:
+        """Make a voter an observer, unless it is one; return the voters."""
+
     async def alter_client_quotas(
         self, entities: Sequence[QuotaChanges], *, validate_only: bool
     ) -> list[Result[None]]:

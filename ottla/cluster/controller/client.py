@@ -24,16 +24,18 @@ the missing voters: with two of three voters down, a change is rejected in time 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Coroutine, Mapping
+from collections.abc import Callable, Collection, Coroutine
 from typing import Final, Protocol, TypeVar, cast
 
 from ottla.cluster.controller.driver import ControllerDriver, Served
 from ottla.cluster.deadline import Deadline
 from ottla.cluster.metadata_cache import MetadataCache
+from ottla.cluster.raft.voter_view import VoterView
 from ottla.cluster.rpc.controller_messages import decode_answer, decode_refusal, encode_request
 from ottla.config.addresses import Address
 from ottla.controller.raft.consensus import Role, RoleChanged
 from ottla.controller.requests import (
+    AddVoter,
     AllocateProducerIds,
     BeginShutdown,
     CancelMoves,
@@ -47,6 +49,7 @@ from ottla.controller.requests import (
     ReadmitVoter,
     RegisterBroker,
     RegisterSchema,
+    RemoveVoter,
     ReportLogs,
     Request,
     ReserveSchemaIds,
@@ -84,6 +87,8 @@ REPEATABLE: Final[frozenset[type]] = frozenset(
         DescribeMoves,
         EstablishCluster,
         ReadmitVoter,
+        AddVoter,
+        RemoveVoter,
         ReportLogs,
         ListReportedLogs,
         SetFeatureLevel,
@@ -145,13 +150,10 @@ class ControllerClient:
         local: ControllerDriver,
         remote: RemoteControllers,
         metadata: MetadataCache,
-        voters: Mapping[BrokerId, Address],
+        voters: VoterView,
         present: Callable[[], Collection[BrokerId]],
-        listener: str = "",
     ) -> None:
-        """Wire it; ``voters`` is empty if this broker is alone, and is itself the only one.
-
-        Other brokers are asked by their gRPC ``listener`` of that name.
+        """Wire it.
 
         ``present`` returns the voters with which this broker has a connection, itself left out.
         """
@@ -161,7 +163,6 @@ class ControllerClient:
         self._metadata = metadata
         self._voters = voters
         self._present = present
-        self._listener = listener
         self._role = RoleChanged(Role.FOLLOWER, 0, None)
         self._moved = asyncio.Event()
 
@@ -185,10 +186,7 @@ class ControllerClient:
 
     def address_of(self, broker_id: BrokerId) -> Address | None:
         """Return where a controller is asked; ``None`` if neither voters nor metadata say."""
-        if broker_id in self._voters:
-            return self._voters[broker_id]
-        broker = self._metadata.image.brokers.get(broker_id)
-        return None if broker is None else Address(*broker.grpc_endpoint(self._listener)[1:])
+        return self._voters.address_of(broker_id)
 
     async def submit(self, request: TypedRequest[Answer], *, timeout_ms: int) -> Answer:
         """Have the controller serve ``request``; return its answer.
@@ -259,8 +257,8 @@ class ControllerClient:
         leader, missing = self._role.leader, self._missing()
         if leader is not None:
             who = f"no response from the controller, broker {leader}"
-        elif 2 * len(self._missing_voters()) < len(self._voters):
-            who = f"no controller yet, voters {_listed(self._voters)} are electing one"
+        elif 2 * len(self._missing_voters()) < len(self._voters.ids):
+            who = f"no controller yet, voters {_listed(self._voters.ids)} are electing one"
         else:
             who = "no controller"
         return f"{who}: {missing}" if missing else who
@@ -272,12 +270,12 @@ class ControllerClient:
             return ""
         are = plural(len(missing), "is", "are")
         return (
-            f"{len(missing)} of {len(self._voters)} voters ({_listed(missing)}) {are} not "
+            f"{len(missing)} of {len(self._voters.ids)} voters ({_listed(missing)}) {are} not "
             f"reachable from broker {self._broker_id}"
         )
 
     def _missing_voters(self) -> Collection[BrokerId]:
-        return self._voters.keys() - set(self._present()) - {self._broker_id}
+        return self._voters.ids - set(self._present()) - {self._broker_id}
 
     # --- Asking one ---
 

@@ -17,7 +17,7 @@ not move leaderships back and forth.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 
 from ottla.cluster.partitions.data_directory import DataDirectory
 from ottla.model.errors import DiskStalledError
@@ -35,8 +35,13 @@ class StallHandoff:
         session: Callable[[], Coroutine[object, object, None]],
         suspend: Callable[[DiskStalledError], None],
         resume: Callable[[], None],
+        wait_needed: Callable[[], Awaitable[None]] | None = None,
     ) -> None:
-        """``session`` sends heartbeats until cancelled; ``suspend`` turns clients away."""
+        """``session`` sends heartbeats until cancelled; ``suspend`` turns clients away.
+
+        ``wait_needed`` returns once another broker could take over.
+        """
+        self._wait_needed = wait_needed
         self._directory = directory
         self._session = session
         self._suspend = suspend
@@ -57,7 +62,7 @@ class StallHandoff:
 
     async def _keep_session_until_stalled(self) -> DiskStalledError:
         session = may_go_unretrieved(asyncio.ensure_future(self._session()))
-        stalled = asyncio.ensure_future(self._directory.wait_stalled())
+        stalled = asyncio.ensure_future(self._wait_stalled())
         try:
             await asyncio.wait((session, stalled), return_when=asyncio.FIRST_COMPLETED)
             if session.done():
@@ -66,6 +71,11 @@ class StallHandoff:
         finally:
             session.cancel()
             stalled.cancel()
+
+    async def _wait_stalled(self) -> DiskStalledError:
+        if self._wait_needed is not None:
+            await self._wait_needed()
+        return await self._directory.wait_stalled()
 
     async def _wait_responsive_for(self, steady_ms: int) -> None:
         while True:

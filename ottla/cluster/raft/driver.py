@@ -38,6 +38,7 @@ from msgspec import Struct, field
 from ottla.controller.raft.consensus import Consensus, Outcome, RoleChanged
 from ottla.controller.raft.messages import Message, size_bytes
 from ottla.controller.raft.transport import Receiver
+from ottla.controller.raft.voters import VoterChange
 from ottla.model.errors import RequestTimedOutError, ThrottlingQuotaExceededError
 from ottla.model.ids import BrokerId
 from ottla.model.image import ClusterImage
@@ -213,6 +214,15 @@ class RaftDriver:
         """
         return await self._submit(
             lambda engine, answered: engine.propose(entry, answered), timeout_ms=timeout_ms
+        )
+
+    async def change_voters(
+        self, change: VoterChange, entry: bytes, *, timeout_ms: int
+    ) -> Proposed:
+        """Propose ``entry`` together with a set of voters; as :meth:`propose`."""
+        return await self._submit(
+            lambda engine, answered: engine.change_voters(change, entry, answered),
+            timeout_ms=timeout_ms,
         )
 
     async def barrier(self, *, timeout_ms: int) -> Proposed:

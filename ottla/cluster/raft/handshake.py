@@ -1,9 +1,10 @@
 """What two nodes of the quorum must agree on before they exchange other messages.
 
 Each side sends a :class:`Hello` and checks the other's. Each must be the peer that the other
-expects, both must have the same cluster id and voters, and a voter must have the data directory
-that the cluster has on record. The cluster id is not compared while one side has none, because a
-new cluster gets its id from its first leader.
+expects, both must have the same cluster id, and a voter must have the data directory that the
+cluster has on record. The cluster id is not compared while one side has none, because a new cluster
+gets its id from its first leader. Both must have the same founders, unless one knows of a later
+committed set of voters, which the other then adopts. So does a new broker that has no voters yet.
 
 The directory check protects the votes. A voter that lost its data directory has lost its votes and
 its acknowledged entries. If it voted again, a majority could elect a leader that lacks entries
@@ -17,6 +18,9 @@ excluded too, but needs no operator: the controller that the others elect readmi
 restored or moved and no voter has newer state, so brokers that started with copies accept each
 other.
 
+A broker counts as a voter for these checks from when a set with it is appended until its removal is
+committed, because an uncommitted change may go either way.
+
 Source: the same loss in Kafka's quorum is KIP-853's reason for directory ids.
 """
 
@@ -26,7 +30,12 @@ from collections.abc import Mapping
 
 from msgspec import Struct
 
-from ottla.model.errors import InconsistentClusterIdError, InconsistentVoterSetError
+from ottla.controller.raft.voters import FOUNDING_INDEX, VoterSet
+from ottla.model.errors import (
+    BrokerNotAvailableError,
+    InconsistentClusterIdError,
+    InconsistentVoterSetError,
+)
 from ottla.model.ids import NO_METADATA, BrokerId, MetadataOffset
 
 
@@ -39,6 +48,7 @@ class Hello(Struct, frozen=True, kw_only=True):
     cluster_id: str
     """Empty while it belongs to no cluster."""
     voters: frozenset[BrokerId]
+    """Its latest set; empty while a new broker has not reached its cluster."""
     directory_id: bytes
     incarnation_id: bytes
     known_directory_id: bytes = b""
@@ -47,6 +57,20 @@ class Hello(Struct, frozen=True, kw_only=True):
     """How far it has applied the metadata log."""
     copied_from: bytes = b""
     """The directory that its own is a copy of."""
+    voters_index: int = FOUNDING_INDEX
+    """The index of its latest set."""
+    committed_voters: VoterSet | None = None
+    """From metadata level 3 on."""
+
+    @property
+    def committed_ids(self) -> frozenset[BrokerId]:
+        """The voters that it knows to be committed."""
+        return self.voters if self.committed_voters is None else self.committed_voters.ids
+
+    @property
+    def committed_index(self) -> int:
+        """The index of that set."""
+        return FOUNDING_INDEX if self.committed_voters is None else self.committed_voters.index
 
     @property
     def is_known_to_itself(self) -> bool:
@@ -63,6 +87,8 @@ class QuorumIdentity(Struct, frozen=True, kw_only=True):
     """The data directory that each voter is known to have; others are not known yet."""
     metadata_offset: MetadataOffset = NO_METADATA
     """How far the image reflects the metadata log."""
+    allows_changes: bool = False
+    """Whether the metadata level allows changes of the voters."""
 
 
 class RejectedVoter(Struct, frozen=True):
@@ -84,14 +110,22 @@ class VoterHasCopyError(VoterLostDirectoryError):
 
 
 def check_hello(
-    theirs: Hello, *, ours: Hello, known: QuorumIdentity, is_copy: bool = False
+    theirs: Hello,
+    *,
+    ours: Hello,
+    known: QuorumIdentity,
+    latest: VoterSet | None = None,
+    is_copy: bool = False,
+    is_repeated: bool = False,
 ) -> None:
     """Check that ``ours`` may speak with ``theirs``.
 
-    ``is_copy``: our own data directory was a copy when this broker started, or copies are let in
-    because an operator decided so.
+    ``latest`` is our latest set of voters. ``is_copy``: our own data directory was a copy when
+    this broker started, or copies are let in because an operator decided so.
+    ``is_repeated``: ``theirs`` was accepted earlier, so its voters may be out of date by now.
 
     Raises:
+        BrokerNotAvailableError: one side wants to join, and the other has no cluster yet.
         InconsistentClusterIdError: they belong to another cluster.
         VoterHasCopyError: they are a voter that may have forgotten something.
         VoterLostDirectoryError: they are a voter without memory.
@@ -103,26 +137,18 @@ def check_hello(
         raise InconsistentClusterIdError(
             f"broker {theirs.node_id} belongs to cluster {theirs.cluster_id!r} and broker "
             f"{ours.node_id} to {ours.cluster_id!r}; on one of them, controller.quorum.voters "
-            "lists a broker of another cluster"
+            "lists a broker of another cluster, or controller.quorum.bootstrap.servers does, or "
+            "neither was set when it started with an empty data directory"
         )
-    if theirs.voters != ours.voters:
-        raise InconsistentVoterSetError(
-            f"broker {theirs.node_id} is configured with the voters {_listed(theirs.voters)} and "
-            f"broker {ours.node_id} with {_listed(ours.voters)}; give all brokers the same "
-            "controller.quorum.voters"
-        )
-    expected = known.voters.get(theirs.node_id)
+    if not is_repeated:
+        _check_voters(theirs, ours)
+    expected, as_of = _directory_on_record(theirs, ours, known, latest)
     # A node that is behind must not judge one that is ahead: a voter without memory gets no
     # metadata, so one that has newer metadata than ours, which names its directory, was readmitted.
-    readmitted = theirs.is_known_to_itself and theirs.metadata_offset >= known.metadata_offset
-    if (
-        theirs.node_id in ours.voters
-        and expected
-        and theirs.directory_id != expected
-        and not readmitted
-    ):
+    readmitted = theirs.is_known_to_itself and theirs.metadata_offset >= as_of
+    if expected and theirs.directory_id != expected and not readmitted:
         if theirs.copied_from:
-            if is_copy or ours.node_id not in ours.voters:
+            if is_copy or ours.node_id not in ours.voters | ours.committed_ids | theirs.voters:
                 return
             raise VoterHasCopyError(
                 f"the data directory of voter {theirs.node_id} is a copy and may lack votes and "
@@ -137,6 +163,55 @@ def check_hello(
             "directory or, if that is permanently lost, run: ottla cluster readmit-voter "
             f"{theirs.node_id}"
         )
+
+
+def _check_voters(theirs: Hello, ours: Hello) -> None:
+    for one, other in ((theirs, ours), (ours, theirs)):
+        if not one.voters:
+            _check_may_join(one, through=other)
+            return
+        # A sole voter appends the next set itself, so it cannot have missed that.
+        if one.voters == {one.node_id} and one.voters_index < other.committed_index:
+            raise InconsistentVoterSetError(
+                f"broker {one.node_id} runs as the only voter, but the voters have changed to "
+                f"{_listed(other.committed_ids)}, so its metadata may have diverged; start it with "
+                "an empty data directory, controller.quorum.bootstrap.servers, and without "
+                "controller.quorum.voters"
+            )
+    are_founders = theirs.committed_index == ours.committed_index == FOUNDING_INDEX
+    if are_founders and theirs.committed_ids != ours.committed_ids:
+        raise InconsistentVoterSetError(
+            f"broker {theirs.node_id} is configured with the voters "
+            f"{_listed(theirs.committed_ids)} and broker {ours.node_id} with "
+            f"{_listed(ours.committed_ids)}; give all brokers the same controller.quorum.voters"
+        )
+
+
+def _check_may_join(new: Hello, *, through: Hello) -> None:
+    offered = through.committed_voters
+    if offered is not None and any(voter.address for voter in offered.voters):
+        return
+    if offered is not None or not through.cluster_id or not through.voters:
+        raise BrokerNotAvailableError(f"broker {through.node_id} has not joined its cluster yet")
+    raise InconsistentVoterSetError(
+        f"broker {new.node_id} cannot join through broker {through.node_id} before the cluster's "
+        "upgrade is finished; finish it, or set controller.quorum.voters on the new broker"
+    )
+
+
+def _directory_on_record(
+    theirs: Hello, ours: Hello, known: QuorumIdentity, latest: VoterSet | None
+) -> tuple[bytes | None, int]:
+    """Return the directory that the peer must have as a voter, and how far that is committed."""
+    peer = theirs.node_id
+    directory = known.voters.get(peer) if peer in ours.voters | ours.committed_ids else None
+    as_of: int = known.metadata_offset
+    for committed in (ours.committed_voters, theirs.committed_voters):
+        if committed is not None and committed.index > as_of:
+            directory, as_of = committed.directories.get(peer), committed.index
+    if latest is not None and latest.index > as_of:
+        directory = latest.directories.get(peer, directory)
+    return directory, as_of
 
 
 def _check_meant(theirs: Hello, ours: Hello) -> None:

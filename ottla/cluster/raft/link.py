@@ -138,10 +138,13 @@ async def _read(frames: Frames) -> Frame:
 class QuorumLink:
     """A link after its handshake. Used on one event loop."""
 
-    def __init__(self, frames: Frames, *, peer: Hello, number: int) -> None:
+    def __init__(
+        self, frames: Frames, *, peer: Hello, number: int, is_incoming: bool = False
+    ) -> None:
         """Make link ``number`` with ``peer``; nothing moves before :meth:`run`."""
         self.peer = peer
         self.number = number
+        self.is_incoming = is_incoming
         self._frames = frames
         self._queue: deque[Message] = deque()
         self._queued_bytes = 0
@@ -155,6 +158,8 @@ class QuorumLink:
 
     def send(self, message: Message) -> None:
         """Queue a message, or end the link if too many wait."""
+        if self._ended.done():
+            return
         self._queue.append(message)
         self._queued_bytes += size_bytes(message)
         self._queued.set()
@@ -195,6 +200,8 @@ class QuorumLink:
     async def _read(self, receive: Callable[[Message], bool]) -> None:
         peer = self.peer.node_id
         while (frame := await self._frames.read()) is not None:
+            if self._ended.done():
+                return
             if isinstance(frame, Refusal):
                 raise frame.error
             if isinstance(frame, Hello | Accepted):

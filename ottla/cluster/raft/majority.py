@@ -7,7 +7,6 @@ waiting is pointless. This happens whenever a whole cluster is stopped at once.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection
 from typing import Final
 
 from ottla.cluster.raft.links import QuorumLinks
@@ -20,12 +19,9 @@ LOST_CONFIRMED_MS: Final = 300
 class Majority:
     """Watches the links with the voters. Used on one event loop."""
 
-    def __init__(
-        self, *, broker_id: BrokerId, voters: Collection[BrokerId], links: QuorumLinks
-    ) -> None:
-        """Watch ``links`` from now on; ``voters`` has this broker too if it votes."""
+    def __init__(self, *, broker_id: BrokerId, links: QuorumLinks) -> None:
+        """Watch ``links`` from now on."""
         self._broker_id = broker_id
-        self._voters = frozenset(voters)
         self._links = links
         self._changed = asyncio.Event()
         links.subscribe(self._links_changed)
@@ -33,11 +29,12 @@ class Majority:
     @property
     def is_reached(self) -> bool:
         """Whether this broker and the voters it is linked with are a majority."""
-        reached = self._voters & (self._links.present | {self._broker_id})
-        if self._broker_id not in self._voters:
+        voters = self._links.voters
+        reached = voters & (self._links.present | {self._broker_id})
+        if self._broker_id not in voters:
             # Whether the voters reach each other is not ours to see.
             return bool(reached)
-        return 2 * len(reached) > len(self._voters)
+        return 2 * len(reached) > len(voters)
 
     async def wait_lost(self) -> None:
         """Wait until no majority has been reached for a moment."""

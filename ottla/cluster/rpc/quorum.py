@@ -27,6 +27,8 @@ if TYPE_CHECKING:
     LinkContext = grpc.aio.ServicerContext[quorum_pb2.QuorumFrame, quorum_pb2.QuorumFrame]
     LinkCall = grpc.aio.StreamStreamCall[quorum_pb2.QuorumFrame, quorum_pb2.QuorumFrame]
 
+LINK_METHOD: Final = "/ottla.v1.Quorum/Link"
+
 _END_OF_STREAM: Final = grpc.aio.EOF  # type: ignore[attr-defined]  # not in the stubs
 
 

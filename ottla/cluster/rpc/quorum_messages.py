@@ -16,11 +16,14 @@ from ottla.controller.raft.messages import (
     AppendRequest,
     AppendResponse,
     Entry,
+    Resigned,
     SnapshotChunk,
     SnapshotResponse,
     VoteRequest,
     VoteResponse,
+    VotersCommitted,
 )
+from ottla.controller.raft.voters import VoterSet
 from ottla.grpc_common.errors import to_message
 from ottla.model.errors import InvalidRequestError, error_for
 from ottla.model.ids import BrokerId, MetadataOffset
@@ -33,7 +36,7 @@ NO_PEER: Final = -1
 """In a Hello whose sender does not know yet who called it."""
 
 
-def frame_to_message(frame: Frame) -> quorum_pb2.QuorumFrame:
+def frame_to_message(frame: Frame) -> quorum_pb2.QuorumFrame:  # noqa: C901 -- one case a frame
     """Return the protobuf form of a frame."""
     message = quorum_pb2.QuorumFrame()
     match frame:
@@ -59,6 +62,10 @@ def frame_to_message(frame: Frame) -> quorum_pb2.QuorumFrame:
             message.snapshot_response.term = frame.term
             message.snapshot_response.checksum = frame.checksum
             message.snapshot_response.received_bytes = frame.received_bytes
+        case VotersCommitted(voters):
+            message.voters_committed = voters.encode()
+        case Resigned(term):
+            message.resigned = term
         case Hello():
             message.hello.CopyFrom(_hello_to_message(frame))
         case Accepted():
@@ -98,12 +105,14 @@ def _hello_to_message(frame: Hello) -> quorum_pb2.QuorumHello:
         known_directory_id=frame.known_directory_id,
         metadata_offset=frame.metadata_offset,
         copied_from=frame.copied_from,
+        voters_index=frame.voters_index,
+        committed_voters=b"" if frame.committed_voters is None else frame.committed_voters.encode(),
     )
 
 
 def _hello(message: quorum_pb2.QuorumHello) -> Hello:
     voters = frozenset(map(_broker_id, message.voters))
-    if sorted(voters) != list(message.voters) or not voters:
+    if sorted(voters) != list(message.voters):
         raise ValueError(f"voters {list(message.voters)} are not in ascending order")
     for what in (message.directory_id, message.incarnation_id):
         if len(what) != ID_BYTES:
@@ -120,7 +129,13 @@ def _hello(message: quorum_pb2.QuorumHello) -> Hello:
         known_directory_id=message.known_directory_id,
         metadata_offset=MetadataOffset(message.metadata_offset),
         copied_from=message.copied_from,
+        voters_index=_natural(message.voters_index),
+        committed_voters=_voter_set(message.committed_voters) if message.committed_voters else None,
     )
+
+
+def _voter_set(encoded: bytes) -> VoterSet:
+    return VoterSet.decode(encoded)[0]
 
 
 # --- Messages -------------------------------------------------------------------------------
@@ -228,6 +243,8 @@ _DECODERS: Final[Mapping[str | None, Callable[[quorum_pb2.QuorumFrame], Frame]]]
     "vote_response": lambda message: _vote_response(message.vote_response),
     "snapshot_chunk": lambda message: _chunk(message.snapshot_chunk),
     "snapshot_response": lambda message: _snapshot_response(message.snapshot_response),
+    "voters_committed": lambda message: VotersCommitted(_voter_set(message.voters_committed)),
+    "resigned": lambda message: Resigned(_natural(message.resigned)),
     "hello": lambda message: _hello(message.hello),
     "accepted": lambda _: Accepted(),
     "refusal": lambda message: Refusal(error_for(message.refusal.code, message.refusal.message)),

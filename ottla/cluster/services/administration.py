@@ -18,6 +18,7 @@ from typing import Final, Protocol
 from ottla.cluster.api.admin import DescribedQuorum, MetadataPosition
 from ottla.cluster.controller.broker_sessions import SessionAnswer
 from ottla.cluster.controller.client import ControllerClient
+from ottla.cluster.deadline import Deadline
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.raft.links import QuorumLinks
 from ottla.cluster.services.audit import record_change
@@ -25,6 +26,7 @@ from ottla.controller.move_goals import check_level
 from ottla.controller.raft.consensus import Role, RoleChanged
 from ottla.controller.rebalancing import plan_rebalancing
 from ottla.controller.requests import (
+    AddVoter,
     AlterClientQuotas,
     CancelMoves,
     DescribeMoves,
@@ -35,6 +37,7 @@ from ottla.controller.requests import (
     ReadmitVoter,
     Reassign,
     Reassignment,
+    RemoveVoter,
     ReportedLog,
     SetDraining,
     SetFeatureLevel,
@@ -42,7 +45,13 @@ from ottla.controller.requests import (
     UnregisterBroker,
 )
 from ottla.model.administration import PlannedMove, QuorumNode
-from ottla.model.errors import BrokerIdNotRegisteredError, InvalidRequestError, Result
+from ottla.model.errors import (
+    BrokerIdNotRegisteredError,
+    InvalidRequestError,
+    RequestTimedOutError,
+    Result,
+    ThrottlingQuotaExceededError,
+)
 from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS, PARTITIONS_PER_REQUEST_MAX
@@ -51,6 +60,11 @@ from ottla.model.replacing import replace
 
 PLANNED_AT_ONCE_MAX: Final = 100
 """Partitions of a cluster that is planned for on the event loop: that takes some 10 ms."""
+
+VOTER_CHANGE_TIMEOUT_MS: Final = 15_000
+"""Enough for an election, and for a new voter to receive a large snapshot."""
+
+VOTER_CHANGE_RETRY_MS: Final = 200
 
 
 class QuorumView(Protocol):
@@ -67,13 +81,11 @@ class QuorumState:
         self,
         *,
         broker_id: BrokerId,
-        voters: Collection[BrokerId],
         links: QuorumLinks,
         metadata: MetadataCache,
     ) -> None:
-        """Wire it; ``voters`` has all of them, this broker included if it votes."""
+        """Wire it."""
         self._broker_id = broker_id
-        self._voters = frozenset(voters)
         self._links = links
         self._metadata = metadata
         self._role = RoleChanged(Role.FOLLOWER, 0, None)
@@ -107,7 +119,7 @@ class QuorumState:
                         refused[voter].directory_id if voter in refused else None
                     ),
                 )
-                for voter in sorted(self._voters)
+                for voter in sorted(self._links.committed_voters)
             ),
             positions=self._positions,
         )
@@ -203,6 +215,25 @@ class BrokerAdministrationService:
             ReadmitVoter(broker_id=broker_id, directory_id=directory_id),
             timeout_ms=ADMIN_TIMEOUT_DEFAULT_MS,
         )
+
+    async def add_voter(self, broker_id: BrokerId) -> Sequence[BrokerId]:
+        return await self._change_voters(AddVoter(broker_id=broker_id))
+
+    async def remove_voter(self, broker_id: BrokerId) -> Sequence[BrokerId]:
+        return await self._change_voters(RemoveVoter(broker_id=broker_id))
+
+    async def _change_voters(self, request: AddVoter | RemoveVoter) -> Sequence[BrokerId]:
+        """Retry here while the quorum is not ready, so that the controller's queue is not held."""
+        deadline = Deadline(VOTER_CHANGE_TIMEOUT_MS)
+        while True:
+            try:
+                await self._controller.submit(request, timeout_ms=VOTER_CHANGE_TIMEOUT_MS)
+            except ThrottlingQuotaExceededError as error:
+                if deadline.left_ms <= VOTER_CHANGE_RETRY_MS:
+                    raise RequestTimedOutError(str(error)) from error
+                await asyncio.sleep(VOTER_CHANGE_RETRY_MS / 1000)
+            else:
+                return [BrokerId(node.broker_id) for node in self._quorum.describe().nodes]
 
     async def alter_client_quotas(
         self, entities: Sequence[QuotaChanges], *, validate_only: bool

@@ -58,7 +58,10 @@ class Compaction:
                 f"{self._settings.snapshot_bytes_max}"
             )
         term = self._journal.term_at(applied_index)
-        self._snapshots.write(SnapshotId(applied_index, term), state)
+        voters = self._journal.committed_voters
+        if voters is not None and voters.is_founding:
+            voters = None
+        self._snapshots.write(SnapshotId(applied_index, term), state, voters)
 
     def _is_due(self, applied_index: int) -> bool:
         base_index = self._journal.base_index

@@ -27,6 +27,7 @@ from typing import Protocol
 
 from msgspec import Struct
 
+from ottla.controller.raft.voters import VoterChange
 from ottla.model.ids import BrokerId, MetadataOffset
 
 
@@ -75,7 +76,8 @@ class ReplicatedStateMachine(Protocol):
 Answered = Callable[[Outcome, bytes], None]
 """Called once with the outcome and, if it is ``APPLIED``, with what ``apply`` returned; if it
 is ``REFUSED``, with the name of the error in :mod:`ottla.model.errors` that says why:
-``NOT_CONTROLLER``, ``THROTTLING_QUOTA_EXCEEDED`` or ``MESSAGE_TOO_LARGE``."""
+``NOT_CONTROLLER``, ``THROTTLING_QUOTA_EXCEEDED`` or ``MESSAGE_TOO_LARGE``. For a change of the
+voters, a colon and the error's message follow."""
 
 
 class Consensus(Protocol):
@@ -99,6 +101,9 @@ class Consensus(Protocol):
 
     def propose(self, entry: bytes, answered: Answered) -> None:
         """Append ``entry`` if this node leads. ``answered`` may be called before this returns."""
+
+    def change_voters(self, change: VoterChange, entry: bytes, answered: Answered) -> None:
+        """As :meth:`propose`, with a new set of voters in the same entry of the log."""
 
     def barrier(self, answered: Answered) -> None:
         """Answer ``APPLIED`` once everything committed before the call is applied here."""

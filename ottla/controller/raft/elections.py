@@ -9,6 +9,9 @@ itself. We add three rules:
 * **Stickiness** (dissertation, 4.2.3). A voter ignores candidates if it has heard from a leader
   within the minimum election timeout. So does a leader that has heard from a majority in that time.
 
+A candidate counts only the votes of its own set of voters. Any node responds to any candidate,
+because its own set may be out of date: it may not know yet that either of them is a voter.
+
 A quorum of one voter wins both rounds at its first tick.
 
 In some cases a voter campaigns before the election timeout. The following rules affect only *when*
@@ -35,7 +38,7 @@ from msgspec import Struct, field
 
 from ottla.controller.raft.consensus import Role
 from ottla.controller.raft.journal import Journal
-from ottla.controller.raft.messages import Message, VoteRequest, VoteResponse
+from ottla.controller.raft.messages import Message, Resigned, VoteRequest, VoteResponse
 from ottla.controller.raft.state import RaftState
 from ottla.model.ids import BrokerId
 
@@ -112,6 +115,12 @@ class Elections:
         self._trial = None
         self._trial_won = False
 
+    def voters_changed(self) -> None:
+        """Forget the votes that were counted by the previous set."""
+        self._trial = None
+        self._trial_won = False
+        self._ballot = Ballot(0)
+
     @property
     def leader_is_active(self) -> bool:
         """Whether the leader, which is another node, has spoken lately on a link that is there."""
@@ -135,12 +144,17 @@ class Elections:
         if self._may_campaign():
             self._raft.bring_election_forward()
 
+    def on_resigned(self, peer: BrokerId, notice: Resigned) -> None:
+        """Treat a leader that has resigned like one whose link has closed."""
+        if notice.term == self._raft.term:
+            self.disconnected(peer)
+
     # --- The voter ---
 
     def on_vote_request(self, candidate: BrokerId, request: VoteRequest) -> None:
         """Answer a candidate, or ignore it while a leader is alive."""
         raft = self._raft
-        if candidate not in raft.voters or raft.role is Role.OBSERVER or self._leader_is_alive():
+        if self._leader_is_alive():
             return
         if request.pre_vote:
             granted = request.campaign_term > raft.term and self._log_is_current(request)
@@ -162,7 +176,7 @@ class Elections:
             raft.adopt_term(request.campaign_term)
         may_vote = (
             request.campaign_term == raft.term
-            and raft.role is Role.FOLLOWER
+            and raft.role in (Role.FOLLOWER, Role.OBSERVER)
             and self._journal.voted_for in (None, candidate)
             and self._log_is_current(request)
         )

@@ -2,7 +2,7 @@
 
 The node that sends entries or a snapshot in the current term *is* its leader; a second one would
 violate Raft's guarantees, so it stops the node. A sender with an earlier term is told the current
-one.
+one. The sender need not be among this node's voters, which may be out of date.
 
 Nothing here moves the commit index past what is known to agree with the leader: the end of
 an accepted append, or the entry of an installed snapshot. In particular a part of a
@@ -176,7 +176,9 @@ class Following:
 
         A crash in between finds the snapshot ahead of the journal, and aligns the journal.
         """
-        self._journal.sync()  # the journal's term must not be older than the snapshot's
+        if snapshot.voters is not None:
+            self._journal.learn_voters(snapshot.voters)
+        self._journal.sync()  # the journal's term and voters must not be older than the snapshot's
         self._snapshots.install(snapshot)
         self._journal.restart_after(snapshot.id)
         self._restore(snapshot)
@@ -186,8 +188,6 @@ class Following:
     def _is_from_the_leader(self, sender: BrokerId, term: int) -> bool:
         """Follow the sender if its term is not over; otherwise answer with ours."""
         raft = self._raft
-        if sender not in raft.voters:
-            return False
         if term < raft.term:
             self._answer(sender, accepted=False, next_index=self._journal.end_index)
             return False

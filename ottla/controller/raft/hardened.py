@@ -20,6 +20,9 @@ pysyncobj's private methods:
 ``_applyCommand``                 never called, for the same reason
 ================================  ==================================================================
 
+pysyncobj's own membership changes stay off. :meth:`HardenedSyncObj.adopt_voters` replaces its sets
+of nodes instead.
+
 A tick keeps pysyncobj's order: campaign, commit, apply, send, compact.
 
 This class also implements :class:`ottla.controller.raft.state.RaftState` for the modules with the
@@ -42,12 +45,14 @@ from ottla.controller.raft.consensus import Role
 from ottla.controller.raft.elections import Elections, Send, is_majority
 from ottla.controller.raft.fatal import Fatal
 from ottla.controller.raft.following import Following
-from ottla.controller.raft.journal import Journal
+from ottla.controller.raft.journal import FIRST_BASE, Journal
 from ottla.controller.raft.leading import Leading
-from ottla.controller.raft.messages import Entry
+from ottla.controller.raft.messages import Entry, Resigned
 from ottla.controller.raft.settings import RaftSettings
 from ottla.controller.raft.snapshots import Snapshot, SnapshotStore
 from ottla.controller.raft.stock import RefusedError, SyncObj
+from ottla.controller.raft.voter_changes import VoterChangeRules
+from ottla.controller.raft.voters import VoterSet
 from ottla.model.ids import BrokerId
 from ottla.runtime.clock import Clock
 
@@ -79,7 +84,7 @@ class HardenedSyncObj(SyncObj):  # type: ignore[misc]  # pysyncobj has no types
         self,
         *,
         node_id: BrokerId,
-        voters: frozenset[BrokerId],
+        founders: VoterSet,
         settings: RaftSettings,
         journal: Journal,
         snapshots: SnapshotStore,
@@ -95,16 +100,19 @@ class HardenedSyncObj(SyncObj):  # type: ignore[misc]  # pysyncobj has no types
         Call within :func:`ottla.controller.raft.stock.running_by`, as everything else here.
         """
         self._node_id = node_id
-        self._voters = voters
+        self._founders = founders
+        self._voters: frozenset[BrokerId] = frozenset()
+        self._adopted: tuple[VoterSet, bool] | None = None
+        self._send = send
         self._settings = settings
         self._journal = journal
         self._application = application
         self._clock = clock
         self._draw = draw
-        self._nodes = {voter: Node(voter) for voter in voters}
         lease_ms = settings.election_timeout_min_ms
         self.elections = Elections(self, journal, leader_lease_ms=lease_ms, send=send)
         self.leading = Leading(self, journal, snapshots, settings=settings, send=send)
+        self.voter_rules = VoterChangeRules(self, journal, self.leading)
         self.following = Following(
             self,
             journal,
@@ -123,8 +131,8 @@ class HardenedSyncObj(SyncObj):  # type: ignore[misc]  # pysyncobj has no types
             fatal=fatal,
         )
         super().__init__(
-            self._nodes.get(node_id),
-            [node for voter, node in self._nodes.items() if voter != node_id],
+            None,
+            [],
             conf=_configuration(settings, StockJournal(journal), self._role_changed),
             nodeClass=Node,
             transport=_VoteRequestTransport(self),
@@ -132,7 +140,8 @@ class HardenedSyncObj(SyncObj):  # type: ignore[misc]  # pysyncobj has no types
         self._poller = _NoPoller()
         self._SyncObj__needLoadDumpFile = False
         self._SyncObj__raftLastApplied = applied_index
-        if len(voters) == 1:
+        self.adopt_voters()
+        if self._voters == {node_id}:
             self.expire_election_timer()
 
     # --- RaftState: terms and roles ---
@@ -144,7 +153,7 @@ class HardenedSyncObj(SyncObj):  # type: ignore[misc]  # pysyncobj has no types
 
     @property
     def voters(self) -> frozenset[BrokerId]:
-        """All voters."""
+        """The latest set of voters."""
         return self._voters
 
     @property
@@ -155,7 +164,10 @@ class HardenedSyncObj(SyncObj):  # type: ignore[misc]  # pysyncobj has no types
     @property
     def role(self) -> Role:
         """What this node is in the present term."""
-        return _ROLES[self._SyncObj__raftState] if self._is_voter() else Role.OBSERVER
+        if self._SyncObj__selfNode is None:
+            return Role.OBSERVER
+        state: int = self._SyncObj__raftState
+        return _ROLES[state]
 
     @property
     def term(self) -> int:
@@ -188,7 +200,7 @@ class HardenedSyncObj(SyncObj):  # type: ignore[misc]  # pysyncobj has no types
         if term > self.term:
             self.adopt_term(term)
         assert term == self.term
-        self._SyncObj__raftLeader = self._nodes[leader]
+        self._SyncObj__raftLeader = Node(leader)
         self._SyncObj__setState(_FOLLOWER)
         self.restart_election_timer()
 
@@ -227,22 +239,22 @@ class HardenedSyncObj(SyncObj):  # type: ignore[misc]  # pysyncobj has no types
 
     def matched(self, peer: BrokerId) -> int:
         """Return the last entry up to which the peer's log is known to equal ours."""
-        index: int = self._SyncObj__raftMatchIndex.get(self._node(peer), 0)
+        index: int = self._SyncObj__raftMatchIndex.get(Node(peer), 0)
         return index
 
     def set_matched(self, peer: BrokerId, index: int) -> None:
         """Remember it."""
-        self._SyncObj__raftMatchIndex[self._node(peer)] = index
+        self._SyncObj__raftMatchIndex[Node(peer)] = index
 
     def note_contact(self, peer: BrokerId) -> None:
         """Note that the peer answered just now, in this term."""
-        self._SyncObj__lastResponseTime[self._node(peer)] = self.now_ms() / 1000
+        self._SyncObj__lastResponseTime[Node(peer)] = self.now_ms() / 1000
 
     def majority_active_within(self, milliseconds: int) -> bool:
         """Whether a majority answered so recently."""
         since = (self.now_ms() - milliseconds) / 1000
         answered = self._SyncObj__lastResponseTime
-        recent = [peer for peer in self._voters if answered.get(self._node(peer), since) > since]
+        recent = [peer for peer in self._voters if answered.get(Node(peer), since) > since]
         return is_majority(1 + len(recent), len(self._voters))
 
     # --- For the engine ---
@@ -269,22 +281,50 @@ class HardenedSyncObj(SyncObj):  # type: ignore[misc]  # pysyncobj has no types
     def peer_connected(self, peer: BrokerId) -> None:
         """Begin to send to a peer."""
         if peer in self._voters:
-            self._SyncObj__onNodeConnected(self._nodes[peer])
+            self._SyncObj__onNodeConnected(Node(peer))
         else:
-            self._nodes[peer] = Node(peer)
-            self._SyncObj__onReadonlyNodeConnected(self._nodes[peer])
+            self._SyncObj__onReadonlyNodeConnected(Node(peer))
         self.leading.connected(peer)
         self.elections.connected()
 
     def peer_disconnected(self, peer: BrokerId) -> None:
         """Stop sending to a peer."""
         if peer in self._voters:
-            self._SyncObj__onNodeDisconnected(self._nodes[peer])
+            self._SyncObj__onNodeDisconnected(Node(peer))
         else:
-            self._SyncObj__onReadonlyNodeDisconnected(self._nodes.pop(peer))
+            self._SyncObj__onReadonlyNodeDisconnected(Node(peer))
         self.leading.disconnected(peer)
         self.following.disconnected(peer)
         self.elections.disconnected(peer)
+
+    def adopt_voters(self) -> None:
+        """Count by the journal's latest set from now on; call after every change of the journal.
+
+        A node whose log has not reached a set that it learned from a peer does not campaign.
+        """
+        journal = self._journal
+        latest = journal.latest_voters
+        has_reached = latest is None or journal.last_index >= max(
+            latest.index, FIRST_BASE.index + 1
+        )
+        adopted = (latest or self._founders, has_reached)
+        if adopted != self._adopted:
+            self._adopted = adopted
+            self._count_by(adopted[0].ids, may_campaign=has_reached)
+
+    def step_down(self) -> None:
+        """Stop leading or campaigning, in the same term."""
+        if self.role in (Role.LEADER, Role.CANDIDATE):
+            self._SyncObj__setState(_FOLLOWER)
+            self._SyncObj__raftLeader = None
+
+    def resign(self) -> None:
+        """Stop leading, and give the other voters one election timeout to elect a successor."""
+        self.leading.send_entries()
+        for peer in self.connected:
+            self._send(peer, Resigned(self.term))
+        self.step_down()
+        self._SyncObj__raftElectionDeadline += self._settings.election_timeout_max_ms / 1000
 
     # --- Overrides ---
 
@@ -339,11 +379,18 @@ class HardenedSyncObj(SyncObj):  # type: ignore[misc]  # pysyncobj has no types
     def _campaign_delay(self) -> float:
         return self._settings.campaign_delay_max_ms / 1000
 
-    def _is_voter(self) -> bool:
-        return self._node_id in self._voters
-
-    def _node(self, peer: BrokerId) -> Node:
-        return self._nodes[peer]
+    def _count_by(self, voters: frozenset[BrokerId], *, may_campaign: bool) -> None:
+        is_voter = may_campaign and self._node_id in voters
+        assert is_voter or self._SyncObj__raftState == _FOLLOWER, "a leader counts itself"
+        others = {Node(voter) for voter in voters - {self._node_id}}
+        self._voters = voters
+        self._SyncObj__selfNode = Node(self._node_id) if is_voter else None
+        self._SyncObj__otherNodes = others
+        self._SyncObj__readonlyNodes = self._SyncObj__connectedNodes - others
+        for node in others:  # the leader's tick reads both by key
+            self._SyncObj__raftMatchIndex.setdefault(node, 0)
+            self._SyncObj__lastResponseTime.setdefault(node, float("-inf"))
+        self.elections.voters_changed()
 
     def _restore(self, snapshot: Snapshot) -> None:
         self._application.restore(snapshot)

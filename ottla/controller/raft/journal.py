@@ -1,7 +1,8 @@
 """The journal: all persistent state of a quorum node, in one append-only file.
 
-It holds the log entries that are not in a snapshot yet, the term, the vote, and (written lazily)
-the commit index. All of that is also in memory; the file is read once, when it is opened.
+It holds the log entries that are not in a snapshot yet, the term, the vote, the newest
+committed voters that are not among the entries, and (written lazily) the commit index. All of that
+is also in memory.
 
 Rules
 -----
@@ -45,6 +46,7 @@ from ottla.controller.raft.journal_format import (
 )
 from ottla.controller.raft.messages import NO_OPERATION, Entry
 from ottla.controller.raft.snapshots import SnapshotId
+from ottla.controller.raft.voters import KnownVoters, VoterHistory, VoterSet
 from ottla.model.errors import StorageError
 from ottla.model.ids import BrokerId
 from ottla.runtime.files import File, FileSystem
@@ -75,6 +77,7 @@ class Journal:
         self._written_commit_index = 0
         self._entries: list[Entry] = []
         self._bytes_through: list[int] = []
+        self._voters = VoterHistory()
         self._begin_after(FIRST_BASE)
 
     @classmethod
@@ -155,6 +158,20 @@ class Journal:
         """How often anything was made durable, for statistics."""
         return self._syncs
 
+    @property
+    def latest_voters(self) -> VoterSet | None:
+        """The set that counts; ``None``: the configured founders."""
+        return self._voters.latest
+
+    @property
+    def committed_voters(self) -> VoterSet | None:
+        """The newest set that is known to be committed; ``None``: the configured founders."""
+        return self._voters.committed(self._commit_index)
+
+    def known_voters(self, founders: VoterSet) -> KnownVoters:
+        """Return both sets, with ``founders`` for a missing one."""
+        return KnownVoters(self.latest_voters or founders, self.committed_voters or founders)
+
     def term_at(self, index: int) -> int:
         """Return the term of an entry between the base and the last one, both included."""
         assert self.base_index <= index <= self.last_index, f"no entry {index} in {self!r}"
@@ -209,6 +226,11 @@ class Journal:
             self._term, self._voted_for = term, voted_for
             self._note(TermBegan(term, voted_for))
 
+    def learn_voters(self, committed: VoterSet) -> None:
+        """Note a committed set from a peer, unless it or a newer one is known."""
+        if self._voters.learn(committed):
+            self._note(committed)
+
     def set_commit_index(self, index: int) -> None:
         """Remember how far the log is committed; written along with the next change."""
         assert self._commit_index <= index <= self.last_index, f"commit {index} of {self!r}"
@@ -242,6 +264,7 @@ class Journal:
         if index <= self.base_index:
             return
         dropped = index - self.base_index
+        self._voters.compact(index)
         self._entries = self._entries[dropped:]
         self._bytes_through = self._bytes_through[dropped:]
         self._rewrite()
@@ -278,15 +301,19 @@ class Journal:
     def _begin_after(self, base: SnapshotId) -> None:
         self._entries = [Entry(NO_OPERATION, base.index, base.term)]
         self._bytes_through = [0]
+        self._voters.truncate(FIRST_BASE.index)
         self._commit_index = max(self._commit_index, base.index)
 
     def _push(self, entry: Entry) -> None:
+        if (voters := entry.voters()) is not None:
+            self._voters.append(voters)
         self._entries.append(entry)
         size = len(entry.command) + ENTRY_OVERHEAD_BYTES
         self._bytes_through.append(self._bytes_through[-1] + size)
 
     def _drop_from(self, index: int) -> None:
         kept = index - self.base_index
+        self._voters.truncate(index)
         del self._entries[kept:]
         del self._bytes_through[kept:]
 
@@ -313,6 +340,8 @@ class Journal:
             Base(base.index, base.term),
             TermBegan(self._term, self._voted_for),
         ]
+        if self._voters.outside is not None:
+            records.append(self._voters.outside)
         records += self._entries[1:]
         records.append(Committed(self._commit_index))
         encoded = b"".join(map(encode_record, records))
@@ -333,7 +362,7 @@ class Journal:
             for payload in payloads:
                 for record in decode_records(payload):
                     self._replay_record(record)
-        except StorageError as error:
+        except (StorageError, ValueError) as error:
             raise StorageError(f"the metadata journal {self._path} {error}") from error
         if not payloads:
             raise StorageError(f"the metadata journal {self._path} is empty; it was truncated")
@@ -357,6 +386,8 @@ class Journal:
                 self._term, self._voted_for = term, voted_for
             case Committed(index):
                 self._commit_index = index
+            case VoterSet():
+                self._voters.learn(record)
 
     def _align_with(self, snapshot: SnapshotId | None) -> None:
         """Let the log follow on the snapshot.

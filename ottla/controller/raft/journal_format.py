@@ -30,6 +30,7 @@ from typing import Final
 from msgspec import Struct
 
 from ottla.controller.raft.messages import Entry
+from ottla.controller.raft.voters import VoterSet
 from ottla.model.errors import StorageError
 from ottla.model.ids import NO_BROKER, BrokerId
 from ottla.record.checksum import crc32c
@@ -74,7 +75,8 @@ class Committed(Struct, frozen=True):
     index: int
 
 
-Record = Base | Entry | Truncated | TermBegan | Committed
+Record = Base | Entry | Truncated | TermBegan | Committed | VoterSet
+"""A :class:`VoterSet` is a committed one that is not in the entries."""
 
 
 def encode_record(record: Record) -> bytes:
@@ -90,6 +92,8 @@ def encode_record(record: Record) -> bytes:
             return _TERM.pack(4, term, NO_BROKER if voted_for is None else voted_for)
         case Committed(index):
             return _COMMITTED.pack(5, index)
+        case VoterSet():
+            return b"\x06" + record.encode()
 
 
 def decode_records(payload: memoryview) -> Iterator[Record]:
@@ -103,7 +107,7 @@ def decode_records(payload: memoryview) -> Iterator[Record]:
             record, size = _decode_record(payload, position)
             position += size
             yield record
-    except struct.error as error:
+    except (struct.error, ValueError) as error:
         raise StorageError(f"a journal record is incomplete: {error}") from error
 
 
@@ -129,6 +133,9 @@ def _decode_record(payload: memoryview, position: int) -> tuple[Record, int]:
         case 5:
             _, index = _COMMITTED.unpack_from(payload, position)
             return Committed(index), _COMMITTED.size
+        case 6:
+            voters, end = VoterSet.decode(payload, position + 1)
+            return voters, end - position
         case kind:
             raise StorageError(
                 f"the journal has a record of type {kind}, which this version does not know; start "

@@ -16,7 +16,9 @@ heartbeat gets one too.
 A peer that needs entries which the log no longer has is sent the latest snapshot, one part at a
 time, and then the entries after it. Meanwhile a part without data serves as the heartbeat.
 
-Only voters count for committing, which is pysyncobj's loop; observers get the same messages.
+Only voters count for committing, which is pysyncobj's loop; observers get the same messages,
+but a change of the voters only once it is committed. A voter that had its own uncommitted removal
+would neither campaign nor vote for a shorter log, so the others could be left without a leader.
 """
 
 from __future__ import annotations
@@ -54,6 +56,7 @@ class Progress(Struct):
     """The first entry that counts as under way."""
     transfer: Transfer | None = None
     """Set while the peer gets a snapshot; then no entries are sent."""
+    responded_at_ms: int | None = None
 
     def restart_at(self, index: int) -> None:
         """Take nothing as under way any more."""
@@ -103,6 +106,22 @@ class Leading:
         for peer in self._raft.connected:
             self._send_what_it_lacks(peer, self._peers[peer])
 
+    def is_responsive(self, peer: BrokerId) -> bool:
+        """Whether the peer has responded on its current link, within the election timeout."""
+        progress = self._peers.get(peer)
+        if progress is None or progress.responded_at_ms is None:
+            return False
+        silent_ms = self._raft.now_ms() - progress.responded_at_ms
+        return silent_ms < self._settings.election_timeout_min_ms
+
+    def has_caught_up(self, peer: BrokerId) -> bool:
+        """Whether the peer is responsive, and lacks at most what fits in one append."""
+        journal = self._journal
+        if not self.is_responsive(peer) or self._raft.matched(peer) < journal.base_index:
+            return False
+        lacking_bytes = journal.bytes_between(self._raft.matched(peer) + 1, journal.end_index)
+        return lacking_bytes <= self._settings.append_bytes_max
+
     # --- Answers ---
 
     def on_append_response(self, peer: BrokerId, response: AppendResponse) -> None:
@@ -147,6 +166,7 @@ class Leading:
         if raft.role is not Role.LEADER or term != raft.term or peer not in self._peers:
             return None
         raft.note_contact(peer)
+        self._peers[peer].responded_at_ms = raft.now_ms()
         return self._peers[peer]
 
     # --- Sending ---
@@ -156,8 +176,8 @@ class Leading:
 
     def _send_what_it_lacks(self, peer: BrokerId, progress: Progress) -> bool:
         """Send entries, or begin a snapshot. Return whether anything was sent."""
-        sent = False
-        while progress.transfer is None and progress.next_index < self._journal.end_index:
+        sent, end_index = False, self._end_index_for(peer)
+        while progress.transfer is None and progress.next_index < end_index:
             if progress.next_index <= self._journal.base_index:
                 self._begin_transfer(peer, progress)
                 return True
@@ -166,9 +186,15 @@ class Leading:
                 self._settings.in_flight_bytes_max
             ):
                 break
-            self._send_append(peer, progress)
+            self._send_append(peer, progress, end_index)
             sent = True
         return sent
+
+    def _end_index_for(self, peer: BrokerId) -> int:
+        journal, latest = self._journal, self._journal.latest_voters
+        if latest is None or latest.index <= journal.commit_index or peer in self._raft.voters:
+            return journal.end_index
+        return latest.index
 
     def _bytes_under_way(self, progress: Progress) -> int:
         start = max(progress.window_start, self._journal.base_index + 1)
@@ -177,9 +203,10 @@ class Leading:
     def _next_bytes(self, progress: Progress) -> int:
         return self._journal.bytes_between(progress.next_index, progress.next_index + 1)
 
-    def _send_append(self, peer: BrokerId, progress: Progress) -> None:
+    def _send_append(self, peer: BrokerId, progress: Progress, end_index: int) -> None:
         start = progress.next_index
         entries = self._journal.batch(start, bytes_max=self._settings.append_bytes_max)
+        entries = entries[: end_index - start]
         progress.next_index = start + len(entries)
         request = AppendRequest(
             term=self._raft.term,

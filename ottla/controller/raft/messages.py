@@ -1,7 +1,7 @@
 """The messages between nodes of the quorum.
 
-There are six flat messages. Each carries the sender's term (a vote request implies it in
-``campaign_term``), so that an old response can never be mistaken for a new one:
+Requests and responses carry the sender's term (a vote request implies it in ``campaign_term``), so
+that an old response can never be mistaken for a new one:
 
 =============  ================  ==================================================
 request        from, to          response
@@ -10,6 +10,8 @@ VoteRequest    candidate, voter  VoteResponse, or none while a leader is alive
 AppendRequest  leader, any       AppendResponse
 SnapshotChunk  leader, any       SnapshotResponse, or AppendResponse once installed
 =============  ================  ==================================================
+
+``VotersCommitted`` and ``Resigned`` have no response, and are sent only from metadata level 3 on.
 
 Messages are values, which the transport encodes field by field. Constructing an inconsistent
 message raises :exc:`ValueError`, so a decoder needs no checks of its own.
@@ -24,11 +26,16 @@ from typing import Final, assert_never
 
 from msgspec import Struct
 
+from ottla.controller.raft.voters import VoterSet
+
 PROPOSED: Final = b"\x00"
 """First byte of a command that was proposed; what follows is the proposal."""
 
 NO_OPERATION: Final = b"\x01"
 """The whole command of an entry that only marks a position. pysyncobj writes it as well."""
+
+VOTERS: Final = b"\x02"
+"""First byte of a command that changes the voters; the new set follows, and then a proposal."""
 
 
 class Entry(Struct, frozen=True):
@@ -37,6 +44,21 @@ class Entry(Struct, frozen=True):
     command: bytes
     index: int
     term: int
+
+    def voters(self) -> VoterSet | None:
+        """Return the set of voters that it contains; :exc:`ValueError` if that is invalid."""
+        if self.command[:1] != VOTERS:
+            return None
+        voters, _ = VoterSet.decode(self.command, 1)
+        if voters.index != self.index:
+            raise ValueError(f"entry {self.index} contains the voters of entry {voters.index}")
+        return voters
+
+    def proposal(self) -> bytes | None:
+        """Return the part that is meant for the state machine, if there is one."""
+        if self.command[:1] == VOTERS:
+            return self.command[VoterSet.decode(self.command, 1)[1] :]
+        return self.command[1:] if self.command[:1] == PROPOSED else None
 
 
 class VoteRequest(Struct, frozen=True, kw_only=True):
@@ -77,6 +99,7 @@ class AppendRequest(Struct, frozen=True, kw_only=True):
                     f"entry {entry.index} of term {entry.term} is invalid at index {index} after "
                     f"term {term} in a message of term {self.term}"
                 )
+            entry.voters()
             term = entry.term
 
 
@@ -119,8 +142,27 @@ class SnapshotResponse(Struct, frozen=True, kw_only=True):
     received_bytes: int
 
 
+class VotersCommitted(Struct, frozen=True):
+    """The newest set of voters that the sender knows to be committed."""
+
+    voters: VoterSet
+
+
+class Resigned(Struct, frozen=True):
+    """The sender no longer leads ``term``, so voters need not wait for the election timeout."""
+
+    term: int
+
+
 Message = (
-    VoteRequest | VoteResponse | AppendRequest | AppendResponse | SnapshotChunk | SnapshotResponse
+    VoteRequest
+    | VoteResponse
+    | AppendRequest
+    | AppendResponse
+    | SnapshotChunk
+    | SnapshotResponse
+    | VotersCommitted
+    | Resigned
 )
 
 _FIELDS_BYTES: Final = 100
@@ -134,7 +176,9 @@ def size_bytes(message: Message) -> int:
             return _FIELDS_BYTES + entries_bytes
         case SnapshotChunk():
             return _FIELDS_BYTES + len(message.data)
-        case VoteRequest() | VoteResponse() | AppendResponse() | SnapshotResponse():
+        case VotersCommitted():
+            return _FIELDS_BYTES * (1 + len(message.voters.voters))
+        case VoteRequest() | VoteResponse() | AppendResponse() | SnapshotResponse() | Resigned():
             return _FIELDS_BYTES
         case _:
             assert_never(message)

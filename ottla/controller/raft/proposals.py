@@ -64,6 +64,10 @@ class Proposals:
         """Answer that something was not even appended."""
         self._answers.append((answered, Outcome.REFUSED, reason.name.encode()))
 
+    def refuse_because(self, answered: Answered, error: OttlaError) -> None:
+        """As :meth:`refuse`, with the error's message after its name."""
+        self._answers.append((answered, Outcome.REFUSED, f"{error.name}: {error}".encode()))
+
     def report(self) -> None:
         """Call back every proposer whose outcome was known when this began."""
         for _ in range(len(self._answers)):

@@ -6,7 +6,10 @@ a restart and for a peer that needs entries which the log no longer has.
 ::
 
     snapshots/00000000000000005120-0000000007.snapshot      entry 5120, of term 7
-    file = "OTTLASN" version, sha256, index, term, state     the checksum covers the rest
+    file = "OTTLASN" version, sha256, index, term, voters, state    the checksum covers the rest
+
+Version 1 has no voters, and is written until the voters change. The voters are a committed set
+that is at least as new as the entry.
 
 Rules
 -----
@@ -30,11 +33,13 @@ from typing import Final
 from msgspec import Struct
 
 from ottla.controller.raft.fatal import Fatal, stop_on_disk_error
+from ottla.controller.raft.voters import VoterSet
 from ottla.model.errors import StorageError
 from ottla.runtime.files import FileSystem
 
 SNAPSHOT_SUFFIX: Final = ".snapshot"
 FILE_HEADER: Final = b"OTTLASN\x01"
+FILE_HEADER_WITH_VOTERS: Final = b"OTTLASN\x02"
 CHECKSUM_BYTES: Final = 32
 _IDENTITY = struct.Struct("<QQ")
 _STATE_AT = len(FILE_HEADER) + CHECKSUM_BYTES + _IDENTITY.size
@@ -69,6 +74,8 @@ class Snapshot(Struct, frozen=True):
     id: SnapshotId
     content: bytes
     """The file."""
+    voters: VoterSet | None = None
+    state_at: int = _STATE_AT
 
     @property
     def checksum(self) -> bytes:
@@ -78,21 +85,25 @@ class Snapshot(Struct, frozen=True):
     @property
     def state(self) -> bytes:
         """What the state machine gave."""
-        return self.content[_STATE_AT:]
+        return self.content[self.state_at :]
 
     @classmethod
-    def of(cls, snapshot_id: SnapshotId, state: bytes) -> Snapshot:
+    def of(cls, snapshot_id: SnapshotId, state: bytes, voters: VoterSet | None = None) -> Snapshot:
         """Wrap a state up."""
         identity = _IDENTITY.pack(snapshot_id.index, snapshot_id.term)
+        header = FILE_HEADER
+        if voters is not None:
+            header, identity = FILE_HEADER_WITH_VOTERS, identity + voters.encode()
         checksum = sha256(identity)
         checksum.update(state)
-        content = b"".join((FILE_HEADER, checksum.digest(), identity, state))
-        return cls(snapshot_id, content)
+        content = b"".join((header, checksum.digest(), identity, state))
+        return cls(snapshot_id, content, voters, len(content) - len(state))
 
     @classmethod
     def parse(cls, content: bytes) -> Snapshot:
         """Check a file. Raises :exc:`StorageError` unless it is a whole, undamaged snapshot."""
-        if content[: len(FILE_HEADER)] != FILE_HEADER or len(content) < _STATE_AT:
+        header = content[: len(FILE_HEADER)]
+        if header not in (FILE_HEADER, FILE_HEADER_WITH_VOTERS) or len(content) < _STATE_AT:
             raise StorageError(
                 f"{len(content)} bytes beginning with {content[:8]!r} are not a snapshot"
             )
@@ -100,7 +111,12 @@ class Snapshot(Struct, frozen=True):
         snapshot = cls(SnapshotId(*_IDENTITY.unpack_from(covered)), content)
         if sha256(covered).digest() != snapshot.checksum:
             raise StorageError(f"the snapshot of entry {snapshot.id.index} has the wrong checksum")
-        return snapshot
+        if header == FILE_HEADER:
+            return snapshot
+        try:
+            return cls(snapshot.id, content, *VoterSet.decode(content, _STATE_AT))
+        except ValueError as error:
+            raise StorageError(f"the snapshot of entry {snapshot.id.index}: {error}") from error
 
 
 class SnapshotStore:
@@ -162,7 +178,7 @@ class SnapshotStore:
             self._fatal(f"a peer needs a snapshot: {reason}")
         return snapshot
 
-    def write(self, snapshot_id: SnapshotId, state: bytes) -> None:
+    def write(self, snapshot_id: SnapshotId, state: bytes, voters: VoterSet | None = None) -> None:
         """Begin to write a snapshot; ask :meth:`finished` for the end. One at a time."""
         assert self._writing is None
         assert self._latest is None or snapshot_id > self._latest
@@ -171,7 +187,7 @@ class SnapshotStore:
         def write() -> None:
             path = self._directory / snapshot_id.file_name
             try:
-                self._file_system.replace(path, Snapshot.of(snapshot_id, state).content)
+                self._file_system.replace(path, Snapshot.of(snapshot_id, state, voters).content)
             except OSError as error:
                 self._written = error
             else:

@@ -23,7 +23,7 @@ class RaftState(Protocol):
 
     @property
     def voters(self) -> frozenset[BrokerId]:
-        """All voters, this node included if it is one."""
+        """The latest set of voters, this node included if it is one."""
 
     @property
     def connected(self) -> Sequence[BrokerId]:

@@ -12,7 +12,7 @@ simulation, guarantees:
 4. **Sending neither waits nor raises.** The queue is bounded; a message that does not fit ends the
    link.
 5. **The sender is authenticated**: the peer's id comes from its certificate, not from its message,
-   and both ends belong to one cluster with the same voters.
+   and both ends belong to one cluster. A voter has the data directory that the cluster knows.
 6. **A message that cannot be decoded ends the link.** Messages are validated on construction.
 7. All events reach the engine on its own thread.
 

@@ -35,6 +35,18 @@ def verify_metadata(directory: Path, *, file_system: FileSystem) -> Iterator[Ver
     yield from _verify(directory / JOURNAL_FILE, file_system=file_system)
 
 
+def read_journal(directory: Path, *, file_system: FileSystem) -> Journal:
+    """Return the journal in ``directory``, which cannot be changed; an empty one if there is none.
+
+    Waits for the disk. Raises :exc:`StorageError` if it is damaged, and :exc:`OSError`.
+    """
+    path = directory / JOURNAL_FILE
+    journal = Journal(path, file_system=file_system, fatal=_never)
+    if file_system.exists(path):
+        journal.check(file_system.read(path))
+    return journal
+
+
 def _verify(path: Path, *, file_system: FileSystem) -> Iterator[VerifiedFile]:
     try:
         content = file_system.read(path)

@@ -104,17 +104,20 @@ class DescribeQuorumHandler:
         )
 
 
-def _replica(
-    broker_id: BrokerId, image: ClusterImage, position: MetadataPosition | None
-) -> ReplicaState:
+def directory_of(broker_id: BrokerId, image: ClusterImage) -> UUID:
+    """Return the directory with which a broker votes, or else the one that it has registered."""
     directory_id = image.voters.get(broker_id, b"")
     if broker_id in image.brokers and not directory_id:
         directory_id = image.brokers[broker_id].directory_id
+    return UUID(bytes=directory_id) if len(directory_id) == _DIRECTORY_ID_BYTES else NO_UUID
+
+
+def _replica(
+    broker_id: BrokerId, image: ClusterImage, position: MetadataPosition | None
+) -> ReplicaState:
     return ReplicaState(
         replica_id=broker_id,
-        replica_directory_id=(
-            UUID(bytes=directory_id) if len(directory_id) == _DIRECTORY_ID_BYTES else NO_UUID
-        ),
+        replica_directory_id=directory_of(broker_id, image),
         log_end_offset=-1 if position is None else position.metadata_offset + 1,
         last_fetch_timestamp=-1 if position is None else position.heard_at_ms,
         last_caught_up_timestamp=-1 if position is None else position.caught_up_at_ms,

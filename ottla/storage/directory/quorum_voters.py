@@ -1,10 +1,12 @@
-"""Records the quorum voters of the cluster that a data directory belongs to.
+"""Records the founding voters of the cluster that a data directory belongs to.
 
 A cluster's metadata is what a majority of its voters has on disk. With different voters in its
 configuration, a broker could find a majority that never saw that metadata: three brokers, of which
 one has an existing cluster, would form a new cluster, and all the old logs would be lost. So a
 directory records its original voters, and a broker that is configured with others does not start.
-Their addresses may change. Non-voting brokers record them too.
+Their addresses may change. Non-voting brokers record them too, and a broker that joins through a
+bootstrap server records none. Once the metadata log has a set of voters, that counts instead
+(:mod:`ottla.broker.stored_voters`).
 
 A directory that predates this file belonged to a single-broker cluster, with that broker as its
 only voter.
@@ -27,6 +29,7 @@ METADATA_DIRECTORY: Final = "metadata"
 
 _HEADER: Final = "version=1"
 _PREFIX: Final = "voters="
+_NONE: Final = f"{_PREFIX}none"
 
 
 class OtherVotersError(StorageError):
@@ -65,15 +68,14 @@ def remember_voters(
         DamagedCheckpointError: the directory lacks them.
         OSError: they cannot be written down.
     """
-    assert voters, "a quorum has voters"
     known = read_voters(directory, file_system=file_system)
-    if known is not None and known != voters:
+    if known and known != voters:
         raise OtherVotersError(
             f"the metadata of the cluster in {directory} is kept by {as_text(known)}, but this "
             f"broker is configured with {as_text(voters)}; set controller.quorum.voters to the "
             "same brokers as before, or use another data directory for a new cluster"
         )
-    if not file_system.exists(directory / VOTERS_FILE):
+    if known != voters or not file_system.exists(directory / VOTERS_FILE):
         file_system.replace(directory / VOTERS_FILE, _encode(voters))
 
 
@@ -86,7 +88,8 @@ def as_text(voters: Iterable[BrokerId]) -> str:
 
 
 def _encode(voters: Iterable[BrokerId]) -> bytes:
-    return f"{_HEADER}\n{_PREFIX}{','.join(map(str, sorted(voters)))}\n".encode()
+    listed = ",".join(map(str, sorted(voters)))
+    return f"{_HEADER}\n{_PREFIX + listed if listed else _NONE}\n".encode()
 
 
 def _decode(content: bytes) -> frozenset[BrokerId]:
@@ -94,6 +97,8 @@ def _decode(content: bytes) -> frozenset[BrokerId]:
     header, line = content.decode().splitlines()
     if header != _HEADER or not line.startswith(_PREFIX):
         raise ValueError(line)
+    if line == _NONE:
+        return frozenset()
     ids = line.removeprefix(_PREFIX).split(",")
     if not all(each.isascii() and each.isdecimal() for each in ids):
         raise ValueError(line)

@@ -68,6 +68,8 @@ APIS: Final = {
     77: Api(77, "share_group_describe", "ShareGroupDescribe", 1, 1, 1),
     78: Api(78, "share_fetch", "ShareFetch", 1, 2, 1),
     79: Api(79, "share_acknowledge", "ShareAcknowledge", 1, 2, 1),
+    80: Api(80, "add_raft_voter", "AddRaftVoter", 0, 1, 0),
+    81: Api(81, "remove_raft_voter", "RemoveRaftVoter", 0, 0, 0),
     90: Api(90, "describe_share_group_offsets", "DescribeShareGroupOffsets", 0, 1, 0),
     91: Api(91, "alter_share_group_offsets", "AlterShareGroupOffsets", 0, 0, 0),
     92: Api(92, "delete_share_group_offsets", "DeleteShareGroupOffsets", 0, 0, 0),

@@ -93,6 +93,20 @@ class Quorum:
         self._applied()
         return Proposed(Outcome.APPLIED, answer)
 
+    async def change_voters(self, change, entry, *, timeout_ms):
+        del change
+        return await self.propose(entry, timeout_ms=timeout_ms)
+
+    @property
+    def committed_voters(self):
+        return self._machine.image.voter_ids or frozenset({ME, BrokerId(2)})
+
+    def address_of(self, broker_id):
+        del broker_id
+
+    def linked_directory(self, broker_id):
+        return self._machine.image.brokers[broker_id].directory_id
+
     async def barrier(self, *, timeout_ms: int) -> Proposed:
         assert timeout_ms > 0
         await asyncio.sleep(0)
@@ -125,7 +139,7 @@ class ControlPlane:
         self.publishes = True
         """Whether this broker carries out what is applied."""
         self._controller = Controller(
-            self.machine, new_topic_id=self._new_topic_id, defaults=defaults
+            self.machine, new_topic_id=self._new_topic_id, defaults=defaults, quorum=self.quorum
         )
         self.driver = ControllerDriver(
             broker_id=ME,

@@ -26,6 +26,7 @@ from ottla.cluster.controller.lease import Lease
 from ottla.cluster.controller.registration import Membership
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.raft.driver import Proposed
+from ottla.cluster.raft.voter_view import VoterView
 from ottla.cluster.rpc.controller_servicer import ControllerServicer
 from ottla.config.addresses import Address
 from ottla.controller.controller import Controller
@@ -151,7 +152,7 @@ class Node:
             local=self.driver,
             remote=self.remote,
             metadata=self.metadata,
-            voters=cluster.voters,
+            voters=VoterView(cluster.voters),
             present=self.linked,
         )
         self.membership = Membership(

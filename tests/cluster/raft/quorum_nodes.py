@@ -16,6 +16,7 @@ import grpc
 from ottla.cluster.raft.driver import Proposed, QuorumNode, RaftDriver
 from ottla.cluster.raft.handshake import QuorumIdentity
 from ottla.cluster.raft.links import LinkedNode, QuorumLinks
+from ottla.cluster.raft.voter_view import VoterView
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.quorum import QuorumServicer, dial_quorum
 from ottla.config.addresses import Address
@@ -84,7 +85,7 @@ class Node:
     def prepare(self, receiver: LinkedNode, *, dial_to: dict[BrokerId, Address]) -> None:
         self.links = QuorumLinks(
             node_id=self.node_id,
-            voters=dial_to,
+            voters=VoterView(dial_to),
             incarnation_id=an_id(1_000 + self.node_id),
             directory_id=self.directory_id,
             identity=lambda: QuorumIdentity(cluster_id=self.cluster_id, voters=self.known),

@@ -28,9 +28,8 @@ class FakeLinks:
 
 
 def majority(links: FakeLinks, voters: Collection[int] = (0, 1, 2)) -> Majority:
-    return Majority(
-        broker_id=BrokerId(0), voters=[BrokerId(voter) for voter in voters], links=links
-    )
+    links.voters = frozenset(voters)
+    return Majority(broker_id=BrokerId(0), links=links)
 
 
 @pytest.mark.parametrize(

@@ -12,6 +12,7 @@ import pytest
 from ottla.cluster.raft.handshake import Hello, QuorumIdentity
 from ottla.cluster.raft.link import Accepted, Frame, Refusal
 from ottla.cluster.raft.links import QuorumLinks
+from ottla.cluster.raft.voter_view import VoterView
 from ottla.config.addresses import Address
 from ottla.model.errors import (
     BrokerNotAvailableError,
@@ -81,7 +82,7 @@ async def calling(calls: Calls) -> AsyncIterator[tuple[QuorumLinks, Listening]]:
     listening = Listening()
     links = QuorumLinks(
         node_id=ME,
-        voters=VOTERS,
+        voters=VoterView(VOTERS),
         incarnation_id=an_id(3),
         directory_id=an_id(4),
         identity=lambda: QuorumIdentity(cluster_id="", voters={}),

@@ -10,17 +10,21 @@ from hypothesis import strategies as st
 from ottla.cluster.raft.handshake import Hello
 from ottla.cluster.raft.link import Accepted, Frame, Refusal
 from ottla.cluster.rpc.quorum_messages import frame_from_message, frame_to_message
+from ottla.config.addresses import Address
 from ottla.controller.raft.journal import ENTRY_OVERHEAD_BYTES
 from ottla.controller.raft.messages import (
     AppendRequest,
     AppendResponse,
     Entry,
+    Resigned,
     SnapshotChunk,
     SnapshotResponse,
     VoteRequest,
     VoteResponse,
+    VotersCommitted,
 )
 from ottla.controller.raft.settings import RaftSettings
+from ottla.controller.raft.voters import Voter, VoterSet
 from ottla.model.errors import InconsistentVoterSetError, InvalidRequestError
 from ottla.model.ids import BrokerId
 from ottla.model.limits import REQUEST_BYTES_MAX
@@ -29,6 +33,7 @@ from ottla.v1 import quorum_pb2
 NUMBERS = st.integers(0, 2**63 - 1)
 IDS = st.integers(0, 2**31 - 1).map(BrokerId)
 SIXTEEN = st.binary(min_size=16, max_size=16)
+VOTERS = VoterSet(7, (Voter(0), Voter(4, bytes(16), Address("::1", 7092))), "cluster")
 
 
 @st.composite
@@ -86,11 +91,15 @@ FRAMES: st.SearchStrategy[Frame] = st.one_of(
         node_id=IDS,
         peer_id=st.none() | IDS,
         cluster_id=st.text(max_size=30),
-        voters=st.frozensets(IDS, min_size=1, max_size=5),
+        voters=st.frozensets(IDS, max_size=5),
+        voters_index=NUMBERS,
+        committed_voters=st.sampled_from((None, VOTERS)),
         directory_id=SIXTEEN,
         incarnation_id=SIXTEEN,
     ),
     st.just(Accepted()),
+    st.just(VotersCommitted(VOTERS)),
+    st.builds(Resigned, NUMBERS),
 )
 
 
@@ -144,6 +153,7 @@ def decode(content: bytes) -> None:
     "message",
     [
         pytest.param(quorum_pb2.QuorumFrame(), id="unset"),
+        pytest.param(quorum_pb2.QuorumFrame(voters_committed=VOTERS.encode()[:-1]), id="voters"),
         pytest.param(
             quorum_pb2.QuorumFrame(append_response=quorum_pb2.AppendResponse(next_index=-1)),
             id="negative",

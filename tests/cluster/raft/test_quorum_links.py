@@ -17,7 +17,6 @@ from ottla.model.errors import (
     BrokerNotAvailableError,
     InconsistentClusterIdError,
     InconsistentVoterSetError,
-    InvalidRequestError,
     OttlaError,
 )
 from ottla.model.ids import BrokerId
@@ -292,16 +291,12 @@ async def test_node_with_our_own_id_is_refused(quorum: Quorum, channels: BrokerC
     assert "two brokers have the id 0" in str(error)
 
 
-async def test_voter_that_is_to_be_called_may_not_call(
-    quorum: Quorum, channels: BrokerChannels
-) -> None:
+async def test_voter_with_the_smaller_id_may_call_too(quorum, channels):
     await quorum.listen(1)
 
-    error = await refusal_of(
-        await call(quorum, channels, VOTER_1), hello(quorum, VOTER_0, to=VOTER_1)
-    )
+    frames = await call(quorum, channels, VOTER_1)
 
-    assert isinstance(error, InvalidRequestError)
+    assert await answer_to(frames, hello(quorum, VOTER_0, to=VOTER_1)) == Accepted()
 
 
 async def test_wrong_broker_at_the_address_of_a_voter_is_not_linked(

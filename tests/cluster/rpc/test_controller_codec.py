@@ -18,6 +18,7 @@ from ottla.cluster.rpc.controller_messages import (
 )
 from ottla.controller.requests import (
     AclResult,
+    AddVoter,
     AdvanceMoves,
     AllocateProducerIds,
     AlterBrokerConfigs,
@@ -61,6 +62,7 @@ from ottla.controller.requests import (
     RegisterSchema,
     RegistryRequest,
     RegistryResult,
+    RemoveVoter,
     ReportedLog,
     ReportLogs,
     Request,
@@ -268,6 +270,8 @@ REQUESTS: dict[type, st.SearchStrategy[object]] = {
         leader=st.none() | INT32,
     ),
     EstablishCluster: st.builds(EstablishCluster, cluster_id=TEXT),
+    AddVoter: st.builds(AddVoter, broker_id=INT32),
+    RemoveVoter: st.builds(RemoveVoter, broker_id=INT32),
     ReadmitVoter: st.builds(ReadmitVoter, broker_id=INT32, directory_id=st.binary(max_size=20)),
     SetFeatureLevel: st.builds(SetFeatureLevel, name=TEXT, level=INT32, validate_only=FLAG),
     AlterClientQuotas: st.builds(
@@ -371,6 +375,8 @@ ANSWERS: dict[type, st.SearchStrategy[object]] = {
     ElectLeaders: OF_PARTITIONS,
     EstablishCluster: TEXT,
     ReadmitVoter: st.none(),
+    AddVoter: st.none(),
+    RemoveVoter: st.none(),
     SetFeatureLevel: st.none(),
     AlterClientQuotas: several(st.builds(QuotaResult, entity=ENTITIES)),
     CreateAcls: several(st.builds(AclResult)),

@@ -13,6 +13,7 @@ import pytest
 
 from ottla.cluster.rpc.controller_messages import decode_request, encode_answer, encode_request
 from ottla.controller.requests import (
+    AddVoter,
     AdvanceMoves,
     AllocateProducerIds,
     AlterBrokerConfigs,
@@ -54,6 +55,7 @@ from ottla.controller.requests import (
     Reassignment,
     RegisterBroker,
     RegisterSchema,
+    RemoveVoter,
     ReportedLog,
     ReportLogs,
     Request,
@@ -273,6 +275,8 @@ REQUESTS: Final[list[tuple[Any, str]]] = [
     (ElectLeaders(partitions=()), "0807820100a00102"),
     (ElectLeaders(partitions=None), "08078201021801a00102"),
     (ReadmitVoter(broker_id=BrokerId(1), directory_id=b"d"), "08079201050801120164a00102"),
+    (AddVoter(broker_id=BrokerId(1)), "0807a001028205020801"),
+    (RemoveVoter(broker_id=BrokerId(1)), "0807a001028a05020801"),
     (EstablishCluster(cluster_id="c"), "08079a01030a0163a00102"),
     (
         AlterClientQuotas(
@@ -385,6 +389,8 @@ ANSWERS: Final[list[tuple[Any, Any, str]]] = [
     ),
     (EstablishCluster(cluster_id="c"), "id", "08093a026964"),
     (ReadmitVoter(broker_id=BrokerId(1), directory_id=b"d"), None, "0809"),
+    (AddVoter(broker_id=BrokerId(1)), None, "0809"),
+    (RemoveVoter(broker_id=BrokerId(1)), None, "0809"),
 ]
 
 

@@ -116,7 +116,8 @@ class NoLinks:
 
 def quorum_state(links: Links | NoLinks) -> QuorumState:
     metadata = MetadataCache(ClusterImage(cluster_id="c", metadata_offset=MetadataOffset(42)))
-    return QuorumState(broker_id=ONE, voters={THREE, ONE, TWO}, links=links, metadata=metadata)
+    links.committed_voters = {THREE, ONE, TWO}
+    return QuorumState(broker_id=ONE, links=links, metadata=metadata)
 
 
 def service_of(controller: Controller, image: ClusterImage) -> BrokerAdministrationService:

@@ -17,6 +17,7 @@ from ottla.controller.raft.engine import RaftEngine
 from ottla.controller.raft.messages import Message
 from ottla.controller.raft.settings import RaftSettings
 from ottla.controller.raft.snapshots import run_at_once
+from ottla.controller.raft.voters import Voter, VoterChange
 from ottla.model.ids import BrokerId, MetadataOffset
 from ottla.simulation.disk import SimulatedDisk
 from tests.controller.raft.network import Network, VirtualClock
@@ -128,6 +129,7 @@ class Cluster:
         settings: RaftSettings = SMALL_BATCHES,
         started: bool = True,
         snapshots_wait: bool = False,
+        links_observers: bool = False,
     ) -> None:
         self.random = Random(seed)
         self.clock = VirtualClock()
@@ -140,6 +142,7 @@ class Cluster:
         self.machines: dict[int, Machine] = {}
         self.book = Book()
         self.snapshots_wait = snapshots_wait
+        self.links_observers = links_observers
         self.jobs: dict[int, list[Callable[[], None]]] = {node: [] for node in self.ids}
         """What waits to be run in the background, if ``snapshots_wait``."""
         self.spies: list[Callable[..., None]] = []
@@ -220,7 +223,7 @@ class Cluster:
 
     def _may_link(self, a: int, b: int) -> bool:
         both_up = a in self.engines and b in self.engines
-        useful = a in self.voters or b in self.voters
+        useful = self.links_observers or a in self.voters or b in self.voters
         return both_up and useful and self.network.link(a, b) is None
 
     def _arrived(self, source: int, target: int, link: int, message: Message) -> None:
@@ -287,6 +290,15 @@ class Cluster:
     def propose(self, node: int, text: str) -> Answer:
         answer = Answer()
         self.engines[node].propose(text.encode(), answer)
+        return answer
+
+    def propose_voters(self, node: int, *voters: int) -> Answer:
+        answer, engine = Answer(), self.engines[node]
+        members = tuple(Voter(BrokerId(voter)) for voter in sorted(voters))
+        change = VoterChange(term=engine.term, cluster_id="c", voters=members)
+        engine.change_voters(
+            change, f"voters {sorted(voters)} {self.clock.now_ms()}".encode(), answer
+        )
         return answer
 
     def commit(self, node: int, *texts: str) -> None:

@@ -56,10 +56,17 @@ class Subject(Protocol):
 class HardenedSubject:
     """The engine that we ship, on disks that lose what was not synced."""
 
-    def __init__(self, voters: int, *, seed: int) -> None:
+    def __init__(self, voters: int, *, seed: int, observers: int = 0) -> None:
         self.random = Random(seed)
         settings = replace(SMALL_BATCHES, log_entries_max=self.random.choice((20, 1_000)))
-        self.cluster = Cluster(voters, seed=seed, settings=settings, snapshots_wait=True)
+        self.cluster = Cluster(
+            voters,
+            observers=observers,
+            seed=seed,
+            settings=settings,
+            snapshots_wait=True,
+            links_observers=True,
+        )
         self.ids = self.cluster.ids
         self.clock = self.cluster.clock
         self.network = self.cluster.network
@@ -258,6 +265,21 @@ class Life:
         lost = [text for text in self.subject.acknowledged if text not in set(texts)]
         if lost:
             raise BrokenPromiseError(f"{len(lost)} acknowledged entries are lost: {lost[:3]}")
+
+
+class ChangingLife(Life):
+    """A life in which every leader, also a deposed one, keeps adding and removing voters."""
+
+    def _step(self) -> None:
+        leaders = [node for node in self.subject.up if self.subject.leads(node)]
+        if leaders and self.random.random() < 0.1:
+            cluster, leader = self.subject.cluster, self.random.choice(leaders)
+            before = cluster.engines[leader].known_voters.latest
+            if voters := before.ids ^ {self.random.choice(self.subject.ids)}:
+                cluster.clock.advance(1)
+                cluster.propose_voters(leader, *voters)
+                self.happened["change"] += cluster.engines[leader].known_voters.latest != before
+        super()._step()
 
 
 class RestoringLife(Life):

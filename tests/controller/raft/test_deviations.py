@@ -352,13 +352,13 @@ def test_d13_voters_cannot_be_changed() -> None:
         engine._node.addNodeToCluster("4")
 
 
-def test_d13_change_of_voters_in_the_log_stops_the_node() -> None:
+def test_d13_entry_of_an_unknown_type_stops_the_node() -> None:
     cluster = Cluster(1)
     engine = cluster.elect(1)
     journal = engine._journal
-    journal.append(Entry(b"\x02add", journal.end_index, journal.term))
+    journal.append(Entry(b"\x03add", journal.end_index, journal.term))
 
-    with pytest.raises(NodeStoppedError, match="type 2"):
+    with pytest.raises(NodeStoppedError, match="type 3"):
         engine.tick()
 
 

@@ -175,14 +175,13 @@ def test_vote_of_another_term_does_not_count() -> None:
     assert candidate.role is Role.CANDIDATE
 
 
-def test_node_that_is_no_voter_neither_asks_nor_votes() -> None:
+@pytest.mark.parametrize(("candidate", "voter"), [(3, 1), (1, 3)])
+def test_vote_is_given_although_the_own_set_lacks_one_of_the_two(candidate, voter):
     cluster = Cluster(2, observers=1)
-    receive(cluster, 3, 1, vote_request(cluster, 1, term=9))
-    receive(cluster, 1, 3, vote_request(cluster, 3, term=9))
 
-    assert answers(cluster, 1, 3) == []
-    assert answers(cluster, 3, 1) == []
-    assert cluster.engines[1].term < 9
+    receive(cluster, candidate, voter, vote_request(cluster, voter, term=9))
+
+    assert [answer.granted for answer in answers(cluster, voter, candidate)] == [True]
 
 
 # --- Pre-votes and stickiness ---------------------------------------------------------

@@ -16,7 +16,7 @@ import pytest
 
 from ottla.controller.raft.fatal import NodeStoppedError
 from tests.controller.raft.cluster import BrokenPromiseError
-from tests.controller.raft.fuzz import HardenedSubject, Life, RestoringLife
+from tests.controller.raft.fuzz import ChangingLife, HardenedSubject, Life, RestoringLife
 from tests.controller.raft.stock_cluster import StockCluster
 from tests.seeds import seeds
 
@@ -57,6 +57,16 @@ def test_links_that_repeat_delay_and_lose_messages_cost_no_promise(seed: int) ->
 @pytest.mark.parametrize("seed", seeds(SEEDS // 2, quick=SEEDS // 12, first=FIRST_SEED))
 def test_voters_with_older_directories_cost_no_promise(seed: int, voters: int) -> None:
     RestoringLife(HardenedSubject(voters, seed=seed), seed=seed).run(steps=1_500)
+
+
+@pytest.mark.parametrize("seed", seeds(SEEDS, quick=1, first=FIRST_SEED))
+def test_changing_voters_keep_every_promise(seed):
+    founders = (3, 1, 5)[seed % 3]
+    life = ChangingLife(HardenedSubject(founders, observers=5 - founders, seed=seed), seed=seed)
+
+    life.run(steps=2_000)
+
+    assert life.happened["change"] or seed != 0
 
 
 @pytest.mark.slow
