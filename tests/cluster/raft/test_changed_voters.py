@@ -72,7 +72,9 @@ def test_old_copy_of_a_sole_voter_is_rejected():
 
 
 @pytest.mark.parametrize(
-    ("copied_from", "error"), [(b"", VoterLostDirectoryError), (an_id(4), VoterHasCopyError)], ids=["lost", "copied"]
+    ("copied_from", "error"),
+    [(b"", VoterLostDirectoryError), (an_id(4), VoterHasCopyError)],
+    ids=["lost", "copied"],
 )
 def test_directory_is_checked_from_when_the_addition_is_appended(copied_from, error):
     pending = voters(9, 1, 2, 3, 4)
