@@ -150,6 +150,7 @@ class DataServer:
         acks: int = -1,
         timeout_ms: int = 30_000,
         transactional_id: str | None = None,
+        on: RequestContext | None = None,
     ) -> Awaitable[Any]:
         """Have a request handled; what is returned gives the response."""
         request = ProduceRequest(
@@ -165,7 +166,7 @@ class DataServer:
                 for name, index, records in entries
             ],
         )
-        handled = self.produce_handler(context(version), arrived(request, version))
+        handled = self.produce_handler(on or context(version), arrived(request, version))
         answer = handled.response() if isinstance(handled, Begun) else handled
         return _answered(answer, version)
 

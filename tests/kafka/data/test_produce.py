@@ -283,6 +283,38 @@ async def test_sequences_go_on_at_zero_after_the_largest(kafka_server: DataServe
     assert (answer.error_code, answer.base_offset) == (NONE, 2)
 
 
+async def after_rejecting(kafka_server, sequence):
+    """Append sequence 0 and reject another as a follower; then lead, and return the connection."""
+    connection = context(VERSIONS[-1])
+    await kafka_server.produced(numbered(0), on=connection)
+    await kafka_server.follow()
+    assert (await kafka_server.produced(numbered(sequence), on=connection)).error_code == NOT_LEADER
+    await kafka_server.world.change_partition("web", 0, leader=ME, replicas=(ME,))
+    return connection
+
+
+async def test_batch_after_a_transient_rejection_gets_the_same_error(kafka_server):
+    on = await after_rejecting(kafka_server, 1)
+
+    codes = [(await kafka_server.produced(numbered(n), on=on)).error_code for n in (2, 3, 1, 2, 9)]
+
+    assert codes == [NOT_LEADER, NOT_LEADER, NONE, NONE, OUT_OF_ORDER]
+
+
+async def test_real_gap_is_reported_when_the_rejected_batch_is_retried(kafka_server):
+    on = await after_rejecting(kafka_server, 5)
+
+    codes = [(await kafka_server.produced(numbered(n), on=on)).error_code for n in (6, 5, 6)]
+
+    assert codes == [NOT_LEADER, OUT_OF_ORDER, OUT_OF_ORDER]
+
+
+async def test_gap_in_a_later_epoch_is_not_masked(kafka_server):
+    on = await after_rejecting(kafka_server, 1)
+
+    assert (await kafka_server.produced(numbered(2, epoch=1), on=on)).error_code == OUT_OF_ORDER
+
+
 async def test_an_unknown_producer_begins_anywhere(kafka_server: DataServer) -> None:
     assert (await kafka_server.produced(numbered(1_234))).error_code == NONE
 
