@@ -54,7 +54,7 @@ from ottla.cluster.raft.link import HANDSHAKE_TIMEOUT_MS, Frames, QuorumLink, sh
 from ottla.cluster.raft.voter_view import VoterView
 from ottla.config.addresses import Address
 from ottla.controller.raft.elections import is_majority
-from ottla.controller.raft.messages import Message, VotersCommitted
+from ottla.controller.raft.messages import Message, Resigned, VotersCommitted
 from ottla.controller.raft.voters import KnownVoters
 from ottla.model.errors import (
     BrokerNotAvailableError,
@@ -148,6 +148,8 @@ class QuorumLinks:
         self._checked: QuorumIdentity | None = None
         self._identity_known = asyncio.Event()
         self._closed = False
+        self.resigned_term: int | None = None
+        """The last term whose leader announced that it resigned."""
         # Written by the Raft thread, read by the event loop. What the engine lets be under way to
         # a peer bounds it.
         self._noted: deque[tuple[BrokerId, Message] | KnownVoters] = deque()
@@ -425,7 +427,7 @@ class QuorumLinks:
         peer, number = link.peer.node_id, link.number
         reason = "the peer closed the link"
         try:
-            await link.run(lambda message: self._receiver.receive(peer, number, message))
+            await link.run(partial(self._receive, peer, number))
         except OttlaError as error:
             reason = str(error)
             raise
@@ -435,6 +437,11 @@ class QuorumLinks:
                 del self._links[peer]
                 emit(LINK_ENDED, broker_id=peer, link=number, reason=reason)
                 self._notify_listeners()
+
+    def _receive(self, peer: BrokerId, link: int, message: Message) -> bool:
+        if isinstance(message, Resigned):
+            self.resigned_term = message.term
+        return self._receiver.receive(peer, link, message)
 
     # --- Who may have one ---
 

@@ -116,6 +116,7 @@ class Node:
         self.clock = VirtualClock()
         self.machine = MetadataStateMachine(cluster_id=cluster.cluster_id)
         self.metadata = MetadataCache(self.machine.image)
+        self.resigned_term = None
         self.lags = False
         """Applies nothing, until it is let catch up."""
         self.proposals_fail: list[Proposed] = []
@@ -139,6 +140,7 @@ class Node:
             metadata=self.metadata,
             clock=self.clock,
             linked=self.linked,
+            resigned_term=lambda: self.resigned_term,
             new_sessions=lambda: BrokerSessions(
                 session_timeout_ms=SESSION_TIMEOUT_MS, reconnect_grace_ms=150, takeover_grace_ms=250
             ),

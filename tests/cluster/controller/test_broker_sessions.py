@@ -196,6 +196,18 @@ def test_new_controller_does_not_wait_long_for_one_that_hangs_with_its_connectio
     assert with_cluster(scenario) <= 350
 
 
+def test_controller_that_resigned_has_the_whole_session_timeout():
+    async def scenario(cluster):
+        await cluster.start(leader=0)
+        await let_pass(1_000)
+        hang(cluster, 0)
+        cluster[2].resigned_term = cluster[2].image.controller_epoch
+        cluster.elect(2, term=2)
+        return await eventually(lambda: cluster[2].fenced == {0})
+
+    assert with_cluster(scenario) >= SESSION_TIMEOUT_MS
+
+
 def test_deposed_controller_fences_no_broker() -> None:
     async def scenario(cluster: Cluster) -> None:
         await cluster.start(leader=0)

@@ -11,6 +11,7 @@ from ottla.cluster.raft.handshake import (
 )
 from ottla.cluster.raft.voter_view import VoterView
 from ottla.config.addresses import Address
+from ottla.controller.raft.messages import Resigned
 from ottla.controller.raft.voters import KnownVoters, Voter, VoterSet
 from ottla.model.errors import BrokerNotAvailableError, InconsistentVoterSetError
 from ottla.model.replacing import replace
@@ -124,5 +125,19 @@ async def test_links_stay_open_while_a_sole_voter_adds_others():
 
         await until(lambda: founder.appends() or len(observer.told) > 1)
         assert [event for event, _, _ in observer.told] == ["connected"]
+    finally:
+        await quorum.stop()
+
+
+async def test_links_remember_the_term_of_a_resignation():
+    quorum = Quorum(voters=1, observers=1)
+    try:
+        _, observer = await quorum.listen(0, 1)
+        await until(lambda: quorum[0].links.present)
+
+        quorum[0].links.send(1, Resigned(7))
+
+        await until(lambda: observer.messages)
+        assert quorum[1].links.resigned_term == 7
     finally:
         await quorum.stop()
