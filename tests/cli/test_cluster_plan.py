@@ -13,8 +13,16 @@ import pytest
 
 from ottla.cli.failure import CommandError
 from ottla.cli.server.local_cluster import summary
-from ottla.cli.server.local_cluster_plan import ClusterPlan, Wanted, plan_cluster, voters_of
+from ottla.cli.server.local_cluster_plan import ClusterPlan, Wanted, plan_cluster
+from ottla.cli.server.local_voters import (
+    LocalVoters,
+    broker_directories,
+    brokers_left_out,
+    local_voters,
+    voters_of,
+)
 from ottla.cli.server.options import Sources
+from ottla.config.addresses import Address
 from ottla.config.broker_config import broker_config
 from ottla.config.sources import Found
 from ottla.model.ids import BrokerId
@@ -242,16 +250,48 @@ def test_cluster_keeps_its_voters_when_it_grows(cluster: Cluster) -> None:
     assert voters_in(cluster.plan(7)) == [0, 1, 2]
 
 
-def test_data_of_a_single_broker_is_not_started_as_three(cluster: Cluster) -> None:
+def test_single_broker_stays_the_only_voter_of_three_until_the_cluster_grows(
+    cluster: Cluster,
+) -> None:
     (cluster.directory / "broker-0" / METADATA_DIRECTORY).mkdir(parents=True)
     (cluster.directory / "broker-0" / "meta.properties").write_text(
         "cluster.id=c\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAQ\nnode.id=0\nversion=1\n"
     )
 
-    sentence = cluster.refusal(3)
+    plan = cluster.plan(3)
 
-    assert f"of the cluster in {cluster.directory / 'broker-0'} are broker 0 alone" in sentence
-    assert "--brokers 1, or start a new one with --data" in sentence
+    assert voters_in(plan) == [0]
+    assert "Grow  ottla cluster grow" in summary(plan)
+
+
+def test_single_broker_does_not_become_three_by_default(cluster: Cluster) -> None:
+    cluster.remember(0, {0})
+    directories = broker_directories(cluster.directory, 3)
+
+    with pytest.raises(CommandError, match="--brokers 1, grow it with --brokers 3"):
+        local_voters(directories, is_count_specified=False)
+    cluster.remember(1, {0})
+    assert local_voters(directories, is_count_specified=False).ids == {0}
+
+
+def test_broker_without_the_changed_voters_joins_instead_of_founding(cluster: Cluster) -> None:
+    first, _, new = broker_directories(cluster.directory, 3)
+    voters = LocalVoters(frozenset({0, 1}), informed=frozenset({first}))
+    addresses = [Address("here", port) for port in (1, 2, 3)]
+
+    def configured(directory):
+        settings = {"log.dir": str(directory), **voters.settings(directory, addresses)}
+        return broker_config(settings).quorum.voters
+
+    assert configured(new) == {}
+    assert configured(first)[1] == addresses[1]
+
+
+def test_brokers_with_data_beyond_the_count_are_found(cluster: Cluster) -> None:
+    for broker_id in (0, 4):
+        cluster.remember(broker_id, {0, 1, 2})
+
+    assert brokers_left_out(cluster.directory, 3) == [4]
 
 
 @pytest.mark.parametrize("count", [2, 1])

@@ -18,7 +18,7 @@ from ottla.cli.backup.run import as_time, private_files
 from ottla.cli.confirmation import warn
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
-from ottla.cli.server.local_cluster_plan import voters_of
+from ottla.cli.server.local_voters import voters_of
 from ottla.cli.status_line import Progress
 from ottla.controller.registration import BROKER_ID_MAX
 from ottla.model.ids import BrokerId

@@ -78,6 +78,25 @@ def status(*, watch: bool, interval_s: float, as_json: bool, connection: Connect
 
 
 @cluster.command
+@_at_once_option
+@_dry_run_option
+@_yes_option
+@_json_option
+@connection_options
+def grow(*, at_once: int, dry_run: bool, yes: bool, as_json: bool, connection: Connection) -> None:
+    """Make a cluster of one broker fault tolerant.
+
+    Start two more brokers first. The command shows its plan and asks for confirmation. It then
+    makes three brokers voters, gives every partition three replicas, and raises
+    default.replication.factor to 3 and min.insync.replicas to 2. Clients keep running. After
+    Ctrl-C, repeat the command to finish.
+    """
+    from ottla.cli.cluster import grow as cluster_growing  # noqa: PLC0415 -- brings gRPC along
+
+    cluster_growing.grow(connection, at_once=at_once, dry_run=dry_run, yes=yes, as_json=as_json)
+
+
+@cluster.command
 @click.option(
     "--brokers",
     metavar="ID,...",

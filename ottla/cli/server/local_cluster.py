@@ -27,6 +27,7 @@ from ottla.cli.server.lean_imports import lean_imports
 from ottla.cli.server.local_cluster_plan import ClusterPlan, PlannedBroker
 from ottla.cli.server.options import Sources
 from ottla.cli.server.supervisor import Child, Document, Supervisor
+from ottla.model.limits import REPLICAS_FOR_FAILOVER
 
 if TYPE_CHECKING:
     from ottla.cli.server.secure import Administrator
@@ -203,11 +204,13 @@ def summary(
         else "are running, but some have a defective certificate (see the log)"
     )
     options = options_to_reach(reached, plan.common.tls, profile)
+    can_grow = len(plan.voters) < REPLICAS_FOR_FAILOVER <= len(plan.brokers)
+    grow = "Grow  ottla cluster grow" + options + "\n" if can_grow else ""
     return (
         f"Ottla {__version__}: {len(plan.brokers)} brokers {state}.\n\n{listing}\n\n"
         f"{http_lines(plan.common, plan.brokers[0].http, registry)}"
         f"Try   ottla topic create web{options}\n"
-        f"{_unused_cores(plan, cores)}"
+        f"{grow}{_unused_cores(plan, cores)}"
         "Stop  Ctrl-C"
     )
 

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Final
 
 from ottla.cli.failure import CommandError
+from ottla.cli.server.local_voters import broker_directories, local_voters
 from ottla.cli.server.options import Sources, load
 from ottla.cli.server.ports import Endpoint, check_port, free_ports, port_flag
 from ottla.config.addresses import Address
@@ -27,15 +28,8 @@ from ottla.config.listeners import GrpcListener, KafkaListener, write_listeners
 from ottla.config.registry_settings import REGISTRY_ADVERTISED, REGISTRY_LISTEN
 from ottla.config.sources import Found
 from ottla.model.ids import BrokerId
-from ottla.runtime.posix import PosixFileSystem
+from ottla.model.limits import REPLICAS_FOR_FAILOVER, REPLICAS_IN_SYNC_FOR_FAILOVER
 from ottla.security.broker_secret import create_secret_file
-from ottla.storage.directory.quorum_voters import as_text, read_voters
-
-COPIES: Final = 3
-"""Of a new partition: one broker can be lost while another one is being restarted."""
-
-COPIES_NEEDED: Final = 2
-"""For a write with ``acks=all``: what was acknowledged survives the loss of a broker."""
 
 SECRET_FILE: Final = "broker-secret"  # noqa: S105 -- the name of a file
 """Beside the data directories, if the brokers need a secret and the user has set none."""
@@ -55,6 +49,7 @@ _OF_ONE_BROKER: Final[Mapping[str, str]] = {
     "advertised.listeners": "each broker advertises its listen address",
     REGISTRY_ADVERTISED: "each broker advertises its listen address",
     "controller.quorum.voters": "the first brokers are the voters",
+    "controller.quorum.bootstrap.servers": "the brokers form a cluster of their own",
 }
 """Settings that several brokers cannot share, and what they have instead."""
 
@@ -85,6 +80,7 @@ class ClusterPlan:
     brokers: Sequence[PlannedBroker]
     common: BrokerConfig
     """What they share."""
+    voters: frozenset[BrokerId]
 
     @property
     def bootstrap(self) -> str:
@@ -107,6 +103,8 @@ class Wanted:
 
     count: int
     sources: Sources
+    is_count_specified: bool = True
+    """False if ``count`` is the default."""
     flags: Sequence[Found] = ()
     """Settings that follow from other flags."""
     defaults: Sequence[Found] = UP_DEFAULTS
@@ -124,7 +122,7 @@ def plan_cluster(wanted: Wanted) -> ClusterPlan:
     """Decide where each broker listens and keeps its data, and what they share.
 
     Raises :exc:`CommandError` if the settings do not go together, a port is taken, or the data
-    belongs to a cluster with other voters.
+    belongs to a cluster with more voters.
     """
     common = _common(wanted)
     _refuse_settings_of_one(wanted, common)
@@ -143,15 +141,16 @@ def plan_cluster(wanted: Wanted) -> ClusterPlan:
     registry = chosen_registry(common, host=host, port=wanted.registry_port)
     registries = [] if registry is None else rows.row(Endpoint("schema registry", registry, count))
     # Where broker 0 keeps its data, the others do beside it.
-    directories = [common.storage.log_dir.parent / f"broker-{node_id}" for node_id in range(count)]
-    voters = _voters(directories)
+    directories = broker_directories(common.storage.log_dir.parent, count)
+    voters = local_voters(directories, is_count_specified=wanted.is_count_specified)
     shared = {
         **{found.key: found.text for found in wanted.flags},
-        **_shared(common, grpc, voters),
+        **_shared(common),
         **_authentication(common),
     }
     return ClusterPlan(
         common=common,
+        voters=voters.ids,
         brokers=[
             PlannedBroker(
                 node_id=node_id,
@@ -161,6 +160,7 @@ def plan_cluster(wanted: Wanted) -> ClusterPlan:
                 log_dir=directories[node_id],
                 settings={
                     **shared,
+                    **voters.settings(directories[node_id], list(map(_reached, grpc))),
                     **certificate_settings(wanted.certificates, node_id),
                     "node.id": str(node_id),
                     "log.dir": str(directories[node_id]),
@@ -238,22 +238,18 @@ def certificate_settings(directory: Path | None, node_id: int) -> dict[str, str]
     }
 
 
-def voters_of(count: int) -> frozenset[BrokerId]:
-    """Return who votes in a new cluster of ``count`` brokers."""
-    voters = max(size for size in (1, 3, 5) if size <= count)
-    return frozenset(map(BrokerId, range(voters)))
-
-
 def _common(wanted: Wanted) -> BrokerConfig:
     """Load the sources as broker 0 gets them."""
-    copies = Found("default.replication.factor", str(min(COPIES, wanted.count)), _DEFAULTS)
+    copies = Found(
+        "default.replication.factor", str(min(REPLICAS_FOR_FAILOVER, wanted.count)), _DEFAULTS
+    )
     flags = [
         *wanted.flags,
         *(Found(*pair, "--certs") for pair in certificate_settings(wanted.certificates, 0).items()),
     ]
     config = load(wanted.sources, flags=flags, defaults=[*wanted.defaults, copies])
-    if config.topics.replication_factor >= COPIES:
-        needed = Found("min.insync.replicas", str(COPIES_NEEDED), _DEFAULTS)
+    if config.topics.replication_factor >= REPLICAS_FOR_FAILOVER:
+        needed = Found("min.insync.replicas", str(REPLICAS_IN_SYNC_FOR_FAILOVER), _DEFAULTS)
         config = load(wanted.sources, flags=flags, defaults=[*wanted.defaults, copies, needed])
     return config
 
@@ -301,38 +297,11 @@ class _Rows:
         return row
 
 
-def _voters(directories: Sequence[Path]) -> frozenset[BrokerId]:
-    """Return the voters, from the data if there is any."""
-    count = len(directories)
-    wanted = voters_of(count)
-    file_system = PosixFileSystem()
-    for directory in directories:
-        known = read_voters(directory, file_system=file_system)
-        if not known or known == wanted:
-            continue
-        # More brokers than those that vote are fine; but one voter is not what three promise.
-        if len(known) >= COPIES and max(known) < count:
-            return known
-        before = max(known) + 1
-        raise CommandError(
-            f"the voters of the cluster in {directory} are {as_text(known)}, but with --brokers "
-            f"{count} they would be {as_text(wanted)}, and the new voters could form a majority "
-            f"without the existing metadata; keep the cluster with --brokers {before}, or start "
-            "a new one with --data DIR"
-        )
-    return wanted
-
-
-def _shared(
-    common: BrokerConfig, grpc: Sequence[Address], voters: frozenset[BrokerId]
-) -> dict[str, str]:
+def _shared(common: BrokerConfig) -> dict[str, str]:
     keys = ("min.insync.replicas", "ssl.client.auth", *(found.key for found in UP_DEFAULTS))
     return {
         "default.replication.factor": str(common.topics.replication_factor),
         **{key: common.values[key] for key in keys if key in common.values},
-        "controller.quorum.voters": ",".join(
-            f"{voter}@{_reached(grpc[voter])}" for voter in sorted(voters)
-        ),
     }
 
 

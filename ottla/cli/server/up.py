@@ -17,12 +17,14 @@ from pathlib import Path
 from typing import Final
 
 import click
+from click.core import ParameterSource
 
 from ottla.cli.output import say
 from ottla.cli.server.broker_count import BROKERS_DEFAULT, BROKERS_MAX, brokers_for, usable_cores
 from ottla.cli.server.lean_imports import lean_imports
 from ottla.cli.server.local_cluster_plan import (
     UP_DEFAULTS,
+    ClusterPlan,
     Wanted,
     certificate_settings,
     chosen_address,
@@ -31,12 +33,14 @@ from ottla.cli.server.local_cluster_plan import (
     chosen_registry,
     plan_cluster,
 )
+from ottla.cli.server.local_voters import brokers_left_out, check_can_run_alone
 from ottla.cli.server.options import Sources, data_option, load, source_options
 from ottla.config.addresses import PORT_MAX
 from ottla.config.broker_config import BrokerConfig
 from ottla.config.listeners import write_listeners
 from ottla.config.registry_settings import REGISTRY_LISTEN, REGISTRY_PORT_DEFAULT
 from ottla.config.sources import Found
+from ottla.model.wording import named, plural
 
 GRPC_PORT_DEFAULT: Final = 7092
 KAFKA_PORT_DEFAULT: Final = 9092
@@ -154,6 +158,7 @@ def up(
             administrator = securing.Administrator(certificates.absolute())
         wanted = Wanted(
             count=brokers,
+            is_count_specified=_is_specified("brokers"),
             sources=sources,
             flags=flags,
             defaults=defaults,
@@ -166,11 +171,14 @@ def up(
         )
         if brokers == 1:
             config = _configuration(wanted)
+            if config.quorum.is_alone(config.node.node_id):
+                check_can_run_alone(config.storage.log_dir)
             with lean_imports():
                 from ottla.cli.server.run_broker import serve  # noqa: PLC0415 -- the whole broker
 
             return serve(config, as_json=as_json, administrator=administrator)
         plan = plan_cluster(wanted)
+        _warn_of_brokers_left_out(plan)
         from ottla.cli.server.local_cluster import run_cluster  # noqa: PLC0415 -- one broker has no use
 
         return run_cluster(
@@ -179,6 +187,19 @@ def up(
             restart=not no_restart,
             as_json=as_json,
             administrator=administrator,
+        )
+
+
+def _is_specified(option: str) -> bool:
+    return click.get_current_context().get_parameter_source(option) is not ParameterSource.DEFAULT
+
+
+def _warn_of_brokers_left_out(plan: ClusterPlan) -> None:
+    if left_out := brokers_left_out(plan.brokers[0].log_dir.parent, len(plan.brokers)):
+        say(
+            f"warning: not starting {plural(len(left_out), 'broker')} {named(left_out)}, whose "
+            f"replicas stay unavailable; specify --brokers {max(left_out) + 1}, or delete the data "
+            "directories of brokers that you have removed"
         )
 
 

@@ -165,12 +165,12 @@ def describe(transaction: Any) -> dict[str, Any]:
     }
 
 
-async def load(servers: str, name: str, stop: threading.Event) -> dict[str, Any]:
+async def load(servers: str, name: str, stop: threading.Event, replicas: int) -> dict[str, Any]:
     """Commit even numbers and abort odd ones, each on two partitions and with an offset."""
     topic = f"{name}-transactions"
     place, committed = TopicPartition(topic, 0), []
     async with Admin(servers) as admin:
-        await admin.create_topics([NewTopic(topic, 2, 3)])
+        await admin.create_topics([NewTopic(topic, 2, replicas)])
         async with Producer(servers, transactional_id=topic) as producer:
             for number in count():
                 await producer.begin_transaction()

@@ -1,6 +1,6 @@
 """Write and read while a cluster is upgraded, until standard input ends; then print the account.
 
-    python load.py GRPC KAFKA NAME LEVEL
+    python load.py GRPC KAFKA NAME LEVEL [REPLICAS]
 
 Runs with the interpreter of each version, for applications are upgraded before or after brokers. By
 gRPC it is the workload of :mod:`ottla.testing.workload`; by Kafka's protocol an idempotent producer
@@ -35,8 +35,10 @@ NO_REBOOTSTRAP = {"metadata.recovery.strategy": "none"}
 def produce(kafka: str, topic: str, stop: threading.Event, found: dict[str, Any]) -> None:
     """Send numbers, each to the partition of its remainder."""
     errors: Counter[str] = Counter()
+    pauses = found["longest pause"]
 
-    def delivered(error: Any, _: Any) -> None:
+    def delivered(error: Any, message: Any) -> None:
+        pauses["kafka"] = max(pauses["kafka"], message.latency() or 0)
         if error is not None:
             errors[str(error)] += 1
 
@@ -94,26 +96,39 @@ async def ends_of(servers: str, topic: str) -> dict[int, int]:
     return {place.partition: end.offset for place, end in found.items() if end.offset}
 
 
-async def load(servers: str, kafka: str, name: str, level: int) -> dict[str, Any]:
-    found: dict[str, Any] = {}
+async def load(
+    servers: str, kafka: str, name: str, level: int, replicas: int = 3
+) -> dict[str, Any]:
+    found: dict[str, Any] = {"longest pause": {"grpc": 0.0, "kafka": 0.0}}
     stop = threading.Event()
     topic, by_group = f"{name}-kafka", Reading()
     async with Workload(
-        servers, topic=f"{name}-grpc", partitions=PARTITIONS, records_per_second=PER_SECOND
+        servers,
+        topic=f"{name}-grpc",
+        partitions=PARTITIONS,
+        replication_factor=replicas,
+        records_per_second=PER_SECOND,
     ) as workload:
-        await make_topic(servers, topic)
+        await make_topic(servers, topic, replicas)
         producing = asyncio.create_task(asyncio.to_thread(produce, kafka, topic, stop, found))
         members = [
             asyncio.create_task(asyncio.to_thread(consume, kafka, topic, f"{name}-group", by_group))
             for _ in range(2)
         ]
-        others = [asyncio.create_task(a.load(servers, name, stop)) for a in additions(level)]
+        others = [
+            asyncio.create_task(a.load(servers, name, stop, replicas)) for a in additions(level)
+        ]
         # On brokers of 0.2.0, a consumer whose coordinator moves during its start never reads.
         async with asyncio.timeout(PATIENCE_S):
             while len(by_group.positions) < PARTITIONS:  # noqa: ASYNC110 - set by other threads
                 await asyncio.sleep(0.05)
         print("loaded", flush=True)
-        await asyncio.to_thread(sys.stdin.read)
+        ended = asyncio.create_task(asyncio.to_thread(sys.stdin.read))
+        while not (await asyncio.wait([ended], timeout=0.05))[0]:
+            # Of the slowest partition: when its newest acknowledged record was sent.
+            sent_s = min(workload.history.acknowledged_of_s.values(), default=time.monotonic())
+            pauses = found["longest pause"]
+            pauses["grpc"] = max(pauses["grpc"], time.monotonic() - sent_s)
         stop.set()
         await producing
         found["other loads wrong"] = [wrong for wrong in await asyncio.gather(*others) if wrong]
@@ -146,10 +161,10 @@ def compare(sent: int, alone: Reading, by_group: Reading) -> dict[str, Any]:
     return {what: (len(values), values[:5]) for what, values in wrong.items() if values}
 
 
-async def make_topic(servers: str, topic: str) -> None:
+async def make_topic(servers: str, topic: str, replicas: int) -> None:
     async with Admin(servers) as admin:
-        await admin.create_topics([NewTopic(topic, PARTITIONS, 3)])
+        await admin.create_topics([NewTopic(topic, PARTITIONS, replicas)])
 
 
 if __name__ == "__main__":
-    print(json.dumps(asyncio.run(load(*sys.argv[1:4], int(sys.argv[4])))))
+    print(json.dumps(asyncio.run(load(*sys.argv[1:4], *map(int, sys.argv[4:])))))

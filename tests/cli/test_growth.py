@@ -1,0 +1,61 @@
+"""Growing changes only what a cluster lacks, and waits for replicas before it requires them."""
+
+from ottla.cli.cluster.growth import plan_growth, short_of_in_sync_replicas
+from ottla.model.ids import TopicPartition
+from tests.controller.metadata import Metadata
+
+SINGLE = {"default.replication.factor": 1, "min.insync.replicas": 1}
+GROWN = {"default.replication.factor": 3, "min.insync.replicas": 2}
+
+
+def growth(metadata, *, voters=(1,), settings=(SINGLE,), topics=None):
+    return plan_growth(
+        metadata.machine.image,
+        voters=voters,
+        broker_settings=settings,
+        topic_min_insync=topics or {},
+    )
+
+
+def test_new_voters_are_running_brokers_in_other_racks():
+    metadata = Metadata()
+    for broker, rack in enumerate("aabbbcc", start=1):
+        metadata.start(broker, rack=rack)
+    metadata.fence(3)
+    metadata.drain(6)
+
+    assert growth(metadata).voters == [1, 4, 7]
+
+
+def test_growth_that_was_interrupted_adds_the_missing_voter():
+    assert growth(Metadata(brokers=4), voters=(1, 4)).voters == [1, 2, 4]
+
+
+def test_default_is_raised_if_any_broker_has_a_lower_one():
+    assert growth(Metadata(brokers=3), settings=(GROWN, SINGLE)).defaults == {
+        "default.replication.factor": (1, 3),
+        "min.insync.replicas": (1, 2),
+    }
+
+
+def test_larger_cluster_is_left_as_it_is():
+    larger = {"default.replication.factor": 5, "min.insync.replicas": 3}
+
+    assert growth(Metadata(brokers=5), voters=range(1, 6), settings=(larger,)).is_empty
+
+
+def test_only_internal_topics_lose_their_own_lower_minimum():
+    planned = growth(Metadata(brokers=3), topics={"__transaction_state": 1, "web": 1, "pay": 3})
+
+    assert (planned.internal_topics, planned.kept_topics) == (["__transaction_state"], ["web"])
+
+
+def test_partition_with_one_replica_in_sync_is_not_ready_for_a_higher_minimum():
+    metadata = Metadata(brokers=3)
+    metadata.create("web", partitions=1, replication_factor=3)
+    metadata.fence(2)
+    assert short_of_in_sync_replicas(metadata.machine.image) == []
+
+    metadata.fence(3)
+
+    assert short_of_in_sync_replicas(metadata.machine.image) == [TopicPartition("web", 0)]

@@ -1,0 +1,123 @@
+"""Takes a cluster of real brokers from one to three, five and three other brokers, under load."""
+
+import json
+import subprocess
+import sys
+from contextlib import ExitStack
+from pathlib import Path
+
+from ottla.client.blocking import Admin
+from ottla.model.metadata_levels import TRANSACTIONS
+from ottla.testing.broker_process import BrokerProcess
+from tests.advice.user import eventually
+from tests.upgrade.versions import NEW, finish
+
+PAUSE_MAX_S = 2.0
+SETTINGS = (
+    "group.initial.rebalance.delay.ms=0",
+    "offsets.topic.num.partitions=4",
+    "transaction.state.log.num.partitions=4",
+)
+
+
+class GrowingCluster(ExitStack):
+    """Six brokers, of which none runs at first. Broker 0 has no quorum settings at all."""
+
+    def __init__(self, directory: Path):
+        super().__init__()
+        self.brokers = [
+            BrokerProcess(data_directory=directory, subcommand=("broker",), start_timeout_s=120)
+            for _ in range(6)
+        ]
+        for broker in self.brokers:
+            self.callback(broker.leave)
+        self._configure(0)
+
+    def _configure(self, broker_id, *more):
+        settings = (f"node.id={broker_id}", *SETTINGS, *more)
+        self.brokers[broker_id].arguments = [word for each in settings for word in ("--set", each)]
+
+    def join(self, *broker_ids, through):
+        address = self.brokers[through].grpc_address
+        for broker_id in broker_ids:
+            self._configure(broker_id, f"controller.quorum.bootstrap.servers={address}")
+            self.brokers[broker_id].launch()
+        for broker_id in broker_ids:
+            self.brokers[broker_id].wait_ready()
+
+    @property
+    def bootstrap(self):
+        return ",".join(broker.grpc_address for broker in self.brokers if broker.is_running)
+
+    def ottla(self, *arguments):
+        """Run a command that succeeds, and return its standard output."""
+        command = [sys.executable, "-m", "ottla", "--bootstrap", self.bootstrap]
+        done = subprocess.run(
+            [*command, *map(str, arguments)],
+            capture_output=True,
+            text=True,
+            timeout=180,
+            check=False,
+        )
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    def replica_sets(self):
+        with Admin(self.bootstrap) as admin:
+            topics = admin.describe_topics(include_internal=True)
+        return {frozenset(part.in_sync_replicas) for topic in topics for part in topic.partitions}
+
+    def goals(self):
+        return json.loads(self.ottla("cluster", "moves", "--json"))["goals"]
+
+    def retire(self, *broker_ids, voters):
+        self.ottla("cluster", "voters", "set", voters, "--yes")
+        for broker_id in broker_ids:
+            self.ottla("cluster", "drain", broker_id, "--yes")
+            assert self.brokers[broker_id].stop(timeout_s=60) == 0
+            eventually(lambda broker_id=broker_id: self._is_fenced(broker_id))
+            self.ottla("cluster", "remove", broker_id)
+
+    def _is_fenced(self, broker_id):
+        with Admin(self.bootstrap) as admin:
+            brokers = admin.describe_cluster().brokers
+        return any(each.broker_id == broker_id and each.is_fenced for each in brokers)
+
+    def start_load(self):
+        """Start clients of both protocols, with groups and transactions, on one replica."""
+        addresses = [(each.grpc_address, each.kafka_address) for each in self.brokers]
+        grpc, kafka = (",".join(column) for column in zip(*addresses, strict=True))
+        load = self.enter_context(NEW.start("load", grpc, kafka, "grow", TRANSACTIONS, 1))
+        self.callback(load.kill)
+        assert load.stdout.readline() == "loaded\n"
+        return load
+
+
+def grow_and_replace(cluster, load, *, is_upgraded):
+    """Run the whole course on the running broker 0, and check the cluster and the clients."""
+    cluster.join(1, 2, through=0)
+    cluster.ottla("cluster", "grow", "--yes")
+    assert cluster.replica_sets() == {frozenset({0, 1, 2})}
+    assert "nothing to do" in cluster.ottla("cluster", "grow")
+
+    cluster.ottla("cluster", "config", "set", "auto.broker.fill.delay.ms=0")
+    cluster.join(3, 4, through=1)
+    if is_upgraded:
+        off = "auto.broker.fill.enable is false"
+        eventually(lambda: {goal["problem"] for goal in cluster.goals()} == {off})
+        assert cluster.replica_sets() == {frozenset({0, 1, 2})}
+        cluster.ottla("cluster", "config", "set", "auto.broker.fill.enable=true")
+    cluster.ottla("cluster", "moves", "--wait")
+    assert frozenset().union(*cluster.replica_sets()) == {0, 1, 2, 3, 4}
+
+    cluster.retire(0, 1, voters="2,3,4")
+    cluster.join(5, through=3)
+    cluster.retire(2, voters="3,4,5")
+    assert cluster.replica_sets() == {frozenset({3, 4, 5})}
+
+    account = finish(load)
+    assert (account["grpc wrong"], account["kafka wrong"]) == ({}, {}), account
+    assert not any(account[key] for key in ("unsent", "kafka errors", "other loads wrong")), account
+    assert account["grpc"]["acknowledged"] == account["grpc"]["sent"] > 0
+    assert max(account["longest pause"].values()) < PAUSE_MAX_S, account["longest pause"]
+    return account
