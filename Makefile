@@ -73,6 +73,7 @@ smoke: $(READY)      ## one test with real processes and faults per guarantee
 	@$(PYTEST) -n 2 --dist loadscope -m smoke tests/integration tests/testing tests/upgrade
 
 slow: $(FRAMEWORKS)  ## tests that take long, or need more than Python packages
+	@$(PY) -m compat.system_packages curl jq || [ $$? = 77 ]
 	@scripts/setup-compat kcat || [ $$? = 77 ]
 	@scripts/setup-schemathesis || [ $$? = 77 ]
 	@$(PYTEST) -n 3 --dist loadscope --hypothesis-profile thorough $(IN_TESTS) \
@@ -82,6 +83,7 @@ faults: $(READY)     ## brokers that are killed, hung, cut off, filled up, flood
 	@$(PYTEST) -m "faults and not upgrade" $(IN_TESTS)
 
 containers: $(READY) ## docker-compose.yml as it is, plain and with TLS, and a broker in 512 MiB; needs a container engine
+	@$(PY) -m compat.system_packages curl jq || [ $$? = 77 ]
 	@$(PYTEST) tests/containers
 
 fuzz: $(READY)       ## damaged frames for the codec of Kafka's protocol

@@ -1,4 +1,7 @@
-"""What recipes need of the machine: commands that say why they failed, and Debian's packages."""
+"""What recipes need of the machine: commands that say why they failed, and Debian's packages.
+
+Other checks install missing programs with ``python -m compat.system_packages jq ip=iproute2``.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,13 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from compat.verdict import NotAvailableError, build_error, download_error
+from compat.verdict import (
+    NotAvailableError,
+    SetupFailedError,
+    build_error,
+    download_error,
+    status_of,
+)
 
 _DAY_S: Final = 24 * 3600
 
@@ -104,3 +113,16 @@ def unpacked_debian(*packages: str) -> Callable[[Path], None]:
             archive.unlink()
 
     return install
+
+
+def main(programs: Sequence[str]) -> int:
+    """Install each missing ``PROGRAM`` or ``PROGRAM=PACKAGE``; return 0, 1 or 77."""
+    try:
+        need_programs({each.partition("=")[0]: each.rpartition("=")[2] for each in programs})
+    except (NotAvailableError, SetupFailedError) as error:
+        return status_of(error)
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

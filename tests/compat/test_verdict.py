@@ -136,3 +136,15 @@ def test_chaos_on_containers_without_an_engine_is_not_run(tmp_path):
 
     assert done.returncode == 77
     assert done.stdout.startswith(b"not run: chaos on containers")
+
+
+@pytest.mark.slow
+@pytest.mark.integration
+def test_only_the_packages_of_missing_programs_are_installed(tmp_path):
+    command = [sys.executable, "-m", "compat.system_packages", "curl", "jq", "ip=iproute2"]
+    environment = programs(tmp_path, curl="")
+
+    done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, check=False)
+
+    assert done.returncode == 77
+    assert done.stdout.startswith(b"not run: needs iproute2 jq, and there is no apt-get")
