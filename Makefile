@@ -10,7 +10,7 @@ MUTANTS := .venv/.mutants
 # A skipped test is reported as "not run", with exit status 77.
 PYTEST := $(PY) -m pytest -q --no-skips
 # These have targets of their own.
-APART := browser containers monitoring streams tidy
+APART := browser containers deploy monitoring streams tidy
 IN_TESTS := $(APART:%=--ignore=tests/%) tests
 
 # Tests start hundreds of processes. Where images set this, each would compile the package anew.
@@ -85,6 +85,11 @@ faults: $(READY)     ## brokers that are killed, hung, cut off, filled up, flood
 containers: $(READY) ## docker-compose.yml as it is, plain and with TLS, and a broker in 512 MiB; needs a container engine
 	@$(PY) -m compat.system_packages curl jq || [ $$? = 77 ]
 	@$(PYTEST) tests/containers
+
+.PHONY: deploy
+deploy: $(READY)     ## the Helm chart in a real API server, and three servers under systemd; needs root and micromamba
+	@scripts/setup-deploy || [ $$? = 77 ]
+	@$(PYTEST) tests/deploy
 
 fuzz: $(READY)       ## damaged frames for the codec of Kafka's protocol
 	@$(PY) -m tests.wire.fuzz --seconds 15

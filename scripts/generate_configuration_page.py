@@ -1,6 +1,7 @@
 """Write the tables of ``docs/configuration.md`` from the tables in the code, or check them.
 
-They are made of ``ottla/config/settings.py`` and ``ottla/config/topic_settings.py``.
+They are made of ``ottla/config/settings.py`` and ``ottla/config/topic_settings.py``. The Helm
+chart gets the names of the settings, so that it can reject a misspelt one.
 """
 
 from __future__ import annotations
@@ -23,6 +24,8 @@ from ottla.config.topic_settings import (
     OPT_IN_SETTINGS,
     TOPIC_SETTINGS,
 )
+
+CHART_NAMES = DOCS.parent / "charts" / "ottla" / "setting-names.txt"
 
 ABOUT_SECTION = {
     Section.TOPIC_DEFAULTS: "Defaults for topics that do not override them; [the settings of "
@@ -152,4 +155,5 @@ def _takes(takes: str) -> str:
 
 
 if __name__ == "__main__":
-    sys.exit(run(DOCS / "configuration.md", _generated, __doc__))
+    names = "".join(f"{key}\n" for key in sorted({*SETTINGS, *UNIT_ROWS}))
+    sys.exit(run(DOCS / "configuration.md", _generated, __doc__, beside={CHART_NAMES: names}))

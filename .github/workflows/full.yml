@@ -21,6 +21,7 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
+      - uses: mamba-org/setup-micromamba@v2 # installs Helm and Kubernetes for `make deploy`
       # As root: the tests of full disks mount file systems.
       - run: sudo --preserve-env env "PATH=$PATH" .ci/full
       - uses: actions/upload-artifact@v4

@@ -1,0 +1,10 @@
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ include "ottla.name" . }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "ottla.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "ottla.selector" . | nindent 6 }}
