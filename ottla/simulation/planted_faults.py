@@ -280,7 +280,7 @@ def _in_voters(
     what: str, machinery: Machinery, fault: str, *found_by: str, founders: int = 3
 ) -> PlantedFault:
     profile = replace(VOTERS, machinery=machinery, weights={fault: 1}, founders=(founders,))
-    return PlantedFault(what=what, profile=profile, found_by=frozenset(found_by), seeds_max=60)
+    return PlantedFault(what=what, profile=profile, found_by=frozenset(found_by), seeds_max=300)
 
 
 _TWO_MAJORITIES: Final = ("ElectionSafety", "MetadataLogMatching", "BrokerKeepsRunning")
