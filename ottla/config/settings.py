@@ -99,11 +99,11 @@ _OWN_ROWS: Final = (
         section=Section.NODE,
         kind=Voters(),
         default="",
-        documentation="The 1, 3 or 5 brokers that found the metadata quorum, with their gRPC "
+        documentation="The 1, 3 or 5 initial voters of the metadata quorum, with their gRPC "
         "addresses: `0@host-a:7092,1@host-b:7092,2@host-c:7092`. The ids must be the same on every "
         "broker that sets it. Once `ottla cluster voters set` has changed the voters, it only "
         "overrides addresses. If neither this nor `controller.quorum.bootstrap.servers` is set, a "
-        "new broker founds a cluster by itself.",
+        "new broker creates a cluster in which it is the only voter.",
     ),
     BrokerSetting(
         key="controller.quorum.bootstrap.servers",
