@@ -255,8 +255,7 @@ class _ReceiveSlots:
         if reception in self._queued:
             self._queued.remove(reception)
             self._queue.remove(reception)
-        if self._queue:
-            self._admit()
+        self._admit()
 
     def _has_free_turn(self) -> bool:
         return len(self._reading) + len(self._large) < self._count_max
