@@ -110,14 +110,15 @@ def test_stuck_reassignment_is_shown_cancelled_and_continued(user, cluster):
     drained = user.follow("cli/cluster/rebalance.py", "cluster drain", drain, "--yes")
 
     assert 0 not in partition(cluster).replicas
-    assert "cluster remove" not in drained  # a voter cannot be removed
+    assert "cluster remove" not in drained  # it is still a voter
     user.run("cluster", "undrain", "0")
 
 
 def test_interrupted_change_of_the_replication_factor_is_continued(user, cluster):
     place(user, 0)
     with Producer(cluster.bootstrap) as producer:
-        producer.send("web", b"x" * 500_000)
+        for _ in range(20):  # a throttle never divides a batch
+            producer.send_and_wait("web", b"x" * 500_000)
     user.run("cluster", "config", "set", "follower.replication.throttled.rate=1")
     with running("topic", "alter", "web", "--replication-factor", 3) as command:
         read_until(command, "in progress: web-0")

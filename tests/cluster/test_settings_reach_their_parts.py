@@ -40,6 +40,9 @@ LOOKED_UP = {
     "grpc.authentication.required": "test_access_control",
     "connections.max.reauth.ms": "test_reauthentication",
     "auto.leader.rebalance.enable": "test_settings_reach_their_parts",
+    "auto.broker.fill.delay.ms": "test_filling",
+    "auto.broker.fill.enable": "test_filling",
+    "auto.broker.fill.throttled.rate": "test_filling",
     "broker.rack": "test_rack_reading",
     "diagnostics.format": "test_broker_command",
     "diagnostics.level": "test_broker_command",
@@ -47,6 +50,11 @@ LOOKED_UP = {
     "grpc.inter.broker.listener": "test_securing_a_cluster",
     "grpc.listen": "test_broker",
     "grpc.security.protocol.map": "test_securing_a_cluster",
+    "http.api.allowed.origins": "test_http_api",
+    "http.api.enable": "test_limits",
+    "http.api.hosts": "test_listener",
+    "http.console.schema.registry.url": "test_schemas",
+    "http.console.schema.registry.ssl.ca.location": "test_schemas",
     "http.console.enable": "test_console",
     "http.console.connect.worker": "test_console_cluster",
     "http.console.cluster.name": "test_application",
@@ -61,6 +69,8 @@ LOOKED_UP = {
     "log.disk.timeout.ms": "test_stalled_disk",
     "max.connections": "test_listeners",
     "max.connections.per.ip": "test_listeners",
+    "schema.registry.advertised": "test_listener",
+    "schema.registry.listen": "test_listener",
     "ssl.ca.location": "test_tls",
     "ssl.certificate.location": "test_tls",
     "ssl.certificate.hosts.check.enable": "test_certificate_checks",
@@ -74,6 +84,7 @@ INERT = {key for key, setting in SETTINGS.items() if setting.section is Section.
 
 VALUES = {
     "advertised.listeners": "PLAINTEXT://elsewhere:9092",
+    "controller.quorum.bootstrap.servers": "elsewhere:7092",
     "controller.quorum.voters": "0@127.0.0.1:7092,1@127.0.0.1:7093,2@127.0.0.1:7094",
     "grpc.advertised": "elsewhere:7092",
     "grpc.listen": "127.0.0.1:7099",
@@ -159,7 +170,7 @@ async def test_each_setting_reaches_the_part_that_works_by_it() -> None:
         if all(base.get(path) == changed.get(path) for path in paths):
             lost.append(key)
 
-    assert not lost
+    assert not lost, " ".join(sorted(lost))
 
 
 def test_those_that_are_looked_up_are_tested_where_it_says() -> None:

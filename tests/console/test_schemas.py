@@ -20,6 +20,7 @@ from ottla.console.browsing import LOOK_S
 from ottla.record.varint import encode
 from ottla.schemas.codec.framing import prefix_of
 from ottla.schemas.model import Schema, SchemaType
+from ottla.security.tls import server_context
 from tests.access.secured_broker import TOPIC, rule
 from tests.client.schemas.fake_registry import ANN, USER, FakeRegistry
 from tests.cluster.world import SlowDisk
@@ -28,6 +29,7 @@ from tests.console.browser import basic, visit
 from tests.console.site import Site
 from tests.http_api.served import SETTINGS
 from tests.schemas.examples import OPTIONAL, record
+from tests.security.test_tls import Authority
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
@@ -306,6 +308,29 @@ async def test_other_registry_decodes_for_readers_but_is_listed_only_with_descri
     await other.set_rules(rule("describe cluster"))
     assert "users-value" in (await as_user(other, "/subjects")).text
     assert {each[2] for each in other.fake.requests} == {"Basic cmVhZGVyOmh1bnRlcjI="}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_trusted", [True, False])
+async def test_other_registry_is_verified_with_the_configured_ca(site, tmp_path, is_trusted):
+    authority, unrelated = (Authority(tmp_path, name) for name in ("authority", "unrelated"))
+    certificate, key = authority.issue("registry")
+    tls = server_context(
+        certificate=certificate, key=key, ca=None, client_certificate_required=False
+    )
+    ca = (authority if is_trusted else unrelated).ca
+    with FakeRegistry(tls) as fake:
+        fake.add("users-value", USER)
+        settings = {
+            "http.console.schema.registry.url": fake.url,
+            "http.console.schema.registry.ssl.ca.location": str(ca),
+        }
+        running = Site(site.worker, settings)
+        await running.start()
+        page = await running.get("/subjects")
+        await running.stop()
+
+    assert ("users-value" in page.text) == is_trusted
 
 
 async def test_password_of_another_registry_is_on_no_page(other):

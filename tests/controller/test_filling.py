@@ -3,7 +3,7 @@
 import pytest
 
 from ottla.broker.move_parts import copying_rate
-from ottla.config.fill_settings import FILL_DELAY, FILL_ENABLE, FILL_RATE
+from ottla.config.fill_settings import FILL_ENABLE
 from ottla.controller.requests import SetFeatureLevel
 from ottla.controller.topics import TopicDefaults
 from ottla.model.metadata_levels import METADATA_FEATURE, MOVE_GOALS
@@ -16,7 +16,7 @@ NEW = 4
 def joined(partitions=12, replication_factor=3):
     """Return three brokers and a new one, which is filled without a delay."""
     metadata = cluster(3, partitions, replication_factor)
-    metadata.configure(FILL_DELAY, 0)
+    metadata.configure("auto.broker.fill.delay.ms", 0)
     metadata.start(NEW)
     return metadata
 
@@ -95,7 +95,7 @@ def test_filling_keeps_the_spread_over_racks():
     for broker, rack in enumerate("abc", start=1):
         metadata.start(broker, rack=rack)
     metadata.create("web", partitions=8, replication_factor=3)
-    metadata.configure(FILL_DELAY, 0)
+    metadata.configure("auto.broker.fill.delay.ms", 0)
     metadata.start(NEW, rack="a")
 
     metadata.run(seconds=10)
@@ -115,7 +115,7 @@ def test_two_new_brokers_get_equal_shares():
 
 def test_nothing_moves_because_a_broker_is_absent_or_returns_empty():
     metadata = cluster(4, 8, 2)
-    metadata.configure(FILL_DELAY, 0)
+    metadata.configure("auto.broker.fill.delay.ms", 0)
     before = metadata.placement()
 
     metadata.fence(2)
@@ -173,7 +173,7 @@ def test_rebalance_replaces_filling():
 
 def test_broker_is_throttled_only_while_it_is_being_filled():
     metadata = joined()
-    metadata.configure(FILL_RATE, 1_000)
+    metadata.configure("auto.broker.fill.throttled.rate", 1_000)
 
     def rate(broker=NEW, **configured):
         return copying_rate(metadata.machine.image, broker, configured)
@@ -190,7 +190,7 @@ def upgraded(**configured):
     defaults = TopicDefaults(broker_configs=configured)
     metadata = cluster(3, 4, 3, of_first_version=True, defaults=defaults)
     metadata.submit(SetFeatureLevel(name=METADATA_FEATURE, level=MOVE_GOALS))
-    metadata.configure(FILL_DELAY, 0)
+    metadata.configure("auto.broker.fill.delay.ms", 0)
     metadata.start(NEW)
     metadata.run(seconds=5)
     return metadata
@@ -211,7 +211,7 @@ def test_upgrade_keeps_a_static_setting():
     assert upgraded(**{FILL_ENABLE: "true"}).replicas()[NEW] == 3
 
 
-@pytest.mark.parametrize("key", [FILL_DELAY, "default.replication.factor"])
+@pytest.mark.parametrize("key", ["auto.broker.fill.delay.ms", "default.replication.factor"])
 def test_new_dynamic_settings_wait_for_the_end_of_the_upgrade(key):
     metadata = cluster(1, 1, 1, of_first_version=True)
 

@@ -49,6 +49,7 @@ VALUES = {
     "permission": 3,
     "mechanism": 1,
     "type": 2,
+    "kind": 4,
     "latest": True,
     "sequence": 1,
     "topic_id": b"t" * 16,

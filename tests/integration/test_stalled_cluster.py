@@ -19,13 +19,16 @@ STALLING_SYNCS = """
 import os, pathlib, time
 
 def stalling(sync):
-    def stalled(descriptor):
+    def stalled(*arguments):
         while pathlib.Path(__file__).with_name(f"stalled-{os.getpid()}").exists():
             time.sleep(0.05)
-        sync(descriptor)
+        return sync(*arguments)
     return stalled
 
 os.fsync, os.fdatasync = stalling(os.fsync), stalling(os.fdatasync)
+
+write, write_synced = os.pwritev, stalling(os.pwritev)  # the journal syncs by a flag of its write
+os.pwritev = lambda *arguments: (write_synced if arguments[3:] else write)(*arguments)
 """
 """Run by each broker's interpreter at its start: no unprivileged test can stall a real disk."""
 

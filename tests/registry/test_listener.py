@@ -11,6 +11,7 @@ from ottla.config.broker_config import BadConfigurationError, broker_config
 from ottla.http.server import HttpServer
 from ottla.metrics.registry import BrokerMetrics
 from tests.cluster.world import SlowDisk
+from tests.http.clients import request
 from tests.registry.served import avro, served
 
 TLS = {"ssl.certificate.location": "b.pem", "ssl.key.location": "b-key.pem"}
@@ -98,3 +99,12 @@ async def test_clients_find_the_registry_and_its_schemas_after_a_restart():
     async with served(disk=disk) as api:
         assert await api.admin.schema_registry_url() == f"http://127.0.0.1:{api.port}"
         assert (await api.ok("GET", "/subjects/orders-value/versions/1"))["id"] == schema_id
+
+
+async def test_only_listed_host_names_are_served():
+    async with served({"http.api.hosts": "schemas.example"}) as api:
+        listed = await request(api.port, "GET", "/subjects", host="schemas.example")
+        other = await request(api.port, "GET", "/subjects", host="other.example")
+
+    assert listed.status == 200
+    assert 400 <= other.status < 500
