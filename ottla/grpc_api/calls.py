@@ -25,6 +25,7 @@ from ottla.model.errors import (
     AuthenticationUnavailableError,
     BrokerNotAvailableError,
     OttlaError,
+    RequestTimedOutError,
     ThrottlingQuotaExceededError,
 )
 from ottla.model.limits import GRPC_CALLS_MAX
@@ -40,6 +41,9 @@ CANCELLED: Final = "CANCELLED"
 
 SERVED_WHILE_SUSPENDED: Final = "DescribeBroker"
 """Its response tells operators why the broker is suspended."""
+
+INTERRUPT_GRACE_MS: Final = 500
+"""For calls that end by themselves when the broker is suspended, with a more precise error."""
 
 
 class Calls:
@@ -58,6 +62,8 @@ class Calls:
         """Finds out who calls; ``None``: not needed."""
         self.connections: Connections | None = None
         """Bounds those of each client; ``None``: nobody does."""
+        self.interruptible: Final[set[Call]] = set()
+        """The calls being served, except streams, which watch the gate."""
         self._instruments = instruments
         self._under_way = 0
         self._idle = asyncio.Event()
@@ -71,6 +77,20 @@ class Calls:
         except TimeoutError:
             return False
         return True
+
+    async def interrupt(self, reason: str) -> None:
+        """End the calls being served, so that their clients retry on another broker.
+
+        A suspended broker may never finish them: many wait for its metadata log.
+        """
+        calls = self.interruptible.copy()
+        await self.wait_idle(timeout_ms=INTERRUPT_GRACE_MS)
+        for call in calls & self.interruptible:
+            call.interrupt(
+                RequestTimedOutError(
+                    f"the request was interrupted, and may still take effect: {reason}"
+                )
+            )
 
     def refusal(self, method: str) -> BrokerNotAvailableError | None:
         """Return why the request that was :meth:`opened` last is not served; ``None``: it is."""
@@ -114,9 +134,11 @@ class Call:
         "_connected",
         "_context",
         "_instruments",
+        "_interruption",
         "_method",
         "_session_ends_s",
         "_started",
+        "_task",
         "_waited_s",
     )
 
@@ -131,6 +153,14 @@ class Call:
         self._waited_s = 0.0
         self._session_ends_s: float | None = None
         self._connected: tuple[str, Caller] | None = None
+        self._task: asyncio.Task[object] | None = None
+        self._interruption: OttlaError | None = None
+
+    def interrupt(self, error: OttlaError) -> None:
+        """Cancel the work, and end the call with ``error``."""
+        assert self._task is not None, "not being served"
+        self._interruption = error
+        self._task.cancel()
 
     def leave_out(self, seconds: float) -> None:
         """Do not count a wait that the client asked for."""
@@ -147,6 +177,9 @@ class Call:
                 await self._fail(refusal)
             finally:
                 self._calls.closed()
+        if not isinstance(self, StreamCall):
+            self._task = asyncio.current_task()
+            self._calls.interruptible.add(self)
         return self
 
     async def _unidentified(self) -> OttlaError | None:
@@ -180,6 +213,11 @@ class Call:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
+        self._calls.interruptible.discard(self)
+        if self._interruption is not None and isinstance(error, asyncio.CancelledError):
+            assert self._task is not None
+            if not self._task.uncancel():  # otherwise the client has cancelled it too
+                error = self._interruption
         try:
             await self._end(error)
         finally:

@@ -14,9 +14,9 @@ need one. This is invisible to the file's user.
   descriptor, and missing afterwards.
 * If the process has no descriptor left for another file operation, such as writing a checkpoint,
   some are released and the operation is retried.
-* Calls that wait for the disk are listed in :attr:`OpenFiles.calls` while they run. Appends are
-  not, because they go to the page cache and are on the hot path. The flusher lists the journal's
-  writes.
+* Calls that wait for the disk are listed in :attr:`OpenFiles.calls` while they run. There are
+  two exceptions on the hot path: the flusher lists the journal's writes, and cached reads run on
+  the event loop, which has its own watch.
 
 Threads: the hot paths take no lock. A writer announces itself before it looks up the descriptor,
 and a thread that takes a descriptor away checks for writers afterwards, so at least one sees the
@@ -107,7 +107,7 @@ class OpenFile:
             inner = self.inner or self._all.reopened(self)
             if self.failure is not None:
                 raise self.failure
-            inner.append(buffers)
+            self._all.calls.run("a write", self.path_now, partial(inner.append, buffers))
         finally:
             self.used = True
             self.changes += 1
@@ -157,7 +157,7 @@ class OpenFile:
     def drop_cached(self, end: int) -> None:
         inner = self.inner
         if inner is not None:
-            inner.drop_cached(end)
+            self._all.calls.run("a cache eviction", self.path_now, partial(inner.drop_cached, end))
 
     def sync(self) -> None:
         self._all.holding(self, self._sync)
@@ -217,7 +217,7 @@ class OpenFiles:
         self._lost_their_names(replaced)
 
     def exists(self, path: Path) -> bool:
-        return self._file_system.exists(path)
+        return self._status(path, self._file_system.exists)
 
     def list(self, path: Path) -> Sequence[str]:
         return self._sparing("listing a directory", path, self._file_system.list)
@@ -250,13 +250,16 @@ class OpenFiles:
         return self._sparing("locking the directory", directory, self._file_system.lock)
 
     def modified_ms(self, path: Path) -> int | None:
-        return self._file_system.modified_ms(path)
+        return self._status(path, self._file_system.modified_ms)
 
     def identity(self, path: Path) -> str:
-        return self._file_system.identity(path)
+        return self._status(path, self._file_system.identity)
 
     def usable_bytes(self, path: Path) -> tuple[int, int]:
-        return self._file_system.usable_bytes(path)
+        return self._status(path, self._file_system.usable_bytes)
+
+    def _status(self, path: Path, call: Callable[[Path], Result]) -> Result:
+        return self.calls.run("reading a file's status", path, partial(call, path))
 
     # --- For the files ----------------------------------------------------------------------
 
@@ -298,7 +301,7 @@ class OpenFiles:
             if inner is not None:
                 file.size_then = inner.size
                 del self._with_descriptor[file]
-                inner.close()
+                self.calls.run("closing a file", file.path_now, inner.close)
 
     # --- Descriptors; with the lock -----------------------------------------------------------
 
@@ -366,7 +369,7 @@ class OpenFiles:
             file.inner = inner
             return False
         del self._with_descriptor[file]
-        inner.close()
+        self.calls.run("closing a file", file.path_now, inner.close)
         return True
 
     # --- Where files are ------------------------------------------------------------------------

@@ -87,6 +87,9 @@ class SimulatedBroker(Broker):
 
     # --- What surrounds it ---
 
+    def _run_loop_watch(self, parts: BrokerParts, http: Address) -> None:
+        """Start no thread: nothing blocks a simulated event loop."""
+
     def _surroundings(self) -> BrokerEnvironment:
         process, machine = self._process, self.machine
         return BrokerEnvironment(

@@ -37,6 +37,7 @@ IN_THE_BACKGROUND = {
     "leader balance": "preferred leaders lead again",
     "log reports": "the controller knows what the logs hold",
     "log starts": "deleted records stay deleted",
+    "loop watch": "clients leave a broker that hangs, once there are other voters",
     "maintenance": "old records leave, and give their room back",
     "membership": "a broker that was fenced comes back",
     "quorum links": "brokers hear of each other",

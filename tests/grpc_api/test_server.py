@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import importlib
 import logging
@@ -119,6 +120,34 @@ async def test_closed_gate_refuses_with_a_retriable_status(
     )
 
     assert error.code() is grpc.StatusCode.UNAVAILABLE
+
+
+class HangingTopics:
+    def __init__(self):
+        self.called = asyncio.Event()
+
+    async def create_topics(self, *_, **__):
+        self.called.set()
+        await asyncio.Event().wait()
+
+
+async def test_interrupted_call_ends_with_a_retriable_error_that_has_the_reason():
+    gate, topics = Gate(), HangingTopics()
+    server = new_server(ListedLogs(), gate, topics=topics)
+    port = await server.start("127.0.0.1", 0)
+    gate.open()
+    async with grpc.aio.insecure_channel(f"127.0.0.1:{port}") as channel:
+        request = topics_pb2.CreateTopicsRequest(topics=[topics_pb2.NewTopic(name="a")])
+        creating = topics_pb2_grpc.TopicsStub(channel).CreateTopics(request, timeout=10)
+        await topics.called.wait()
+
+        await server.calls.interrupt("the disk is stalled")
+
+        error = await status_of(creating)
+    await server.stop(grace_s=0)
+
+    assert error.code() is grpc.StatusCode.DEADLINE_EXCEEDED
+    assert "may still take effect: the disk is stalled" in error.details()
 
 
 async def test_call_of_a_client_beyond_the_bound_is_refused_with_a_retriable_status(

@@ -8,7 +8,8 @@ leadership, a bounded stop) follows from :attr:`DataDirectory.stall`.
 * Time is counted in checks, not read from a clock. A process that was paused makes one check when
   it resumes, however long the pause was, so a pause is not blamed on the disk.
 * An operation that blocks the event loop blocks these checks too. It also stops the broker's
-  heartbeats, so the controller fences the broker.
+  heartbeats, so the controller fences the broker; :mod:`ottla.broker.loop_watch` disconnects its
+  clients.
 """
 
 from __future__ import annotations
