@@ -7,9 +7,13 @@ ends is reopened after a short pause. The accepting node uses the newest link of
 a peer that reconnects knows that the old one has ended.
 
 When the voters change, two nodes may disagree about their roles. So a voter also connects to one
-with a larger id that has not connected for a moment, if the voters have changed or it reaches no
-majority. If both connect at once, the link that the larger id opened stays. A node that reaches no
-majority also connects to its bootstrap servers, whose greetings name the current voters.
+with a larger id that has not connected for a moment, if the voters have changed, it reaches no
+majority, or it has bootstrap servers, so that the peer may lack its address. If both connect at
+once, the link that the larger id opened stays. A node that reaches no majority also connects to its
+bootstrap servers, whose greetings name the current voters.
+
+Nodes report the voters' addresses to their peers whenever these change. A node that reaches a
+majority thereby finds the leader, because one node of that majority follows it.
 
 Threads
 -------
@@ -55,7 +59,7 @@ from ottla.cluster.raft.voter_view import VoterView
 from ottla.config.addresses import Address
 from ottla.controller.raft.elections import is_majority
 from ottla.controller.raft.messages import Message, Resigned, VotersCommitted
-from ottla.controller.raft.voters import KnownVoters
+from ottla.controller.raft.voters import KnownVoters, VoterSet
 from ottla.model.errors import (
     BrokerNotAvailableError,
     OttlaError,
@@ -155,6 +159,7 @@ class QuorumLinks:
         self._noted: deque[tuple[BrokerId, Message] | KnownVoters] = deque()
         self._woken = False
         self._announced = voters.known
+        self._last_report: VoterSet | None = None
 
     def __repr__(self) -> str:
         return f"<QuorumLinks of {self._node_id} with {sorted(self._links)}>"
@@ -285,6 +290,10 @@ class QuorumLinks:
             return
         self._checked = known
         self._check_links()
+        if (report := self._report()) != self._last_report and report is not None:
+            self._last_report = report
+            for link in self._links.values():
+                link.send(VotersCommitted(report))
 
     def close(self) -> None:
         """End all links and make no more, so that the peers notice at once."""
@@ -297,8 +306,9 @@ class QuorumLinks:
     def _is_to_dial(self, peer: BrokerId) -> bool:
         if peer == self._node_id or peer not in self._voters.possible_ids:
             return False
-        have_changed = not self._voters.known.latest.is_founding
-        return self._dials_first(peer) or have_changed or not self._reaches_majority()
+        voters = self._voters
+        may_not_call = not voters.known.latest.is_founding or bool(voters.bootstrap_servers)
+        return self._dials_first(peer) or may_not_call or not self._reaches_majority()
 
     def _reaches_majority(self) -> bool:
         voters = self._voters.ids
@@ -395,6 +405,8 @@ class QuorumLinks:
         if self._is_duplicate(link):
             raise BrokerNotAvailableError(f"broker {theirs.node_id} is already linked")
         self._present(link)
+        if (report := self._report()) != ours.committed_voters and report is not None:
+            link.send(VotersCommitted(report))
         return link
 
     def _is_duplicate(self, link: QuorumLink) -> bool:
@@ -416,7 +428,7 @@ class QuorumLinks:
         emit(LINK_MADE, broker_id=peer, link=link.number)
         if link.peer.committed_voters is not None:
             # First, so that a leader whose voters are out of date sends nothing.
-            self._receiver.receive(peer, link.number, VotersCommitted(link.peer.committed_voters))
+            self._receive(peer, link.number, VotersCommitted(link.peer.committed_voters))
         self._receiver.connected(peer, link.number)
         if replaced is None:
             self._notify_listeners()
@@ -435,15 +447,23 @@ class QuorumLinks:
             self._receiver.disconnected(peer, number)
             if self._links.get(peer) is link:
                 del self._links[peer]
+                self._voters.reported.pop(peer, None)
                 emit(LINK_ENDED, broker_id=peer, link=number, reason=reason)
                 self._notify_listeners()
 
     def _receive(self, peer: BrokerId, link: int, message: Message) -> bool:
         if isinstance(message, Resigned):
             self.resigned_term = message.term
+        elif isinstance(message, VotersCommitted) and peer in self._links:
+            self._voters.reported[peer] = message.voters
         return self._receiver.receive(peer, link, message)
 
     # --- Who may have one ---
+
+    def _report(self) -> VoterSet | None:
+        """Return the voters with their addresses; ``None`` while peers may not understand them."""
+        offered = self._hello(None).committed_voters
+        return None if offered is None else self._voters.committed_to_report(offered.cluster_id)
 
     def _hello(self, expected: BrokerId | None) -> Hello:
         identity, latest = self._identity(), self._voters.known.latest

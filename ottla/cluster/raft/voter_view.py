@@ -2,7 +2,9 @@
 
 An address in ``controller.quorum.voters`` overrides all others, so that a cluster that was moved
 can elect a controller. Otherwise a voter is where it last registered, or where it was when the set
-was made; a broker with old metadata cannot tell which is newer, so it tries both.
+was made; a broker with old metadata cannot tell which is newer, so it tries both. It also tries
+the addresses that its peers report: only the controller sends metadata, so a broker that lacks the
+controller's address cannot learn it from there.
 """
 
 from __future__ import annotations
@@ -13,6 +15,7 @@ from collections.abc import Callable, Mapping, Sequence
 from ottla.config.addresses import Address
 from ottla.controller.raft.voters import KnownVoters, Voter, VoterSet
 from ottla.model.ids import BrokerId
+from ottla.model.replacing import replace
 
 
 class VoterView:
@@ -35,6 +38,8 @@ class VoterView:
         self.bootstrap_servers = bootstrap_servers
         self.offered: VoterSet | None = None
         """The set in a peer's greeting, while this broker has none: it says whom else to call."""
+        self.reported: dict[BrokerId, VoterSet] = {}
+        """By linked peer: the voters with the addresses that it last reported."""
 
     @property
     def known(self) -> KnownVoters:
@@ -66,7 +71,8 @@ class VoterView:
         """Return where a broker may be, the most likely address first."""
         if broker_id in self._configured:
             return [self._configured[broker_id]]
-        in_sets = (each.address for each in self._possible() if each.broker_id == broker_id)
+        reported = (voter for each in self.reported.values() for voter in each.voters)
+        in_sets = (v.address for v in (*self._possible(), *reported) if v.broker_id == broker_id)
         return list(dict.fromkeys(filter(None, (self._registered(broker_id), *in_sets))))
 
     def address_of(self, broker_id: BrokerId) -> Address | None:
@@ -76,9 +82,12 @@ class VoterView:
     def committed_to_offer(self, cluster_id: str) -> VoterSet:
         """Return the committed set as a peer needs it: the founders get their addresses."""
         committed = self._known.committed
-        if not committed.is_founding:
-            return committed
-        voters = (Voter(each, address=self.address_of(each)) for each in sorted(committed.ids))
+        return self.committed_to_report(cluster_id) if committed.is_founding else committed
+
+    def committed_to_report(self, cluster_id: str) -> VoterSet:
+        """Return the committed set with the most likely addresses."""
+        committed = self._known.committed
+        voters = (replace(v, address=self.address_of(v.broker_id)) for v in committed.voters)
         return VoterSet(committed.index, tuple(voters), cluster_id)
 
     def _possible(self) -> tuple[Voter, ...]:

@@ -82,13 +82,16 @@ class Node:
         self.presences: list[frozenset[BrokerId]] = []
         self._running: asyncio.Task[None] | None = None
 
-    def prepare(self, receiver: LinkedNode, *, dial_to: dict[BrokerId, Address]) -> None:
+    def prepare(
+        self, receiver: LinkedNode, *, dial_to: dict[BrokerId, Address], view=None, identity=None
+    ) -> None:
         self.links = QuorumLinks(
             node_id=self.node_id,
-            voters=VoterView(dial_to),
+            voters=view or VoterView(dial_to),
             incarnation_id=an_id(1_000 + self.node_id),
             directory_id=self.directory_id,
-            identity=lambda: QuorumIdentity(cluster_id=self.cluster_id, voters=self.known),
+            identity=identity
+            or (lambda: QuorumIdentity(cluster_id=self.cluster_id, voters=self.known)),
             dial=lambda address: dial_quorum(self.channels, address),
             receiver=receiver,
             draw=Random(self.node_id).random,

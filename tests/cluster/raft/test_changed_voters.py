@@ -16,7 +16,7 @@ from ottla.controller.raft.voters import KnownVoters, Voter, VoterSet
 from ottla.model.errors import BrokerNotAvailableError, InconsistentVoterSetError
 from ottla.model.replacing import replace
 from tests.client.waiting import until
-from tests.cluster.raft.quorum_nodes import Quorum, a_message, an_id
+from tests.cluster.raft.quorum_nodes import Listening, Node, Quorum, a_message, a_server, an_id
 
 FOUNDERS = VoterSet.founders((1, 2, 3))
 NO_VOTERS = VoterSet.founders(())
@@ -141,3 +141,60 @@ async def test_links_remember_the_term_of_a_resignation():
         assert quorum[1].links.resigned_term == 7
     finally:
         await quorum.stop()
+
+
+class Restored:
+    """Three founders that know no addresses, and whose only bootstrap server is broker 1."""
+
+    def __init__(self):
+        self.registered = {node: {} for node in range(3)}
+        self.servers = [a_server() for _ in range(3)]
+        self.nodes = [Node(node, {}, server=self.servers[node][0]) for node in range(3)]
+        self.offset = 0
+
+    async def __aenter__(self):
+        founders = VoterSet.founders(range(3))
+        for node in self.nodes:
+            view = VoterView(
+                {},
+                known=KnownVoters(founders, founders),
+                bootstrap_servers=[self.servers[1][1]],
+                registered=self.registered[node.node_id].get,
+            )
+            node.prepare(Listening(), dial_to={}, view=view, identity=self.identity)
+            await node.start()
+        return self
+
+    async def __aexit__(self, *_):
+        for node in self.nodes:
+            await node.stop()
+
+    def identity(self):
+        return QuorumIdentity(
+            cluster_id="c", voters={}, metadata_offset=self.offset, allows_changes=True
+        )
+
+    def register(self, leader):
+        """Broker 1 follows the leader, and so learns its address."""
+        self.registered[1][leader] = self.servers[leader][1]
+        self.offset += 1
+        self.nodes[1].links.identity_changed()
+
+
+@pytest.mark.parametrize("leader", [0, 2])
+async def test_voter_with_a_majority_learns_the_address_of_the_leader_from_its_peer(leader):
+    async with Restored() as quorum:
+        await until(lambda: quorum.nodes[1].links.present == {0, 2})
+
+        quorum.register(leader)
+
+        await until(lambda: leader in quorum.nodes[2 - leader].links.present)
+
+
+def test_reported_address_is_tried_after_the_known_ones():
+    stored, moved = voters(9, 1, 2), Address("moved", 1)
+    view = VoterView({}, known=KnownVoters(stored, stored))
+
+    view.reported[1] = VoterSet(9, (Voter(1), Voter(2, address=moved)), "c")
+
+    assert view.addresses_of(2) == [Address("host-2", 1), moved]
