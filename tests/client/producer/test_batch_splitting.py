@@ -99,12 +99,17 @@ def test_batches_in_flight_behind_it_follow_the_halves_under_their_old_numbers(d
     answer(desk, third, OutOfOrderSequenceError("behind"))
     desk.add(1)
 
-    assert [send_alone(desk, Appended(1, -1)) for _ in range(4)] == [
+    assert [send_alone(desk, Appended(1, -1)) for _ in range(2)] == [
         (0, 1, numbered(1, 0)),
         (0, 2, numbered(1, 1)),
+    ]
+    assert desk.send() == [2, 3]
+    assert (content(second), content(third)) == (
         (0, 3, numbered(2, 0, 1, 2)),
         (0, 6, numbered(3, 0, 1, 2)),
-    ]
+    )
+    answer(desk, second, Appended(1, -1))
+    answer(desk, third, Appended(1, -1))
     assert desk.send() == [4]
 
 

@@ -160,7 +160,7 @@ def test_due_batch_goes_on_filling_while_five_are_in_flight(desk: Desk) -> None:
     assert desk.queue.open_batch is batch
 
 
-def test_lost_batches_are_sent_again_unchanged_one_at_a_time_in_order(desk: Desk) -> None:
+def test_lost_batches_are_sent_again_unchanged_the_oldest_alone_then_the_rest(desk: Desk) -> None:
     desk.add(3)
     desk.send()
     before = [batch.seal() for batch in desk.batches]
@@ -168,10 +168,34 @@ def test_lost_batches_are_sent_again_unchanged_one_at_a_time_in_order(desk: Desk
 
     assert desk.send() == [1]
     desk.acknowledge(1)
-    assert desk.send() == [2]
-    desk.acknowledge(2)
-    assert desk.send() == [3]
+    assert desk.send() == [2, 3]
     assert [batch.seal() for batch in desk.batches] == before
+
+
+def test_nothing_new_follows_overlapping_retries_until_all_are_answered(desk: Desk) -> None:
+    desk.add(7)
+    desk.lose(*desk.send())
+    desk.acknowledge(*desk.send())
+
+    assert desk.send() == [2, 3, 4, 5]
+    for serial in (2, 3, 4):
+        desk.acknowledge(serial)
+        assert desk.send() == []
+    desk.acknowledge(5)
+    assert desk.send() == [6, 7]
+
+
+def test_failure_among_overlapping_retries_sends_the_oldest_alone_again(desk: Desk) -> None:
+    desk.add(4)
+    desk.lose(*desk.send())
+    desk.acknowledge(*desk.send())
+    desk.send()
+
+    desk.refuse(2, NotLeaderOrFollowerError)
+    assert desk.send() == []
+    desk.refuse(3, OutOfOrderSequenceError)
+    desk.refuse(4, OutOfOrderSequenceError)
+    assert desk.send() == [2]
 
 
 def test_nothing_overtakes_a_batch_that_has_to_be_sent_again(desk: Desk) -> None:

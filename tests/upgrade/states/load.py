@@ -38,7 +38,10 @@ def produce(kafka: str, topic: str, stop: threading.Event, found: dict[str, Any]
     pauses = found["longest pause"]
 
     def delivered(error: Any, message: Any) -> None:
-        pauses["kafka"] = max(pauses["kafka"], message.latency() or 0)
+        # Not the start, when librdkafka tries bootstrap addresses and waits for its producer id.
+        if loaded_s := found.get("loaded at"):
+            pause_s = min(message.latency() or 0, time.monotonic() - loaded_s)
+            pauses["kafka"] = max(pauses["kafka"], pause_s)
         if error is not None:
             errors[str(error)] += 1
 
@@ -122,6 +125,7 @@ async def load(
         async with asyncio.timeout(PATIENCE_S):
             while len(by_group.positions) < PARTITIONS:  # noqa: ASYNC110 - set by other threads
                 await asyncio.sleep(0.05)
+        found["loaded at"] = time.monotonic()
         print("loaded", flush=True)
         ended = asyncio.create_task(asyncio.to_thread(sys.stdin.read))
         while not (await asyncio.wait([ended], timeout=0.05))[0]:
