@@ -64,7 +64,8 @@ def check_quorum(facts: Facts) -> Iterator[Finding]:
                 check="metadata quorum",
                 problem=f"{counted(len(missing), 'voter')} of {len(voters)} cannot be reached: "
                 f"broker {named(missing)}.",
-                remedy="Start it: without a majority of the voters there is no controller.",
+                remedy="Start it: without a majority of the voters there is no controller. If it "
+                "is permanently lost, replace it as a voter; see docs/growing.md#voters.",
                 command="ottla cluster status",
             )
     for node in voters:
@@ -103,7 +104,7 @@ def check_voter_racks(facts: Facts) -> Iterator[Finding]:
                 f"{named(there)}), so if it fails, there is no controller and no new leaders are "
                 "elected.",
                 remedy="Spread the voters over at least three racks (broker.rack), with fewer "
-                "than half of them in each.",
+                "than half of them in each; to choose other voters, see docs/growing.md#voters.",
             )
 
 

@@ -110,7 +110,7 @@ def test_stuck_reassignment_is_shown_cancelled_and_continued(user, cluster):
     drained = user.follow("cli/cluster/rebalance.py", "cluster drain", drain, "--yes")
 
     assert 0 not in partition(cluster).replicas
-    assert "cluster remove" not in drained  # it is still a voter
+    assert "it is still a voter" in drained
     user.run("cluster", "undrain", "0")
 
 

@@ -85,3 +85,39 @@ def test_added_voter_that_lost_its_directory_is_readmitted(user, brokers, tmp_pa
     eventually(lambda: "lost its data" in user.run("cluster", "voters", "list"))
     user.run("cluster", "readmit-voter", 2, "--yes")
     brokers[2].wait_ready()
+
+
+def test_drained_voter_is_replaced_and_removed(user, brokers):
+    start(*brokers[:3])
+    user.connect_to(brokers[1].grpc_address)
+    user.run("cluster", "voters", "set", "0,1,2")
+    assert "no other broker can take its place" in user.run("cluster", "drain", 0, "--yes")
+    start(brokers[3])
+    eventually(lambda: "cluster voters set 1,2,3" in user.run("cluster", "drain", 0, "--yes"))
+    drained = user.run("cluster", "drain", 0, "--yes")
+
+    user.follow("cli/cluster/rebalance.py", "cluster voters set", drained)
+    brokers[0].stop()
+
+    remove = user.copy("cli/cluster/rebalance.py", "cluster remove", drained)
+    eventually(lambda: "removed broker 0" in user.run(*remove, status=None))
+
+
+def test_founder_that_is_configured_with_other_voters_changes_them_by_command(user, brokers):
+    founder = brokers[0]
+    start(*brokers[:3])
+    founder.stop()
+    voters = ",".join(f"{i}@{broker.grpc_address}" for i, broker in enumerate(brokers[:3]))
+    before = founder.arguments
+    configure(founder, "controller.quorum.voters", voters)
+    founder.launch()
+    assert founder.wait_stopped() != 0
+    command = user.copy(
+        "storage/directory/quorum_voters.py", "cluster voters set", founder.stderr()
+    )
+
+    founder.arguments = before
+    start(founder)
+    user.connect_to(founder.grpc_address)
+
+    eventually(lambda: "are now 0,1,2" in user.run(*command, "0,1,2", status=None))

@@ -66,7 +66,7 @@ def plan_growth(
     low = sorted(name for name, own in topic_min_insync.items() if own < _NEEDED[MIN_INSYNC_KEY])
     return Growth(
         voters_before=sorted(voters),
-        voters=_with_more_voters(image, voters),
+        voters=_with_more_voters(image, voters, REPLICAS_FOR_FAILOVER),
         defaults=defaults,
         internal_topics=[name for name in low if name in INTERNAL_TOPICS],
         kept_topics=[name for name in low if name not in INTERNAL_TOPICS],
@@ -83,11 +83,19 @@ def short_of_in_sync_replicas(image: ClusterImage) -> list[TopicPartition]:
     ]
 
 
-def _with_more_voters(image: ClusterImage, voters: Collection[int]) -> list[int]:
+def voters_without(image: ClusterImage, voters: Collection[int], leaving: int) -> list[int] | None:
+    """Return as many voters, with another in place of a draining one; ``None`` if there is none."""
+    if set(usable_brokers(image)) <= set(voters):
+        return None
+    staying = set(voters) - {leaving}
+    return _with_more_voters(image, staying, len(voters))
+
+
+def _with_more_voters(image: ClusterImage, voters: Collection[int], count: int) -> list[int]:
     """Add the brokers whose racks and machines have the fewest voters."""
     chosen = set(voters)
     machines = {broker_id: machine_of(broker) for broker_id, broker in image.brokers.items()}
-    while len(chosen) < REPLICAS_FOR_FAILOVER:
+    while len(chosen) < count:
         used = Counter(machine for broker_id, machine in machines.items() if broker_id in chosen)
         racks = Counter(rack for rack, _ in used.elements())
         *_, best = min(

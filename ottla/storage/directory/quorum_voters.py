@@ -73,7 +73,8 @@ def remember_voters(
         raise OtherVotersError(
             f"the metadata of the cluster in {directory} is kept by {as_text(known)}, but this "
             f"broker is configured with {as_text(voters)}; set controller.quorum.voters to the "
-            "same brokers as before, or use another data directory for a new cluster"
+            "same brokers as before, then change the voters with 'ottla cluster voters set', or "
+            "use another data directory for a new cluster"
         )
     if known != voters or not file_system.exists(directory / VOTERS_FILE):
         file_system.replace(directory / VOTERS_FILE, _encode(voters))
