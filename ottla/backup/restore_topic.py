@@ -3,16 +3,21 @@
 The topic is created with ``restore.incomplete=true``, which keeps clients out, and removing that
 setting completes the restore in one step. It gets only the committed records, without producer ids
 (:func:`ottla.backup.batches.committed`): these ids may belong to other producers in this cluster.
+
+Each partition has two requests in flight, so that its leader receives one while it syncs the other.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+from collections import deque
+from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import Executor, ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
-from typing import Final
+from typing import Final, TypeVar
+
+from msgspec import Struct
 
 from ottla.backup.batches import Cut, committed, contiguous, outcomes_of, records_in, runs
 from ottla.backup.errors import BackupError
@@ -24,15 +29,29 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.session import session_of
 from ottla.client.admin.values import CreatedTopic, NewTopic
 from ottla.config.topic_settings import RESTORE_INCOMPLETE
+from ottla.grpc_common.fields import field_start
 from ottla.model.administration import ConfigChange, ConfigOperation, ConfigResource
-from ottla.model.errors import OttlaError, TopicAlreadyExistsError
+from ottla.model.errors import OffsetOutOfRangeError, OttlaError, TopicAlreadyExistsError
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.record.batch import RecordBatch
-from ottla.v1 import backups_pb2
+from ottla.v1.backups_pb2 import RestoreBatchesRequest
 
 CLEAN_UP_TIMEOUT_S: Final = 5.0
 """How long a failed restore tries to delete its topic, which stays marked otherwise."""
+
+REQUESTS_IN_FLIGHT_MAX: Final = 2
+"""Per partition. A third would only wait for the same disk."""
+
+T = TypeVar("T")
+
+
+class _Request(Struct, frozen=True):
+    """A serialized ``RestoreBatchesRequest``, and how much it restores."""
+
+    body: bytes
+    records: int
+    size_bytes: int
 
 
 async def restore_topic(admin: Admin, selection: Selection, name: str, *, advance: Advance) -> None:
@@ -46,10 +65,19 @@ async def restore_topic(admin: Admin, selection: Selection, name: str, *, advanc
     async def restore(number: int) -> None:
         partition = topic.partitions[number]
         cut = await asyncio.wrap_future(threads.submit(selection.cut, partition))
-        prepared = _runs_of(selection, partition, cut, reader)
-        while run := await asyncio.wrap_future(threads.submit(next, prepared, [])):
-            await _append(leaders, created, number, run)
-            advance(records_in(run), sum(batch.view.nbytes for batch in run))
+        runs = _runs_of(selection, partition, cut, reader)
+        requests = (_request_for(created, number, run) for run in runs)
+        await send_in_order(
+            lambda: asyncio.wrap_future(threads.submit(next, requests, None)),
+            partial(append, TopicPartition(name, number)),
+        )
+
+    async def append(partition: TopicPartition, request: _Request) -> None:
+        call_at = leaders.session.call_at
+        await leaders.call(
+            partition, partial(call_at, method=lambda b: b.restore_serialized, request=request.body)
+        )
+        advance(request.records, request.size_bytes)
 
     is_complete = False
     try:
@@ -115,18 +143,46 @@ def _runs_of(
     yield from runs(contiguous(batches, range(cut.end_offset)))
 
 
-async def _append(
-    leaders: Leaders, topic: CreatedTopic, partition: int, run: list[RecordBatch]
+def _request_for(topic: CreatedTopic, partition: int, run: list[RecordBatch]) -> _Request:
+    """Serialize a request with one copy of its batches; protobuf would make three more."""
+    fields = RestoreBatchesRequest(
+        topic=topic.name, topic_id=topic.topic_id.bytes, partition=partition
+    )
+    views = [batch.view for batch in run]
+    size_bytes = sum(map(len, views))
+    start = field_start(RestoreBatchesRequest.BATCHES_FIELD_NUMBER, size_bytes)
+    body = b"".join((fields.SerializeToString(), start, *views))
+    return _Request(body, records_in(run), size_bytes)
+
+
+async def send_in_order(
+    next_request: Callable[[], Awaitable[T | None]], send: Callable[[T], Awaitable[None]]
 ) -> None:
-    request = backups_pb2.RestoreBatchesRequest(
-        topic=topic.name,
-        topic_id=topic.topic_id.bytes,
-        partition=partition,
-        batches=b"".join([batch.view for batch in run]),
-    )
-    await leaders.call(
-        TopicPartition(topic.name, partition),
-        partial(
-            leaders.session.call_at, method=lambda b: b.backups.RestoreBatches, request=request
-        ),
-    )
+    """Send requests until there is none, two at a time.
+
+    A request that overtakes its predecessor is rejected with :exc:`OffsetOutOfRangeError`, and is
+    sent again once the predecessor has succeeded.
+    """
+
+    async def send_after(previous: asyncio.Task[None] | None, request: T) -> None:
+        try:
+            await send(request)
+        except OffsetOutOfRangeError:
+            if previous is None:
+                raise
+            await previous
+            await send(request)
+
+    sending: deque[asyncio.Task[None]] = deque()
+    try:
+        while (request := await next_request()) is not None:
+            if len(sending) == REQUESTS_IN_FLIGHT_MAX:
+                await sending.popleft()
+            previous = sending[-1] if sending else None
+            sending.append(asyncio.create_task(send_after(previous, request)))
+        while sending:
+            await sending.popleft()
+    finally:
+        for task in sending:
+            task.cancel()
+        await asyncio.gather(*sending, return_exceptions=True)

@@ -84,6 +84,8 @@ class BrokerConnection:
     backups: BackupsAsyncStub
     fetch_serialized: grpc.aio.UnaryUnaryMultiCallable[FetchRequest, bytes]
     """``Log.Fetch`` without decoding the response, which would copy its batches twice."""
+    restore_serialized: grpc.aio.UnaryUnaryMultiCallable[bytes, bytes]
+    """``Backups.RestoreBatches`` for a request that is already serialized."""
 
 
 class Connections:
@@ -171,6 +173,7 @@ class Connections:
             fetch_serialized=called.unary_unary(
                 "/ottla.v1.Log/Fetch", request_serializer=FetchRequest.SerializeToString
             ),
+            restore_serialized=called.unary_unary("/ottla.v1.Backups/RestoreBatches"),
         )
 
 

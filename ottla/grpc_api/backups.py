@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+import grpc
+from msgspec import Struct
+
 from ottla.cluster.api.backups import BackupsService
 from ottla.grpc_api.calls import Calls
+from ottla.grpc_common.fields import take_field
 from ottla.model.ids import TopicPartition
 from ottla.record.batch import split_batches
 from ottla.v1 import backups_pb2, backups_pb2_grpc
@@ -14,12 +18,41 @@ if TYPE_CHECKING:
     from ottla.grpc_common.errors import Context
 
 
+class RestoreRequest(Struct, frozen=True):
+    """A ``RestoreBatchesRequest`` whose batches stay in the received message."""
+
+    topic: str
+    topic_id: bytes
+    partition: int
+    batches: bytes | memoryview
+
+    @classmethod
+    def parse(cls, message: bytes) -> RestoreRequest:
+        """Parse as protobuf does, which would copy the batches twice."""
+        kind = backups_pb2.RestoreBatchesRequest
+        rest, batches = take_field(memoryview(message), kind.BATCHES_FIELD_NUMBER)
+        fields = kind.FromString(rest)  # of a repeated field, the last value counts
+        return cls(fields.topic, fields.topic_id, fields.partition, fields.batches or batches)
+
+
 class BackupsServicer(backups_pb2_grpc.BackupsServicer):
     """Translates; see ``proto/ottla/v1/backups.proto`` for what each method means."""
 
     def __init__(self, backups: BackupsService, calls: Calls) -> None:
         self._backups = backups
         self._calls = calls
+
+    def add_to(self, server: grpc.aio.Server) -> None:
+        """Serve these methods. gRPC uses the first handler that was added for a method."""
+        restore = grpc.unary_unary_rpc_method_handler(
+            self.RestoreBatches,
+            request_deserializer=RestoreRequest.parse,
+            response_serializer=backups_pb2.RestoreBatchesResponse.SerializeToString,
+        )
+        service = backups_pb2.DESCRIPTOR.services_by_name["Backups"].full_name
+        first = grpc.method_handlers_generic_handler(service, {"RestoreBatches": restore})
+        server.add_generic_rpc_handlers((first,))
+        backups_pb2_grpc.add_BackupsServicer_to_server(self, server)
 
     async def SettleTransactions(
         self, request: backups_pb2.SettleTransactionsRequest, context: Context
@@ -42,7 +75,7 @@ class BackupsServicer(backups_pb2_grpc.BackupsServicer):
             )
 
     async def RestoreBatches(
-        self, request: backups_pb2.RestoreBatchesRequest, context: Context
+        self, request: RestoreRequest | backups_pb2.RestoreBatchesRequest, context: Context
     ) -> backups_pb2.RestoreBatchesResponse:
         async with self._calls.call("RestoreBatches", context):
             await self._backups.restore_batches(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from ottla.wire.malformed import MalformedError
 from ottla.wire.varint import put_uvarint, read_uvarint
 
 _VARINT: Final = 0
@@ -24,7 +25,18 @@ def take_field(message: memoryview, number: int) -> tuple[bytes, memoryview]:
     """Return a serialized message without one field of bytes, and a view of that field's content.
 
     The content may also be a message. It is empty if the field is absent.
+
+    Raises :exc:`MalformedError` if the fields up to that one are not valid protobuf.
     """
+    try:
+        return _take_field(message, number)
+    except (IndexError, KeyError):
+        raise MalformedError(
+            f"the message of {len(message)} bytes is truncated, or is not valid protobuf"
+        ) from None
+
+
+def _take_field(message: memoryview, number: int) -> tuple[bytes, memoryview]:
     position = 0
     while position < len(message):
         start = position
@@ -36,6 +48,8 @@ def take_field(message: memoryview, number: int) -> tuple[bytes, memoryview]:
         elif tag & 7 == _LENGTH_DELIMITED:
             size_bytes, content_at = read_uvarint(message, position)
             position = content_at + size_bytes
+            if position > len(message):
+                raise IndexError(position)
             if tag >> 3 == number:
                 return b"".join((message[:start], message[position:])), message[content_at:position]
         else:

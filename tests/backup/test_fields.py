@@ -1,9 +1,12 @@
-"""The batches of a fetch response are found without decoding it."""
+"""The batches of a fetch response or a restore request are found without decoding it."""
 
 import pytest
 
+from ottla.grpc_api.backups import RestoreRequest
 from ottla.grpc_common.fields import take_field
+from ottla.v1.backups_pb2 import RestoreBatchesRequest
 from ottla.v1.log_pb2 import PartitionFetched
+from ottla.wire.malformed import MalformedError
 
 
 @pytest.mark.parametrize("batches", [b"", b"\x3a" * 300])
@@ -14,3 +17,25 @@ def test_field_is_separated_from_those_before_and_after_it(batches):
     rest, content = take_field(memoryview(message), PartitionFetched.BATCHES_FIELD_NUMBER)
 
     assert (PartitionFetched.FromString(rest), content) == (PartitionFetched(**others), batches)
+
+
+@pytest.mark.parametrize(
+    "message",
+    [b"\x22", b"\x22\x05abcd", b"\x0a\x05abcd", b"\x18\x80", b"\x0f"],
+    ids=["no length", "short field", "short other field", "short number", "unknown type"],
+)
+def test_malformed_message_is_rejected(message):
+    with pytest.raises(MalformedError, match="not valid protobuf"):
+        take_field(memoryview(message), 4)
+
+
+@pytest.mark.parametrize("contents", [[], [b"a" * 300], [b"first", b"last"]])
+def test_restore_request_is_parsed_as_by_protobuf(contents):
+    parts = [{"topic": "web"}, *({"batches": each} for each in contents), {"partition": 7}]
+    message = b"".join(RestoreBatchesRequest(**part).SerializeToString() for part in parts)
+
+    parsed = RestoreRequest.parse(message)
+
+    assert parsed == RestoreRequest(
+        "web", b"", 7, RestoreBatchesRequest.FromString(message).batches
+    )
