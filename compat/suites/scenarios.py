@@ -137,8 +137,15 @@ def _java(bootstrap: str, program: str = "Scenario") -> Sequence[str | Path]:
     return "java", "-Xmx256m", quiet, "-cp", classpath, program, bootstrap
 
 
-def _java_tools(bootstrap: str, script: str = "tools.sh") -> Sequence[str | Path]:
+def _java_tools(bootstrap: str, script: str) -> Sequence[str | Path]:
     return CLIENTS / "java" / script, bootstrap, f"{CACHE}/java-clients/jars/*"
+
+
+def _java_tools_cases(run: Run) -> list[CaseResult]:
+    """Voters change only in our own cluster: ``add-controller`` reads a data directory."""
+    cluster = run.target.cluster
+    data = () if cluster is None else (cluster.directory_of(0).parent,)
+    return run_scenario(run, (*_java_tools(run.target.bootstrap, "tools.sh"), *data))
 
 
 SUITES: Final = (
@@ -177,7 +184,7 @@ SUITES: Final = (
         name="java-tools",
         title=f"Kafka's command-line tools {KAFKA_VERSION}",
         needs=("java-clients",),
-        cases=_cases(_java_tools),
+        cases=_java_tools_cases,
         in_quick=False,  # each of its commands starts a JVM
     ),
     _python("faststream", "python-clients"),

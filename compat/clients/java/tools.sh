@@ -1,6 +1,8 @@
 #!/bin/bash
 # Kafka's own command-line tools with their usual options: ./tools.sh 127.0.0.1:9092 'jars/*'
+# A third argument, the directory with broker-0, broker-1 and so on, lets it change the voters.
 . "$(dirname "$0")/commands.sh"
+data=${3:-}
 
 create() {
   topics --create --topic "$topic" --partitions 4 --config retention.ms=86400000
@@ -142,11 +144,56 @@ cluster() {
 
 quorum() {
   local told
-  told=$(java_tool org.apache.kafka.tools.MetadataQuorumCommand \
-    --bootstrap-server "$bootstrap" describe --status)
+  told=$(metadata_quorum describe --status)
   holds "$told" 'LeaderId'
   # Nobody is far behind in a cluster that has nothing to do.
   holds "$told" 'MaxFollowerLag: +[0-9]$'
+}
+
+metadata_quorum() {
+  java_tool org.apache.kafka.tools.MetadataQuorumCommand --bootstrap-server "$bootstrap" "$@"
+}
+
+quorum_replication() {
+  holds "$(metadata_quorum describe --replication)" '^[0-9]+\s+\S{22}\s+[0-9]+\s.*Leader'
+}
+
+# has_role BROKER PATTERN: wait for that role; the broker that responds may be a moment behind.
+has_role() {
+  local told
+  for _ in $(seq 10); do
+    told=$(metadata_quorum describe --replication)
+    if echo "$told" | grep -qE "^$1\s.*($2)"; then return; fi
+  done
+  fail "broker $1 is not $2 in: $told"
+}
+
+# The controller is the hardest voter to remove: it must first hand over.
+remove_controller() {
+  local id directory
+  metadata_quorum describe --replication | awk '$NF == "Leader" {print $1, $2}' >"$work/voter"
+  read -r id directory <"$work/voter"
+  ! metadata_quorum remove-controller -i "$id" -d AAAAAAAAAAAAAAAAAAAAAQ >"$work/told" 2>&1 ||
+    fail "a voter was removed by the id of another directory"
+  holds "$(cat "$work/told")" VoterNotFoundException
+  holds "$(metadata_quorum remove-controller -i "$id" -d "$directory")" "Removed .*controller $id"
+  has_role "$id" Observer
+}
+
+add_controller() {
+  local id directory add=(--command-config "$work/voter.properties" add-controller)
+  read -r id directory <"$work/voter"
+  cat >"$work/voter.properties" <<EOF
+node.id=$id
+metadata.log.dir=$data/broker-$id
+process.roles=controller
+controller.listener.names=CONTROLLER
+listeners=CONTROLLER://${bootstrap%%,*}
+EOF
+  holds "$(metadata_quorum "${add[@]}")" "Added controller $id with directory id $directory"
+  has_role "$id" 'Follower|Leader'
+  ! metadata_quorum "${add[@]}" >"$work/told" 2>&1 || fail "a voter was added twice"
+  holds "$(cat "$work/told")" DuplicateVoterException
 }
 
 reassign() {
@@ -263,6 +310,11 @@ step "get-offsets" offsets
 step "delete-records" delete_records
 step "broker-api-versions, cluster, log-dirs" cluster
 step "metadata-quorum" quorum
+step "metadata-quorum, describe the replication" quorum_replication
+if [ -n "$data" ]; then
+  step "metadata-quorum, remove-controller" remove_controller
+  step "metadata-quorum, add-controller" add_controller
+fi
 step "reassign-partitions with a throttle" reassign
 step "transactions, list" transactions_listed
 step "transactions, describe and describe-producers" transactions_described
