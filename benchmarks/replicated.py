@@ -19,6 +19,7 @@ from benchmarks.batches import ready_made_batch
 from benchmarks.grpc_streams import CHANNEL_OPTIONS
 from benchmarks.report import Figure
 from ottla.client import Admin, NewTopic, Producer
+from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, with_header
 from ottla.record.records import record_bytes
 from ottla.testing.cluster_processes import ClusterProcesses
@@ -78,8 +79,11 @@ async def _idempotent_shares(bootstrap: str) -> list[float]:
     shares = []
     for turn in range(TURNS):
         headers = (
-            plain.header._replace(
-                producer_id=turn, producer_epoch=0, base_sequence=each * plain.header.record_count
+            replace(
+                plain.header,
+                producer_id=turn,
+                producer_epoch=0,
+                base_sequence=each * plain.header.record_count,
             )
             for each in range(REQUESTS_OF_A_TURN)
         )

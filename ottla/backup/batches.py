@@ -23,6 +23,7 @@ from msgspec import Struct
 from ottla.backup.manifest import Chunk, PartitionBackup
 from ottla.model.ids import NO_PRODUCER_ID
 from ottla.model.limits import MIB, RESTORED_OFFSETS_PER_REQUEST_MAX
+from ottla.model.replacing import replace
 from ottla.record.batch import (
     NO_PRODUCER_EPOCH,
     NO_SEQUENCE,
@@ -88,7 +89,7 @@ def only_offsets(batch: RecordBatch, offsets: range) -> RecordBatch | None:
     shorter = with_records(batch, records, kept, horizon_ms=None)
     header = shorter.header
     delta = min(header.last_offset, offsets.stop - 1) - header.base_offset
-    return with_header(header._replace(last_offset_delta=delta), shorter.records)
+    return with_header(replace(header, last_offset_delta=delta), shorter.records)
 
 
 def find_cut(
@@ -137,8 +138,10 @@ def up_to(batches: Iterable[RecordBatch], cut: Cut) -> Iterator[RecordBatch]:
 
     def abort_open(offsets: range) -> Iterator[RecordBatch]:
         for offset, producer_id in zip(offsets, list(open_epochs), strict=False):
-            place = gap(offset, offset + 1, leader_epoch=leader_epoch).header._replace(
-                producer_id=producer_id, producer_epoch=open_epochs.pop(producer_id)
+            place = replace(
+                gap(offset, offset + 1, leader_epoch=leader_epoch).header,
+                producer_id=producer_id,
+                producer_epoch=open_epochs.pop(producer_id),
             )
             yield _abort(place, cut.time_ms)
 
@@ -173,8 +176,10 @@ def _abort(place: BatchHeader, time_ms: int) -> RecordBatch:
         producer_epoch=place.producer_epoch,
         timestamp_ms=time_ms,
     )
-    header = marker.header._replace(
-        base_offset=place.base_offset, partition_leader_epoch=place.partition_leader_epoch
+    header = replace(
+        marker.header,
+        base_offset=place.base_offset,
+        partition_leader_epoch=place.partition_leader_epoch,
     )
     return with_header(header, marker.records)
 
@@ -212,7 +217,8 @@ def committed(batches: Iterable[RecordBatch], outcomes: Sequence[int]) -> Iterat
 
 
 def _without_producer(batch: RecordBatch) -> RecordBatch:
-    header = batch.header._replace(
+    header = replace(
+        batch.header,
         attributes=batch.header.attributes & ~TRANSACTIONAL_BIT,
         producer_id=NO_PRODUCER_ID,
         producer_epoch=NO_PRODUCER_EPOCH,

@@ -25,11 +25,15 @@ from __future__ import annotations
 from enum import IntEnum
 from struct import Struct
 from struct import error as StructError  # noqa: N812 -- it is an exception
-from typing import Final, NamedTuple
+from typing import Final
+
+import msgspec
+from msgspec.structs import astuple
 
 from ottla.model.errors import CorruptMessageError, UnsupportedCompressionError
 from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.model.limits import SEQUENCE_MAX
+from ottla.model.replacing import replace
 from ottla.record.checksum import crc32c
 from ottla.record.compression import Buffer, Codec
 
@@ -60,8 +64,6 @@ CHECKED: Final = Struct(">hiqqqhii")
 _OUTLINE: Final = Struct(">qi4xbI2xi")
 """Base offset, length, magic, checksum and last offset delta."""
 _CODECS: Final = tuple(sorted(Codec))
-_new_tuple: Final = tuple.__new__
-"""Makes a named tuple without its constructor, which is written in Python."""
 
 
 class TimestampType(IntEnum):
@@ -71,7 +73,7 @@ class TimestampType(IntEnum):
     LOG_APPEND_TIME = 1
 
 
-class BatchHeader(NamedTuple):
+class BatchHeader(msgspec.Struct, frozen=True, gc=False):
     """The fields of a header, as they stand in the batch."""
 
     base_offset: int
@@ -154,15 +156,11 @@ class BatchHeader(NamedTuple):
         return (self.base_sequence + self.last_offset_delta) & SEQUENCE_MAX
 
 
-class RecordBatch:
+class RecordBatch(msgspec.Struct, frozen=True, eq=False):
     """One whole batch: its header, read once, and a view of exactly its bytes."""
 
-    __slots__ = ("header", "view")
-
-    def __init__(self, header: BatchHeader, view: memoryview) -> None:
-        assert BASE_BYTES + header.batch_length == view.nbytes, (header, view.nbytes)
-        self.header = header
-        self.view = view
+    header: BatchHeader
+    view: memoryview
 
     @classmethod
     def at(cls, buffer: Buffer, position: int = 0) -> RecordBatch:
@@ -171,16 +169,14 @@ class RecordBatch:
         Raises:
             CorruptMessageError: no whole batch of version 2 is there.
         """
-        header = read_header(buffer, position)
-        end = position + BASE_BYTES + header.batch_length
         view = memoryview(buffer)
         size_bytes = view.nbytes
-        if end > size_bytes:
-            raise CorruptMessageError(
-                f"the batch at byte {position} is {header.size_bytes} bytes long, but only "
-                f"{size_bytes - position} remain"
-            )
-        return cls(header, view[position:end] if position or end < size_bytes else view)
+        if position + HEADER_BYTES <= size_bytes:
+            header = BatchHeader(*HEADER.unpack_from(view, position))
+            end = position + BASE_BYTES + header.batch_length
+            if header.magic == MAGIC and position + HEADER_BYTES <= end <= size_bytes:
+                return cls(header, view[position:end] if position or end < size_bytes else view)
+        raise _not_whole(view, position)
 
     @property
     def records(self) -> memoryview:
@@ -208,7 +204,7 @@ def read_header(buffer: Buffer, position: int = 0) -> BatchHeader:
     """
     assert position >= 0, position
     try:
-        header = _new_tuple(BatchHeader, HEADER.unpack_from(buffer, position))
+        header = BatchHeader(*HEADER.unpack_from(buffer, position))
     except StructError:
         raise CorruptMessageError(
             f"{max(0, len(buffer) - position)} bytes at byte {position} is too short for a batch "
@@ -226,21 +222,42 @@ def read_header(buffer: Buffer, position: int = 0) -> BatchHeader:
     return header
 
 
-def split_batches(buffer: Buffer) -> list[RecordBatch]:
+def split_batches(buffer: Buffer, *, check: bool = False) -> list[RecordBatch]:
     """Take ``buffer`` apart into the batches that it holds, without copying.
 
     Raises:
         CorruptMessageError: something in it is not a whole batch; the message says at which byte.
+            With ``check``, also if a batch does not match its checksum.
     """
     view = memoryview(buffer)
-    size = len(view)
-    position = 0
-    batches = []
-    while position < size:
-        batch = RecordBatch.at(view, position)
-        batches.append(batch)
-        position += batch.view.nbytes
+    position, size_bytes, batches = 0, view.nbytes, []
+    while position < size_bytes:
+        end = size_bytes + 1
+        if position + HEADER_BYTES <= size_bytes:
+            header = BatchHeader(*HEADER.unpack_from(view, position))
+            end = position + BASE_BYTES + header.batch_length
+        if not position + HEADER_BYTES <= end <= size_bytes or header.magic != MAGIC:
+            raise _not_whole(view, position)
+        if check and crc32c(view[position + CHECKED_FROM : end]) != header.crc:
+            raise CorruptMessageError(
+                f"the batch at offset {header.base_offset} does not match the checksum in its "
+                "header"
+            )
+        batches.append(RecordBatch(header, view[position:end]))
+        position = end
     return batches
+
+
+def _not_whole(view: memoryview, position: int) -> CorruptMessageError:
+    """Return why no whole batch begins at ``position``."""
+    try:
+        size_bytes = read_header(view, position).size_bytes
+    except CorruptMessageError as error:
+        return error
+    return CorruptMessageError(
+        f"the batch at byte {position} is {size_bytes} bytes long, but only "
+        f"{view.nbytes - position} remain"
+    )
 
 
 def computed_crc(batch: RecordBatch) -> int:
@@ -325,16 +342,16 @@ def with_log_append_time(batch: RecordBatch, *, now_ms: int) -> RecordBatch:
     """
     header = batch.header
     return with_header(
-        header._replace(attributes=header.attributes | LOG_APPEND_TIME_BIT, max_timestamp=now_ms),
+        replace(header, attributes=header.attributes | LOG_APPEND_TIME_BIT, max_timestamp=now_ms),
         batch.records,
     )
 
 
 def with_header(header: BatchHeader, records: Buffer) -> RecordBatch:
     """Assemble a batch from header fields and record bytes, with the right length and checksum."""
-    checked = CHECKED.pack(*header[5:])
+    checked = CHECKED.pack(*astuple(header)[5:])
     crc = crc32c(records, crc32c(checked))
-    header = header._replace(
-        batch_length=HEADER_BYTES - BASE_BYTES + len(records), magic=MAGIC, crc=crc
+    header = replace(
+        header, batch_length=HEADER_BYTES - BASE_BYTES + len(records), magic=MAGIC, crc=crc
     )
-    return RecordBatch(header, memoryview(b"".join((HEADER.pack(*header), records))))
+    return RecordBatch(header, memoryview(b"".join((HEADER.pack(*astuple(header)), records))))

@@ -21,6 +21,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from ottla.model.ids import NO_PRODUCER_ID, NO_TIMESTAMP_MS
+from ottla.model.replacing import replace
 from ottla.record.batch import (
     CODEC_MASK,
     DELETE_HORIZON_BIT,
@@ -47,7 +48,7 @@ def with_max_timestamp(batch: RecordBatch, timestamp_ms: int) -> RecordBatch:
     header = batch.header
     if timestamp_ms == header.max_timestamp:
         return batch
-    return with_header(header._replace(max_timestamp=timestamp_ms), batch.records)
+    return with_header(replace(header, max_timestamp=timestamp_ms), batch.records)
 
 
 def recompressed(batch: RecordBatch, codec: Codec) -> RecordBatch:
@@ -62,7 +63,7 @@ def recompressed(batch: RecordBatch, codec: Codec) -> RecordBatch:
     if header.codec is codec:
         return batch
     attributes = header.attributes & ~CODEC_MASK | codec
-    return with_header(header._replace(attributes=attributes), compress(codec, records))
+    return with_header(replace(header, attributes=attributes), compress(codec, records))
 
 
 def with_records(
@@ -92,7 +93,8 @@ def with_records(
         kept = [with_timestamp_delta(records, *part, later_by=later_by) for part in parts]
         attributes |= DELETE_HORIZON_BIT
         base_timestamp = horizon_ms
-    changed = header._replace(
+    changed = replace(
+        header,
         attributes=attributes,
         base_timestamp=base_timestamp,
         max_timestamp=max_timestamp,
@@ -107,8 +109,8 @@ def without_records(batch: RecordBatch, *, marked: bool = False) -> RecordBatch:
     if header.record_count == 0 and not marked:
         return batch
     attributes = header.attributes & ~(CODEC_MASK | DELETE_HORIZON_BIT)
-    changed = header._replace(
-        attributes=attributes, base_timestamp=header.max_timestamp, record_count=0
+    changed = replace(
+        header, attributes=attributes, base_timestamp=header.max_timestamp, record_count=0
     )
     return with_header(_marked(changed) if marked or has_removal_mark(header) else changed, b"")
 
@@ -141,7 +143,7 @@ def has_removal_mark(header: BatchHeader) -> bool:
 
 def _marked(header: BatchHeader) -> BatchHeader:
     attributes = header.attributes | DELETE_HORIZON_BIT
-    return header._replace(attributes=attributes, base_timestamp=REMOVAL_MARK_MS)
+    return replace(header, attributes=attributes, base_timestamp=REMOVAL_MARK_MS)
 
 
 def is_gap(header: BatchHeader) -> bool:

@@ -12,6 +12,7 @@ from struct import Struct
 from typing import Final, NamedTuple
 
 from ottla.model.errors import InvalidRecordError
+from ottla.model.replacing import replace
 from ottla.record.batch import CONTROL_BIT, RecordBatch, with_header
 from ottla.record.builder import BatchBuilder
 from ottla.record.records import iterate_records
@@ -63,5 +64,5 @@ def marker_batch(
         timestamp_ms=timestamp_ms,
     )
     batch = RecordBatch.at(builder.build())
-    header = batch.header._replace(attributes=batch.header.attributes | CONTROL_BIT)
+    header = replace(batch.header, attributes=batch.header.attributes | CONTROL_BIT)
     return with_header(header, batch.records)

@@ -105,13 +105,10 @@ def check_client_batch(batch: RecordBatch, rules: AppendRules) -> None:
     """
     # One pass without helper calls: this runs for every batch of every producer.
     header, view = batch.header, batch.view
-    (
-        base_offset, _, _, _, claimed_crc, attributes, last_delta, _, _,
-        producer_id, epoch, sequence, count,
-    ) = header  # fmt: skip
-    if base_offset != 0:
+    attributes, count = header.attributes, header.record_count
+    if header.base_offset != 0:
         raise InvalidRecordError(
-            f"the batch has base offset {base_offset}; send 0, the broker assigns offsets"
+            f"the batch has base offset {header.base_offset}; send 0, the broker assigns offsets"
         )
     size_bytes = view.nbytes
     if (
@@ -121,12 +118,12 @@ def check_client_batch(batch: RecordBatch, rules: AppendRules) -> None:
     ):
         raise _too_large(size_bytes, rules)
     crc = crc32c(view[CHECKED_FROM:])
-    if crc != claimed_crc:
+    if crc != header.crc:
         raise CorruptMessageError(
-            f"the batch has checksum {crc:#010x}, but its header says {claimed_crc:#010x}: it was "
+            f"the batch has checksum {crc:#010x}, but its header says {header.crc:#010x}: it was "
             "corrupted in transit; send it again"
         )
-    if not 0 < count <= RECORDS_PER_BATCH_MAX or last_delta != count - 1:
+    if not 0 < count <= RECORDS_PER_BATCH_MAX or header.last_offset_delta != count - 1:
         raise _wrong_count(header)
     codec = header.codec if attributes & CODEC_MASK else None
     records_bytes = size_bytes - HEADER_BYTES
@@ -137,10 +134,10 @@ def check_client_batch(batch: RecordBatch, rules: AppendRules) -> None:
         )
     if attributes & ~CODEC_MASK:
         _check_attributes(header)
-    if producer_id >= 0 and (sequence < 0 or epoch < 0):
+    if header.producer_id >= 0 and (header.base_sequence < 0 or header.producer_epoch < 0):
         raise InvalidRecordError(
-            f"the batch has producer id {producer_id} but epoch {epoch} and base sequence "
-            f"{sequence}; neither may be negative"
+            f"the batch has producer id {header.producer_id} but epoch {header.producer_epoch} and "
+            f"base sequence {header.base_sequence}; neither may be negative"
         )
     # No consumer could get past records that do not begin as the header says.
     if codec is not None:

@@ -1,7 +1,8 @@
 """The follower's half of replication for one partition, as a state machine.
 
 :meth:`PartitionFollower.step` takes an input and returns a list of effects. Nothing here waits,
-opens a file, sends a message or reads a clock.
+opens a file, sends a message or reads a clock. The three inputs of every round also have methods of
+their own, which save the dispatch.
 
 How a log is replicated
 -----------------------
@@ -97,7 +98,7 @@ class LinkClosed(Struct, frozen=True):
     """It ended; what was under way on it does not come any more."""
 
 
-class LeaderSent(Struct, frozen=True, kw_only=True):
+class LeaderSent(Struct, frozen=True, gc=False):
     """The leader sent batches, or only offsets.
 
     ``first_offset`` and ``end_offset`` are those of the batches, ``None`` without any.
@@ -224,7 +225,7 @@ class DeleteBefore(Struct, frozen=True):
     offset: Offset
 
 
-class Acknowledge(Struct, frozen=True, kw_only=True):
+class Acknowledge(Struct, frozen=True, gc=False):
     """Acknowledge to the leader what is durable here, and where our log begins for good."""
 
     generation: int
@@ -387,15 +388,12 @@ class PartitionFollower:
 
         Messages of the leader to an earlier generation are ignored.
         """
-        if type(event) is LeaderSent:  # first what comes in every round
-            is_wanted = event.generation == self._generation and self._state is _STREAMING
-            return self._on_sent(event, now_ms) if is_wanted else []
+        if type(event) is LeaderSent:
+            return self.on_sent(event, now_ms)
         if type(event) is LogAppended:
-            return self._on_appended(event)
+            return self.on_appended(event.log_end_offset)
         if type(event) is LogDurable:
-            if self._durable_end_offset < event.durable_end_offset:
-                self._durable_end_offset = min(event.durable_end_offset, self._log_end_offset)
-            return self._acknowledge()
+            return self.on_durable(event.durable_end_offset)
         return self._on_other(event, now_ms)  # type: ignore[arg-type]
 
     def _on_other(self, event: _RareInput, now_ms: int) -> list[Effect]:
@@ -442,7 +440,10 @@ class PartitionFollower:
             case _:
                 assert_never(event)
 
-    def _on_sent(self, event: LeaderSent, now_ms: int) -> list[Effect]:
+    def on_sent(self, event: LeaderSent, now_ms: int) -> list[Effect]:
+        """Step a :class:`LeaderSent`."""
+        if event.generation != self._generation or self._state is not _STREAMING:
+            return []
         self._backoff_ms = FOLLOWER_BACKOFF_MIN_MS
         if event.high_watermark > self._leader_high_watermark:  # noqa: PLR1730 -- no call
             self._leader_high_watermark = event.high_watermark
@@ -450,7 +451,7 @@ class PartitionFollower:
             self._leader_log_start_offset = event.log_start_offset
         self._replicated_offset = event.replicated_offset
         if event.first_offset is None or event.end_offset is None:
-            return self._keep_up()
+            return self.on_appended(self._log_end_offset)
         if event.has_removal_mark and self._removal_guard.must_rebuild(
             copied_from=self._copied_from, retained_from=event.retained_from
         ):
@@ -505,14 +506,43 @@ class PartitionFollower:
 
     # --- Reports of our log --
 
-    def _on_appended(self, event: LogAppended) -> list[Effect]:
-        assert event.log_end_offset >= self._log_end_offset, (event, self)
-        self._log_end_offset = event.log_end_offset
-        effects = self._keep_up()
+    def on_appended(self, end_offset: Offset) -> list[Effect]:
+        """Step a :class:`LogAppended`: follow the leader's offsets as far as our log goes."""
+        assert end_offset >= self._log_end_offset, (end_offset, self)
+        self._log_end_offset = end_offset
+        effects: list[Effect] = []
+        committed = self._leader_high_watermark
+        if self._high_watermark < committed and self._high_watermark < end_offset:
+            self._high_watermark = committed if committed < end_offset else end_offset  # noqa: FURB136
+            effects = [AdvanceHighWatermark(self._high_watermark)]
+        start_offset = self._log_start_offset
+        if start_offset < self._leader_log_start_offset and start_offset < end_offset:
+            self._log_start_offset = min(self._leader_log_start_offset, end_offset)
+            effects.append(DeleteBefore(self._log_start_offset))
+        if self._write_caching:  # Otherwise nothing has changed that is acknowledged.
+            effects += self._acknowledge()
         if self._append_pending:
             self._append_pending = False
             effects += self._after_cut()
         return effects
+
+    def on_durable(self, durable_end_offset: Offset) -> list[Effect]:
+        """Step a :class:`LogDurable`: acknowledge what is new."""
+        end_offset = self._log_end_offset
+        if self._durable_end_offset < durable_end_offset:
+            is_within = durable_end_offset < end_offset
+            self._durable_end_offset = durable_end_offset if is_within else end_offset
+        if self._state is not _STREAMING:
+            return []
+        if not self._write_caching:
+            end_offset = self._durable_end_offset
+        start_offset = self._durable_log_start_offset
+        if end_offset > self._acknowledged:
+            self._acknowledged = end_offset
+        elif start_offset <= self._acknowledged_log_start_offset:
+            return []
+        self._acknowledged_log_start_offset = start_offset
+        return [Acknowledge(self._generation, self._acknowledged, start_offset)]
 
     def _on_truncated(self, event: LogTruncated) -> list[Effect]:
         assert self._state is _State.CUTTING, (event, self)
@@ -537,7 +567,9 @@ class PartitionFollower:
             return []
         self._state = _State.STREAMING
         self._generation += 1
-        self._acknowledged = self._safe_end_offset()
+        self._acknowledged = (
+            self._log_end_offset if self._write_caching else self._durable_end_offset
+        )
         self._acknowledged_log_start_offset = self._durable_log_start_offset
         latest = self._epochs.latest
         return [
@@ -551,36 +583,5 @@ class PartitionFollower:
             )
         ]
 
-    def _keep_up(self) -> list[Effect]:
-        """Follow the leader's offsets as far as our log goes."""
-        effects: list[Effect] = []
-        end_offset = self._log_end_offset
-        if self._high_watermark < self._leader_high_watermark and self._high_watermark < end_offset:
-            self._high_watermark = min(self._leader_high_watermark, end_offset)
-            effects.append(AdvanceHighWatermark(self._high_watermark))
-        start_offset = self._log_start_offset
-        if start_offset < self._leader_log_start_offset and start_offset < end_offset:
-            self._log_start_offset = min(self._leader_log_start_offset, end_offset)
-            effects.append(DeleteBefore(self._log_start_offset))
-        # Otherwise nothing has changed that is acknowledged.
-        return effects + self._acknowledge() if self._write_caching else effects
-
     def _acknowledge(self) -> list[Effect]:
-        if self._state is not _STREAMING:
-            return []
-        end_offset, log_start_offset = self._safe_end_offset(), self._durable_log_start_offset
-        if end_offset > self._acknowledged:
-            self._acknowledged = end_offset
-        elif log_start_offset <= self._acknowledged_log_start_offset:
-            return []
-        self._acknowledged_log_start_offset = log_start_offset
-        return [
-            Acknowledge(
-                generation=self._generation,
-                end_offset=self._acknowledged,
-                log_start_offset=log_start_offset,
-            )
-        ]
-
-    def _safe_end_offset(self) -> Offset:
-        return self._log_end_offset if self._write_caching else self._durable_end_offset
+        return self.on_durable(self._durable_end_offset)

@@ -60,7 +60,6 @@ class FollowerProgress:
     def fetched(
         self,
         fetch_offset: Offset,
-        *,
         log_start_offset: Offset | None,
         broker_epoch: BrokerEpoch,
         leader_end: Offset,

@@ -64,6 +64,7 @@ Rules for the driver
    ``FollowerFetched`` when a message arrives from the follower, not when one is sent to it.
 5. Step changes of the partition in the order ``ReplicasChanged``, ``ServingChanged``,
    ``IsrCommitted``. The last of these carries the epoch that the leader uses for its next proposal.
+6. ``LocalAppended`` and ``LocalDurable`` may be stepped with the time of the previous step.
 """
 
 from __future__ import annotations
@@ -79,6 +80,7 @@ from ottla.model.errors import (
     NotEnoughReplicasError,
     NotLeaderOrFollowerError,
     OffsetOutOfRangeError,
+    OttlaError,
     StaleBrokerEpochError,
     UnknownLeaderEpochError,
 )
@@ -113,7 +115,7 @@ class LocalStartDurable(Struct, frozen=True):
     log_start_offset: Offset
 
 
-class FollowerFetched(Struct, frozen=True, kw_only=True):
+class FollowerFetched(Struct, frozen=True, gc=False):
     """A follower asked for the records from ``fetch_offset`` on."""
 
     replica: BrokerId
@@ -294,6 +296,8 @@ class PartitionLeader:
         """:meth:`deadline_ms` as of the last review; it has only moved on since."""
         self._quiet_until_ms: float = -inf
         """Before then, the progress of replicas in sync can only move the watermarks."""
+        self.is_writable = False
+        """Whether enough replicas are known to be in sync for any write; as of the last review."""
         self._count_followers()
 
     def __repr__(self) -> str:
@@ -361,7 +365,7 @@ class PartitionLeader:
 
     def check_can_append(self, acks: int) -> None:
         """Raise :exc:`NotEnoughReplicasError` if a write with ``acks`` must not begin."""
-        if acks == ACKS_ALL and self._quiet_until_ms == -inf and self.is_under_min_insync:
+        if acks == ACKS_ALL and self.is_under_min_insync:
             raise NotEnoughReplicasError(
                 f"{len(self._isr)} of {len(self._replicas)} replicas are in sync "
                 f"({_listed(self._isr)}), but min.insync.replicas requires "
@@ -401,7 +405,7 @@ class PartitionLeader:
 
     # --- Steps ---
 
-    def step(self, event: Input, *, now_ms: int) -> list[Effect]:
+    def step(self, event: Input, *, now_ms: int) -> list[Effect]:  # noqa: C901, PLR0912 -- no calls
         """Apply one input and return what must be done because of it.
 
         Of the inputs only :class:`FollowerFetched` may be refused; nothing has changed then.
@@ -413,25 +417,58 @@ class PartitionLeader:
             StaleBrokerEpochError: it has been restarted, and this is of its earlier epoch.
             OffsetOutOfRangeError: it has more than we do, so its log is not a part of ours.
         """
-        is_progress = True
+        must_review = now_ms >= self._quiet_until_ms
         if type(event) is FollowerFetched:
-            is_progress = self._on_follower_fetched(event, now_ms)
+            if (
+                event.leader_epoch != self.leader_epoch
+                or event.replica not in self._replicas
+                or event.replica not in self._followers
+                or event.broker_epoch < self._followers[event.replica].broker_epoch
+                or event.fetch_offset > self._log_end_offset
+            ):
+                raise self._rejection(event)
+            follower = self._followers[event.replica]
+            caught_up_at_ms = follower.caught_up_at_ms or 0
+            follower.fetched(
+                event.fetch_offset,
+                event.log_start_offset,
+                event.broker_epoch,
+                self._log_end_offset,
+                now_ms,
+            )
+            # An old mark can move the time back, and with it the deadline.
+            if event.replica not in self._isr or (follower.caught_up_at_ms or 0) < caught_up_at_ms:
+                must_review = True
         elif type(event) is LocalAppended:
             assert event.log_end_offset >= self._log_end_offset, "a leader never truncates"
             self._log_end_offset = event.log_end_offset
         elif type(event) is LocalDurable:
-            end_offset = event.durable_end_offset
-            assert self._durable_end_offset <= end_offset <= self._log_end_offset, (event, self)
-            self._durable_end_offset = end_offset
+            end = event.durable_end_offset
+            assert self._durable_end_offset <= end <= self._log_end_offset, (event, self)
+            self._durable_end_offset = end
         else:
-            is_progress = False
+            must_review = True
             self._on_change(event, now_ms)  # type: ignore[arg-type]
-        if not is_progress or now_ms >= self._quiet_until_ms:
-            return self._review(now_ms)
-        effects = self._advance_high_watermark()
+        if must_review:
+            self._end_holds(now_ms)
+            self._count_followers()
+            if self.is_under_min_insync:
+                # Nothing is committed: others are eligible, and may lead with less.
+                return self._review_isr(now_ms)
+
+        effects: list[Effect] = []
+        end = self._log_end_offset if self._write_caching else self._durable_end_offset
+        for follower in self._counted:
+            if follower.end_offset is None:  # It may hold less than is known here.
+                end = self.high_watermark
+            elif follower.end_offset < end:
+                end = follower.end_offset
+        if end > self.high_watermark:
+            self.high_watermark = end
+            effects = [AdvanceHighWatermark(end)]
         if self._durable_log_start_offset > self._low_watermark:
             effects += self._advance_low_watermark()
-        return effects
+        return effects + self._review_isr(now_ms) if must_review else effects
 
     def _on_change(self, event: Change, now_ms: int) -> None:
         match event:
@@ -472,43 +509,29 @@ class PartitionLeader:
         follower.still_caught_up(now_ms)
         return True
 
-    def _on_follower_fetched(self, event: FollowerFetched, now_ms: int) -> bool:
-        """Return whether it is only the progress of a member of the in-sync set."""
+    def _rejection(self, event: FollowerFetched) -> OttlaError:
         if event.leader_epoch < self.leader_epoch:
-            raise FencedLeaderEpochError(
+            return FencedLeaderEpochError(
                 f"{event} while broker {self._broker.broker_id} leads at epoch "
                 f"{self.leader_epoch}; follow that epoch"
             )
         if event.leader_epoch > self.leader_epoch:
-            raise UnknownLeaderEpochError(
+            return UnknownLeaderEpochError(
                 f"{event} while broker {self._broker.broker_id} leads at epoch "
                 f"{self.leader_epoch}; retry"
             )
         follower = self._followers.get(event.replica)
         if follower is None or event.replica not in self._replicas:
             followers = self._replicas - {self._broker.broker_id}
-            raise NotLeaderOrFollowerError(
+            return NotLeaderOrFollowerError(
                 f"{event}, but the followers of this partition are {_listed(followers)}"
             )
         if event.broker_epoch < follower.broker_epoch:
-            raise StaleBrokerEpochError(
+            return StaleBrokerEpochError(
                 f"{event}, but that broker has fetched with broker epoch {follower.broker_epoch}"
             )
-        if event.fetch_offset > self._log_end_offset:
-            raise OffsetOutOfRangeError(
-                f"{event}, but the leader's log ends at {self._log_end_offset}; truncate first"
-            )
-        caught_up_at_ms = follower.caught_up_at_ms
-        follower.fetched(
-            event.fetch_offset,
-            log_start_offset=event.log_start_offset,
-            broker_epoch=event.broker_epoch,
-            leader_end=self._log_end_offset,
-            now_ms=now_ms,
-        )
-        # An old mark can move the time back, and with it the deadline.
-        return event.replica in self._isr and (follower.caught_up_at_ms or 0) >= (
-            caught_up_at_ms or 0
+        return OffsetOutOfRangeError(
+            f"{event}, but the leader's log ends at {self._log_end_offset}; truncate first"
         )
 
     def _on_isr_committed(self, event: IsrCommitted, now_ms: int) -> None:
@@ -557,20 +580,16 @@ class PartitionLeader:
 
     # --- Consequences ---
 
-    def _review(self, now_ms: int) -> list[Effect]:
-        """Decide everything anew: after any input but mere progress, and when time is up."""
-        self._end_holds(now_ms)
-        self._count_followers()
-        effects: list[Effect] = []
-        # Below the minimum nothing is committed: others are eligible, and may lead with less.
-        may_commit = not self.is_under_min_insync
-        if may_commit:
-            effects = self._advance_high_watermark() + self._advance_low_watermark()
+    def _review_isr(self, now_ms: int) -> list[Effect]:
+        """Decide who is in sync: after any input but mere progress, and when time is up."""
         if proposals := self._propose_isr(now_ms):
             self._count_followers()
         self.review_at_ms = deadline_ms = self.deadline_ms()
-        self._quiet_until_ms = (inf if deadline_ms is None else deadline_ms) if may_commit else -inf
-        return effects + proposals
+        self._quiet_until_ms = inf if deadline_ms is None else deadline_ms
+        self.is_writable = not self.is_under_min_insync
+        if not self.is_writable:
+            self._quiet_until_ms = -inf
+        return proposals
 
     def _count_followers(self) -> None:
         counted = {r: each for r, each in self._followers.items() if self._counts(r, each)}
@@ -588,20 +607,6 @@ class PartitionLeader:
                 self._join_hold_max_ms, now_ms
             ):
                 follower.caught_up_at_ms = None
-
-    def _advance_high_watermark(self) -> list[Effect]:
-        end = self._log_end_offset if self._write_caching else self._durable_end_offset
-        if end <= self.high_watermark:
-            return []
-        for follower in self._counted:
-            if follower.end_offset is None:
-                return []  # It may hold less than is known here.
-            if follower.end_offset < end:  # noqa: PLR1730 -- no call
-                end = follower.end_offset
-        if end <= self.high_watermark:
-            return []
-        self.high_watermark = end
-        return [AdvanceHighWatermark(end)]
 
     def _advance_low_watermark(self) -> list[Effect]:
         start = self._durable_log_start_offset

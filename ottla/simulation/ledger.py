@@ -17,6 +17,7 @@ from typing import Final, NamedTuple
 
 from ottla.model.ids import BrokerId, LeaderEpoch, Offset, TopicPartition
 from ottla.model.image import PartitionImage
+from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, with_header
 from ottla.record.records import iterate_records
 from ottla.simulation.table import Table
@@ -129,7 +130,7 @@ class Ledger:
             )
         self._last_epochs[broker] = LeaderEpoch(epoch)
         if self.is_compacted and place not in self._originals:
-            header = batch.header._replace(base_offset=base_offset, partition_leader_epoch=epoch)
+            header = replace(batch.header, base_offset=base_offset, partition_leader_epoch=epoch)
             self._originals[place] = with_header(header, bytes(batch.records))
 
     def copy(self, broker: BrokerId, batch: RecordBatch) -> None:

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from operator import attrgetter
 from typing import Any
@@ -32,7 +32,7 @@ from ottla.model.transactions import TransactionState
 from ottla.record.batch import BatchHeader
 from ottla.simulation.watched import WatchedPartition
 from ottla.storage.log.log import PartitionLog
-from ottla.storage.log.producer_state import Duplicate, ProducerStates
+from ottla.storage.log.producer_state import ProducerStates
 from ottla.storage.segment.transaction_index import AbortedTransaction
 
 # ruff: noqa: SLF001 -- a mistake is made inside
@@ -246,15 +246,15 @@ class _WithLongerAborted(PartitionLog):
 class _RecognisesNothing(ProducerStates):
     __slots__ = ()
 
-    def check_all(self, headers: Sequence[BatchHeader]) -> list[Duplicate | None]:
-        return [None] * len(headers)
+    def check(self, header: BatchHeader, *, previous: BatchHeader | None = None) -> None:
+        del header, previous
 
 
 class AppendsRetries(WatchedPartition):
     """Appends a batch again that a producer has sent again."""
 
     def __init__(self, **arguments: Any) -> None:  # noqa: ANN401 -- passed through
-        arguments["log"]._state.producers.__class__ = _RecognisesNothing
+        arguments["log"].producer_states.__class__ = _RecognisesNothing
         super().__init__(**arguments)
 
 

@@ -39,12 +39,12 @@ class WatchedFollowing(Following):
 
     machine: ClassVar[Machine]
 
-    def _append(self, batches: Sequence[RecordBatch]) -> list[following.Input]:
-        events = super()._append(batches)
-        if len(events) == 1:  # else they were refused
+    def _append(self, batches: Sequence[RecordBatch], size_bytes: int, wall_ms: int) -> bool:
+        is_appended = super()._append(batches, size_bytes, wall_ms)
+        if is_appended:
             machine = self.machine
             machine.watcher.appended(machine.id, self.topic_partition, self.leader_epoch, batches)
-        return events
+        return is_appended
 
     def _cut(self, effect: following.TruncateTo | following.StartAt) -> None:
         machine, log = self.machine, self._log
@@ -107,13 +107,20 @@ class WatchedPartition(Partition):
         self._is_announced = False
         super().lead(image, broker=broker, serving=serving)
 
-    def append(self, batches: Sequence[RecordBatch], *, acks: int) -> Appended:
+    def append(
+        self, batches: Sequence[RecordBatch], *, acks: int, wall_ms: int | None = None
+    ) -> Appended:
         self._appending = self.log.log_end_offset, batches
         try:
-            return super().append(batches, acks=acks)
+            appended = super().append(batches, acks=acks, wall_ms=wall_ms)
         except SimulatedCrash:
             self._produced()  # it may be all there
             raise
+        else:
+            if not appended.duplicate:
+                self._produced()
+                self._stepped()
+            return appended
         finally:
             self._appending = None
 
@@ -128,15 +135,13 @@ class WatchedPartition(Partition):
                 )
                 base_offset = Offset(base_offset + batch.header.last_offset_delta + 1)
 
-    def step_leader(self, event: leading.Input) -> None:
+    def step_leader(self, event: leading.Input, now_ms: int | None = None) -> None:
         if not self._is_announced:
             self._is_announced = True
             machine, leader = self.machine, self.leader
             machine.note(f"leads {self.topic_partition} in epoch {leader.leader_epoch}")
             machine.watcher.leads(machine.id, self.topic_partition, leader, self.log)
-        if isinstance(event, leading.LocalAppended):
-            self._produced()
-        super().step_leader(event)
+        super().step_leader(event, now_ms)
         self._stepped()
 
     def _stepped(self) -> None:
@@ -146,23 +151,28 @@ class WatchedPartition(Partition):
                 machine.id, self.topic_partition, self.leadership, self.log
             )
 
-    def _perform(self, effect: leading.Effect) -> None:
+    def _perform(self, leader: leading.PartitionLeader, effects: list[leading.Effect]) -> None:
+        self._produced()
         self._stepped()
         machine = self.machine
-        match effect:
-            case leading.AdvanceLowWatermark():
-                machine.watcher.deleted(self.topic_partition, effect.low_watermark)
-            case leading.ProposeIsr():
-                machine.proposes(self.topic_partition, [each.broker_id for each in effect.members])
-        super()._perform(effect)
+        for effect in effects:
+            match effect:
+                case leading.AdvanceLowWatermark():
+                    machine.watcher.deleted(self.topic_partition, effect.low_watermark)
+                case leading.ProposeIsr():
+                    machine.proposes(
+                        self.topic_partition, [each.broker_id for each in effect.members]
+                    )
+        super()._perform(leader, effects)
 
     # --- The disk ---
 
-    def flushed(self) -> None:
+    def flushed(self, durable_end_offset: Offset) -> None:
         machine = self.machine
         if not self.is_truncating:  # else some of it is about to go
             machine.watcher.durable(machine.id, self.topic_partition, self.log)
-        super().flushed()
+        super().flushed(durable_end_offset)
+        self._stepped()
 
 
 def watched(machine: Machine) -> type[Partition]:

@@ -96,7 +96,7 @@ def flip_bits(
 def _is_repairable(content: bytes | bytearray, position: int, committed_end: Offset) -> bool:
     start = 0
     while (rest := content[start:]) and len(rest) >= HEADER_BYTES:
-        header = BatchHeader._make(HEADER.unpack_from(rest))
+        header = BatchHeader(*HEADER.unpack_from(rest))
         size = BASE_BYTES + header.batch_length
         if position < start + size:
             return position - start not in _LEADER_EPOCH and header.next_offset <= committed_end

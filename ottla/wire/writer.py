@@ -27,6 +27,7 @@ BY_REFERENCE_BYTES_MIN: Final = 2_048
 """Below it, copying costs less than one more buffer in a list that a socket is given."""
 
 _SHORT_ARRAY_END: Final = 32
+_ENDING_FIELDS_MIN: Final = 2
 _MINUS_ONE: Final = b"\xff\xff\xff\xff"
 
 
@@ -61,15 +62,42 @@ class _WriterCompiler:
     def _structure(self, source_name: str, kind: type[Message]) -> None:
         source = self._source
         plan = make_plan(kind, self._version)
-        plain = list(plan.plain)
-        is_closed = False
+        plain, ending = list(plan.plain), list[Step]()
+        while (
+            self._flexible
+            and plain
+            and (plain[-1].array or plain[-1].nullable)
+            and plain[-1].kind != "records"
+        ):
+            ending.insert(0, plain.pop())
+        if len(ending) < _ENDING_FIELDS_MIN or any(
+            step.structure and not step.array for step in ending
+        ):
+            self._fields(source_name, plain + ending, plan.tagged)
+            return
+        # Error messages and the like are absent from nearly every element of a response.
+        self._fields(source_name, plain, None)
+        absent = [
+            f"{source_name}.{step.name} {'is None' if step.nullable else '== []'}"
+            for step in ending
+        ]
+        absent += [self._is_surely_default(f"{source_name}.{s.name}", s) for s in plan.tagged]
+        with source.block(f"if {' and '.join(absent)}:"):
+            source(f"o += {bytes([*(not step.nullable for step in ending), 0])!r}")
+        with source.block("else:"):
+            self._fields(source_name, ending, plan.tagged)
+
+    def _fields(self, source_name: str, plain: list[Step], tagged: tuple[Step, ...] | None) -> None:
+        """Write fields, and the tagged ones unless these are ``None``."""
+        source = self._source
+        is_closed = tagged is None or not self._flexible
         while plain:
             run = []
             while plain and plain[0].is_fixed:
                 run.append(plain.pop(0))
             if run:
                 letters = "".join(FORMATS[step.kind] for step in run)
-                if not plain and self._flexible and not plan.tagged:
+                if not plain and not is_closed and not tagged:
                     letters += "x"  # a zero: no tagged fields
                     is_closed = True
                 values = ", ".join(f"{source_name}.{step.name}" for step in run)
@@ -79,8 +107,8 @@ class _WriterCompiler:
                 value = source.variable("v")
                 source(f"{value} = {source_name}.{step.name}")
                 self._value(value, step)
-        if self._flexible and not is_closed:
-            self._tags(source_name, plan.tagged)
+        if tagged is not None and not is_closed:
+            self._tags(source_name, tagged)
 
     def _tags(self, source_name: str, tagged: tuple[Step, ...]) -> None:
         source = self._source

@@ -12,6 +12,7 @@ from ottla.backup.batches import (
     up_to,
 )
 from ottla.backup.manifest import Chunk, PartitionBackup, StoredFile
+from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, crc_matches, with_header, with_log_append_time
 from ottla.record.builder import BatchBuilder
 from ottla.record.compression import Codec
@@ -37,7 +38,7 @@ def marker(time_ms, producer, *, aborted=False):
 def placed(batches, offset=0):
     log = []
     for batch in batches:
-        header = batch.header._replace(base_offset=offset, partition_leader_epoch=3)
+        header = replace(batch.header, base_offset=offset, partition_leader_epoch=3)
         log.append(with_header(header, batch.records))
         offset = header.next_offset
     return log

@@ -24,6 +24,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage, QuotaEntity
+from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, with_header
 from ottla.record.builder import BatchBuilder
 from ottla.v1 import backups_pb2, log_pb2
@@ -389,7 +390,7 @@ async def test_incomplete_topic_serves_no_clients_and_is_not_backed_up(world, so
 
 def at(offset, producer_id=-1):
     batch = RecordBatch.at(numbered(1, 0, b"a"))
-    header = batch.header._replace(base_offset=offset, producer_id=producer_id)
+    header = replace(batch.header, base_offset=offset, producer_id=producer_id)
     return bytes(with_header(header, batch.records).view)
 
 

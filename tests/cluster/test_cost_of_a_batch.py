@@ -29,10 +29,10 @@ FEW, MANY = 4, 36
 CLIENTS = 9
 ROUNDS = 12
 
-CALLS_PER_PARTITION_MAX = 460
-"""For a batch to one more partition, in the same request: 380, and up to 420 on a busy machine."""
-CALLS_PER_CLIENT_MAX = 340
-"""For the request of one more client, to the same partition: 290, with those of the test."""
+CALLS_PER_PARTITION_MAX = 102
+"""For a batch to one more partition, in the same request: 101."""
+CALLS_PER_CLIENT_MAX = 230
+"""For the request of one more client, to the same partition: 218, with those of the test."""
 
 
 class Producer:
@@ -78,10 +78,12 @@ class Meter:
                 is_counting = event == "return"
             elif not is_counting:
                 writes -= event == "call" and frame.f_code is SimulatedDisk.append.__code__
+            elif frame.f_code is asyncio.TimerHandle.__lt__.__code__:
+                return  # it depends on how many timers earlier rounds have left
             elif event == "call":
                 calls[frame.f_code.co_qualname] += 1
             elif event == "c_call":
-                calls[argument.__qualname__] += 1
+                calls[frame.f_code.co_qualname, argument.__qualname__] += 1
 
         for producer in self._producers[:clients]:
             producer.send(partitions)
@@ -101,7 +103,7 @@ class Meter:
     async def least(self, *, clients, partitions):
         """Heartbeats and timers add to some rounds, so each function's fewest calls count."""
         rounds = [await self.round(clients, partitions) for _ in range(ROUNDS)]
-        return reduce(and_, (calls for calls, _ in rounds)).total(), min(n for _, n in rounds)
+        return reduce(and_, (calls for calls, _ in rounds)), min(n for _, n in rounds)
 
 
 @asynccontextmanager
@@ -135,6 +137,11 @@ async def three_brokers():
         yield Meter(brokers, producers)
 
 
+def calls_for_each(smaller, larger, additional):
+    """Rounding leaves out the event loop's extra iterations, which depend on the machine's load."""
+    return sum(round(calls / additional) for calls in (larger - smaller).values())
+
+
 async def test_one_more_batch_costs_few_calls_and_no_write():
     async with three_brokers() as meter:
         await meter.least(clients=1, partitions=MANY)
@@ -144,5 +151,5 @@ async def test_one_more_batch_costs_few_calls_and_no_write():
         several, _ = await meter.least(clients=CLIENTS, partitions=1)
 
     assert few_writes == many_writes == 3
-    assert (many - few) / (MANY - FEW) <= CALLS_PER_PARTITION_MAX
-    assert (several - one) / (CLIENTS - 1) <= CALLS_PER_CLIENT_MAX
+    assert calls_for_each(few, many, MANY - FEW) <= CALLS_PER_PARTITION_MAX
+    assert calls_for_each(one, several, CLIENTS - 1) <= CALLS_PER_CLIENT_MAX

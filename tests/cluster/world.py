@@ -21,7 +21,9 @@ from ottla.cluster.partitions.partition import (
     Partition,
     PartitionContext,
 )
+from ottla.cluster.partitions.pending import Pending
 from ottla.cluster.partitions.replica_manager import ReplicaManager
+from ottla.cluster.partitions.sent import Sent
 from ottla.cluster.partitions.settings import PartitionSettings
 from ottla.cluster.partitions.shared import Waiters
 from ottla.cluster.services.fetch import BrokerFetchService
@@ -504,3 +506,16 @@ __all__ = [
     "partition",
     "until",
 ]
+
+
+def receive(following, records, **offsets):
+    """Hand a follower what its leader might send."""
+    sent = Sent(0, following.next_generation - 1, records=records, **offsets)
+    following.received(sent, now_ms=0, wall_ms=0)
+
+
+class IdleWatcher:
+    """A follower's stream that takes nothing."""
+
+    def __init__(self):
+        self.changes = self.updates = Pending(lambda: None)

@@ -12,6 +12,7 @@ from ottla.grpc_api.structured import ANSWER_BYTES_MAX, RECORD_BYTES_MAX, parts_
 from ottla.model.errors import InvalidRecordError, MessageTooLargeError, OffsetOutOfRangeError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.limits import REQUEST_BYTES_MAX
+from ottla.model.replacing import replace
 from ottla.record.batch import split_batches, with_header
 from ottla.record.builder import BatchBuilder
 from ottla.record.compression import Codec, compress
@@ -37,8 +38,8 @@ def expanding(*sizes: int) -> bytes:
     for number, size in enumerate(sizes):
         body = b"\0\0" + encode(number) + encode(-1) + encode(size) + bytes(size) + encode(0)
         parts.append(encode(len(body)) + body)
-    header = one.header._replace(
-        attributes=Codec.ZSTD, record_count=len(sizes), last_offset_delta=len(sizes) - 1
+    header = replace(
+        one.header, attributes=Codec.ZSTD, record_count=len(sizes), last_offset_delta=len(sizes) - 1
     )
     return bytes(with_header(header, compress(Codec.ZSTD, b"".join(parts))).view)
 
@@ -51,7 +52,7 @@ def read(records: bytes, *, offset: int = 0, next_offset: int = 0) -> PartitionF
 def malformed() -> bytes:
     """A batch of three records, of which the last is not there."""
     (good,) = split_batches(batch(10, 10, codec=Codec.NONE))
-    header = good.header._replace(record_count=3, last_offset_delta=2)
+    header = replace(good.header, record_count=3, last_offset_delta=2)
     return bytes(with_header(header, good.records).view)
 
 

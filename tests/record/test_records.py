@@ -16,6 +16,7 @@ from ottla.model.errors import (
     UnsupportedCompressionError,
 )
 from ottla.model.limits import KIB, MIB, RECORDS_PER_BATCH_MAX
+from ottla.model.replacing import replace
 from ottla.record.batch import (
     BatchHeader,
     RecordBatch,
@@ -36,7 +37,7 @@ LENGTH_POSITION = 8
 
 
 def header(**fields: int) -> BatchHeader:
-    return BatchHeader(0, 0, -1, 2, 0, 0, 0, 1000, 1000, -1, -1, -1, 1)._replace(**fields)
+    return replace(BatchHeader(0, 0, -1, 2, 0, 0, 0, 1000, 1000, -1, -1, -1, 1), **fields)
 
 
 def record(

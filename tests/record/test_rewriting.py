@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from ottla.model.errors import CorruptMessageError
+from ottla.model.replacing import replace
 from ottla.record.batch import BatchHeader, RecordBatch, crc_matches, with_header
 from ottla.record.builder import BatchBuilder
 from ottla.record.compression import Codec
@@ -17,12 +18,12 @@ def batch(codec: Codec = Codec.NONE, **fields: int) -> RecordBatch:
     for timestamp_ms in (1000, 3000, 2000):
         builder.append(key=b"key", value=b"value" * 20, timestamp_ms=timestamp_ms)
     built = RecordBatch.at(builder.build())
-    return with_header(built.header._replace(base_offset=70, **fields), built.records)
+    return with_header(replace(built.header, base_offset=70, **fields), built.records)
 
 
 def kept(header: BatchHeader) -> BatchHeader:
     """Leave out what follows from the bytes."""
-    return header._replace(crc=0, batch_length=0)
+    return replace(header, crc=0, batch_length=0)
 
 
 @pytest.mark.parametrize("codec", Codec)
@@ -32,7 +33,7 @@ def test_another_max_timestamp_changes_nothing_else(codec: Codec) -> None:
     right = with_max_timestamp(wrong, 3000)
 
     assert crc_matches(right)
-    assert kept(right.header) == kept(wrong.header)._replace(max_timestamp=3000)
+    assert kept(right.header) == replace(kept(wrong.header), max_timestamp=3000)
     assert right.records == wrong.records
 
 
@@ -51,7 +52,7 @@ def test_records_survive_every_change_of_codec(before: Codec, after: Codec) -> N
 
     assert crc_matches(changed)
     assert changed.header.codec is after
-    assert kept(changed.header)._replace(attributes=before) == kept(original.header)
+    assert replace(kept(changed.header), attributes=before) == kept(original.header)
     assert list(iterate_records(changed)) == list(iterate_records(original))
 
 

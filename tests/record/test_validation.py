@@ -13,6 +13,7 @@ from ottla.model.errors import (
     UnsupportedCompressionError,
 )
 from ottla.model.limits import RECORDS_PER_BATCH_MAX
+from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, TimestampType, with_header
 from ottla.record.builder import BatchBuilder
 from ottla.record.compression import Codec
@@ -50,7 +51,7 @@ def batch(*, codec: Codec = Codec.NONE, **fields: int) -> RecordBatch:
     for value in (b"a" * 50, b"b" * 50, b"c" * 50):
         builder.append(key=b"key", value=value, timestamp_ms=NOW_MS)
     built = RecordBatch.at(builder.build())
-    return with_header(built.header._replace(**fields), built.records)
+    return with_header(replace(built.header, **fields), built.records)
 
 
 def stamped(*timestamps_ms: int) -> RecordBatch:
@@ -70,7 +71,7 @@ def check(sent: RecordBatch, topic: AppendRules | None = None) -> RecordBatch:
 
 
 def claiming(sent: RecordBatch, **fields: int) -> RecordBatch:
-    return with_header(sent.header._replace(**fields), sent.records)
+    return with_header(replace(sent.header, **fields), sent.records)
 
 
 # --- Taken --------------------------------------------------------------------------
@@ -151,7 +152,7 @@ def test_more_records_than_the_bytes_can_hold_are_refused() -> None:
     for _ in range(10):
         smallest.append(key=None, value=None, timestamp_ms=NOW_MS)
     sent = RecordBatch.at(smallest.build())
-    claiming = sent.header._replace(record_count=11, last_offset_delta=10)
+    claiming = replace(sent.header, record_count=11, last_offset_delta=10)
 
     check(sent)
     with pytest.raises(InvalidRecordError, match="11 records in 70 bytes"):
@@ -306,7 +307,7 @@ def test_one_record_has_the_largest_timestamp() -> None:
 
 def test_a_first_timestamp_that_is_only_what_the_others_are_counted_from_is_taken() -> None:
     record = b"\x00" + encode(NOW_MS) + encode(0) + 2 * encode(-1) + encode(0)
-    header = stamped(0).header._replace(max_timestamp=NOW_MS)
+    header = replace(stamped(0).header, max_timestamp=NOW_MS)
     sent = with_header(header, encode(len(record)) + record)
 
     assert check(sent, rules(timestamp_before_max_ms=1000)) is sent

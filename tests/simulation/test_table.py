@@ -1,5 +1,6 @@
 """A table tells a compacted log from a wrong one."""
 
+from ottla.model.replacing import replace
 from ottla.record.batch import with_header
 from ottla.simulation.table import Table
 from tests.storage.compacting import keyed
@@ -7,7 +8,7 @@ from tests.storage.world import marker
 
 
 def at(offset, batch):
-    return with_header(batch.header._replace(base_offset=offset), batch.records)
+    return with_header(replace(batch.header, base_offset=offset), batch.records)
 
 
 def written(offset, value):

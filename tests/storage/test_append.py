@@ -11,6 +11,7 @@ from ottla.model.errors import (
     RecordListTooLargeError,
 )
 from ottla.model.ids import LeaderEpoch, Offset
+from ottla.model.replacing import replace
 from ottla.record.batch import (
     CONTROL_BIT,
     HEADER_BYTES,
@@ -162,7 +163,7 @@ def test_batches_of_one_producer_in_one_call_must_follow_each_other() -> None:
 def test_control_batch_without_a_marker_is_refused_and_nothing_appended() -> None:
     world = World()
     plain = batch(b"not a marker", producer=7)
-    header = plain.header._replace(attributes=plain.header.attributes | CONTROL_BIT)
+    header = replace(plain.header, attributes=plain.header.attributes | CONTROL_BIT)
 
     with pytest.raises(InvalidRecordError, match="a transaction marker has"):
         world.append(batch(), with_header(header, plain.view[HEADER_BYTES:]))
@@ -180,7 +181,8 @@ def test_follower_keeps_offsets_and_epochs() -> None:
     world = World()
     sent = [stamped(batch(b"a", b"b"), 0, 3), stamped(batch(b"c"), 2, 5)]
 
-    end = world.log.append_replicated(sent, now_ms=NOW_MS)
+    world.log.append_replicated(sent, now_ms=NOW_MS)
+    end = world.log.log_end_offset
 
     assert end == 3
     assert [bytes(stored.view) for stored in batches_in(world.log)] == [

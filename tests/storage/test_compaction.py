@@ -233,11 +233,11 @@ def test_segment_in_which_nothing_changes_is_not_written_again() -> None:
     world.append(keyed((b"a", b"v" * 500)))
     world.append(keyed((b"b", b"v" * 500)))
     roll_and_flush(world)
-    file = world.log._state.segments.all[0].log
+    file = world.log.segments.all[0].log
 
     compact(world)
 
-    assert world.log._state.segments.all[0].log is file
+    assert world.log.segments.all[0].log is file
 
 
 def test_gap_begins_where_a_copy_of_the_log_goes_on() -> None:
@@ -344,7 +344,7 @@ def test_log_is_cut_and_closed_in_the_midst_of_a_swap() -> None:
 
         def go_on(world: World = world, next_step: str = next_step) -> None:
             world.disk.fail("rename", errno.EMFILE, name_suffix=".log.swap")
-            swap = world.log._state.swap
+            swap = world.log.swap
             assert swap is not None
             with suppress(TransientStorageError):
                 world.log.carry_out_swap(swap, now_ms=NOW_MS)

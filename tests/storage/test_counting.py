@@ -8,6 +8,7 @@ from random import Random
 import pytest
 
 from ottla.model.ids import Offset
+from ottla.model.replacing import replace
 from ottla.record.batch import HEADER_BYTES, RecordBatch, with_header
 from ottla.storage.log.counting import RUN_BATCHES
 from tests.storage.world import NOW_MS, World, batch, marker
@@ -41,7 +42,7 @@ def test_markers_and_aborted_records_do_not_count():
 )
 def test_offsets_that_compaction_emptied_do_not_count(start, end, records):
     world, full = World(), batch(b"a", b"b")
-    header = full.header._replace(last_offset_delta=9)
+    header = replace(full.header, last_offset_delta=9)
     compacted: RecordBatch = with_header(header, full.view[HEADER_BYTES:])
     world.log.append_replicated([compacted], now_ms=NOW_MS)
 

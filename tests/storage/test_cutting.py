@@ -257,7 +257,7 @@ def test_files_of_deleted_segments_wait_until_they_are_removed() -> None:
 def test_reader_that_has_a_deleted_segment_goes_on_reading() -> None:
     world = World(**SMALL)
     world.append_each(20)
-    segment = world.log._state.segments.all[0]
+    segment = world.log.segments.all[0]
     content = world.content(0, ".log")
 
     world.log.delete_records_before(Offset(world.segment_bases()[2]))

@@ -16,7 +16,7 @@ from ottla.storage.journal.contents import read_journal
 from ottla.storage.journal.entries import NO_EPOCH, Part, encode_entry, log_key
 from ottla.storage.journal.journal import Journal, JournalSettings
 from ottla.storage.journal.replay import continuation
-from ottla.storage.segment.tail import SegmentFile
+from ottla.storage.segment.tail import HeldBatches, SegmentFile
 from tests.cluster.world import batch
 
 DATA = Path("/data")
@@ -288,7 +288,7 @@ def test_segment_reads_the_same_whatever_is_written_behind(steps, position, size
         elif step == "trim":
             file.trim()
         else:
-            file.hold(step, offset, offset + 1)
+            file.tail.append(HeldBatches(step, offset, offset + 1, file.size, len(step)))
             content += step
 
     assert (file.size, file.read_at(position, size)) == (len(content), content[position:][:size])
@@ -311,6 +311,8 @@ def test_segment_reads_the_same_whatever_is_written_behind(steps, position, size
 def test_tail_gives_whole_batches_within_the_limits(offset, end_offset, max_bytes, expected):
     file = SegmentFile(new_disk().open(DATA / "log", create=True))
     for base_offset, content in ((10, b"aa"), (12, b"bb"), (14, b"cc")):
-        file.hold(content, base_offset, base_offset + 2)
+        file.tail.append(HeldBatches(content, base_offset, base_offset + 2, file.size, 2))
 
-    assert file.read_tail(offset, end_offset, max_bytes) == expected
+    found = file.read_tail(offset, end_offset, max_bytes)
+
+    assert (found and (found.records, found.next_offset)) == expected

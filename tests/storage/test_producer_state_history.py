@@ -10,6 +10,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
 from ottla.model.errors import InvalidProducerEpochError, OutOfOrderSequenceError
 from ottla.model.limits import SEQUENCE_MAX
+from ottla.model.replacing import replace
 from ottla.record.batch import BatchHeader
 from ottla.storage.log.producer_state import ProducerStates
 
@@ -86,7 +87,7 @@ class Partition(RuleBasedStateMachine):
     @rule(producer=PRODUCERS, count=st.integers(1, 4))
     def producer_restarts_with_a_new_epoch(self, producer: int, count: int) -> None:
         old = self.next_batch(producer, count)
-        self.send(old._replace(producer_epoch=old.producer_epoch + 1, base_sequence=0))
+        self.send(replace(old, producer_epoch=old.producer_epoch + 1, base_sequence=0))
         if self.log_of(producer)[:-1]:
             try:
                 self.send(old)

@@ -34,7 +34,8 @@ class Replicas:
         source, target = source or self.first, target or self.second
         end = target.log.log_end_offset
         new = [b for b in batches_in(source.log) if b.header.base_offset >= end]
-        target.log.append_replicated(new, now_ms=NOW_MS)
+        if new:
+            target.log.append_replicated(new, now_ms=NOW_MS)
 
 
 def lead(world: World, *batches: RecordBatch, epoch: int = 2) -> Appended:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from struct import iter_unpack
 
 from ottla.model.ids import LeaderEpoch, Offset
-from ottla.storage.segment.indexes import Span
+from ottla.storage.segment.segment import Span
 from tests.storage.world import DIRECTORY, NOW_MS, World, batch, values_in
 
 HOUR_MS = 3_600_000
@@ -97,7 +97,7 @@ def test_segment_ends_before_its_offsets_need_more_than_31_bits() -> None:
     last = 10 + 2**31 - 1
 
     def has_room_up_to(offset: int) -> bool:
-        segment = world.log._state.segments.active
+        segment = world.log.segments.active
         return segment.has_room_for(Span(offset, 70, NOW_MS), now_ms=0, config=world.config)
 
     assert has_room_up_to(last)

@@ -72,7 +72,7 @@ def marker(*, producer: int, aborted: bool, epoch: int = 0) -> RecordBatch:
     key, value = pack(">hh", 0, 0 if aborted else 1), pack(">hi", 0, 3)
     builder.append(key=key, value=value, timestamp_ms=NOW_MS)
     plain = RecordBatch.at(builder.build())
-    header = plain.header._replace(attributes=plain.header.attributes | CONTROL_BIT)
+    header = replace(plain.header, attributes=plain.header.attributes | CONTROL_BIT)
     return with_header(header, plain.view[HEADER_BYTES:])
 
 

@@ -12,6 +12,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final, assert_never
 
+from msgspec.structs import asdict
+
 from ottla.cli.failure import CommandError
 from ottla.cli.output import write_output
 from ottla.cli.records.record_json import encode_fields
@@ -186,7 +188,7 @@ def _as_json(item: Item) -> str:
         case OffsetPosition():
             document = {"kind": "offset_position", **item._asdict()}
         case TimestampOffset():
-            document = {"kind": "timestamp_offset", **item._asdict()}
+            document = {"kind": "timestamp_offset", **asdict(item)}
         case AbortedTransaction():
             document = {"kind": "aborted_transaction", **item._asdict()}
         case ProducerEntry():
@@ -213,7 +215,7 @@ def _batch_json(item: BatchItem) -> str:
         "kind": "batch",
         "position": item.position,
         "size_bytes": header.size_bytes,
-        **header._asdict(),
+        **asdict(header),
         "last_offset": header.last_offset,
         "codec": _codec(header),
         "transactional": header.is_transactional,

@@ -22,6 +22,7 @@ from typing import NamedTuple, Self
 
 from ottla.model.errors import OttlaError, RefusedBatchError
 from ottla.model.ids import TopicPartition
+from ottla.model.replacing import replace
 from ottla.record.batch import HEADER_BYTES, RecordBatch, with_header
 from ottla.record.builder import BatchBuilder
 
@@ -212,7 +213,8 @@ def _renumbered(batch: ProducerBatch) -> bytes:
     """Put other numbers on a batch that was built: it was refused and begins a new sequence."""
     assert batch.payload is not None
     built = RecordBatch.at(batch.payload)
-    header = built.header._replace(
+    header = replace(
+        built.header,
         producer_id=batch.producer_id,
         producer_epoch=batch.producer_epoch,
         base_sequence=batch.base_sequence,

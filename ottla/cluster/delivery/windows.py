@@ -19,6 +19,7 @@ from typing import Final, NamedTuple, TypeVar
 
 from ottla.model.errors import OttlaError
 from ottla.model.limits import KIB
+from ottla.model.replacing import replace
 from ottla.model.share_delivery import AcquiredRange
 from ottla.record.batch import BASE_BYTES, CODEC_MASK, CONTROL_BIT, HEADER, RecordBatch, with_header
 from ottla.record.keys import record_ends, scan_keys
@@ -208,7 +209,7 @@ class Window:
             high = bisect_left(deltas, end - header.base_offset)
             kept.append(records[ends[low - 1] if low else 0 : ends[high - 1]])
             count += high - low
-        header = header._replace(attributes=header.attributes & ~CODEC_MASK, record_count=count)
+        header = replace(header, attributes=header.attributes & ~CODEC_MASK, record_count=count)
         return with_header(header, b"".join(kept)).view
 
 

@@ -102,7 +102,9 @@ class CommitWaiters:
 
     def advance(self, key: TopicPartition, high_watermark: int) -> None:
         """Wake the waiters of a partition whose records are below ``high_watermark``."""
-        queue = self._queues.get(key)
+        if key not in self._queues:
+            return
+        queue = self._queues[key]
         while queue and queue[0][0] <= high_watermark:
             self._waiting -= 1
             queue.popleft()[2](key, REACHED)

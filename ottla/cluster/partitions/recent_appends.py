@@ -45,8 +45,13 @@ class ScatteredBytes(Struct):
 class RecentRead(Struct, frozen=True, gc=False):
     """Whole batches, as a read of the log would give them."""
 
-    records: bytes | ScatteredBytes
+    records: ScatteredBytes
     next_offset: int
+
+    @property
+    def size_bytes(self) -> int:
+        """The size of the batches."""
+        return self.records.size_bytes
 
 
 class _Append(Struct):

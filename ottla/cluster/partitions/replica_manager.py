@@ -174,9 +174,11 @@ class ReplicaManager:
             NotLeaderOrFollowerError: another broker leads it, or none.
             StorageError: it should be here, but its log cannot be used.
         """
-        partition = self._partitions.get(topic_partition)
-        if partition is not None and partition.is_leader:
-            return partition
+        try:
+            if (partition := self._partitions[topic_partition]).is_leader:
+                return partition
+        except KeyError:
+            pass
         raise self._why_not(topic_partition)
 
     def hosted(self, topic_partition: TopicPartition) -> Partition:

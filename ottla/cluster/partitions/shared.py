@@ -10,10 +10,9 @@ from ottla.cluster.partitions.flusher import Flusher
 from ottla.cluster.partitions.log_starts import LogStarts
 from ottla.cluster.partitions.readers import Readers
 from ottla.model.errors import OttlaError
-from ottla.model.ids import Offset, TopicPartition
+from ottla.model.ids import TopicPartition
 from ottla.runtime.clock import Clock
 from ottla.runtime.purgatory import Purgatory
-from ottla.storage.log.log import PartitionLog
 
 
 class Waiters(Struct, frozen=True):
@@ -30,10 +29,6 @@ class Waiters(Struct, frozen=True):
     def none_yet(cls, clock: Clock) -> Waiters:
         """Return empty ones."""
         return cls(CommitWaiters(clock), Readers(clock), Purgatory(clock))
-
-    def wake_readers(self, log: PartitionLog, high_watermark: Offset) -> None:
-        """Wake the requests for what is committed by now."""
-        self.reads.committed(log, high_watermark)
 
     def fail_all_of(self, topic_partition: TopicPartition, reason: OttlaError) -> None:
         """Fail what waits for a partition that is not led here any more."""

@@ -9,7 +9,7 @@ use.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Final
 
 from ottla.model.errors import StorageError, TransientStorageError
@@ -31,14 +31,18 @@ class WriteBehind:
     def __init__(self, failed: Callable[[PartitionLog, StorageError], None]) -> None:
         """``failed`` is called for a log that could not be written; a full disk is tried again."""
         self._failed = failed
-        self._logs: dict[PartitionLog, None] = {}
+        self.logs: dict[PartitionLog, None] = {}
         self._appended_bytes = 0
         self._is_idle = True
         self._due = asyncio.Event()
 
     def add(self, log: PartitionLog, size_bytes: int) -> None:
         """Take note that so much was appended to the tail of ``log``."""
-        self._logs[log] = None
+        self.add_all((log,), size_bytes)
+
+    def add_all(self, logs: Iterable[PartitionLog], size_bytes: int) -> None:
+        """Take note that so much was appended to the tails of ``logs`` in all."""
+        self.logs.update(dict.fromkeys(logs))
         self._appended_bytes += size_bytes
         if self._is_idle or self._appended_bytes >= WRITE_BEHIND_BYTES:
             self._is_idle = False
@@ -46,14 +50,14 @@ class WriteBehind:
 
     def discard(self, log: PartitionLog) -> None:
         """Leave a log alone until it is added again."""
-        self._logs.pop(log, None)
+        self.logs.pop(log, None)
 
     async def run(self) -> None:
         """Make passes until cancelled."""
         loop = asyncio.get_running_loop()
         while True:
             self._due.clear()
-            if not self._logs:
+            if not self.logs:
                 self._is_idle = True
                 await self._due.wait()
                 continue
@@ -65,17 +69,17 @@ class WriteBehind:
 
     async def _pass(self) -> None:
         self._appended_bytes = 0
-        for number, log in enumerate(list(self._logs), start=1):
+        for number, log in enumerate(list(self.logs), start=1):
             if number % LOGS_AT_ONCE_MAX == 0:
                 await asyncio.sleep(0)
-            if log not in self._logs:
+            if log not in self.logs:
                 continue
             try:
                 if log.trim_tail():
                     log.write_behind()
                 elif log.config.write_caching or not log.unflushed_records:
-                    del self._logs[log]  # otherwise its round hangs, and more may be appended
+                    del self.logs[log]  # otherwise its round hangs, and more may be appended
             except StorageError as error:
                 if not isinstance(error, TransientStorageError):
-                    del self._logs[log]
+                    del self.logs[log]
                 self._failed(log, error)

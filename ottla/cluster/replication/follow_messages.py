@@ -11,16 +11,21 @@ responses, and packs its acknowledgements once it has received one.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from itertools import takewhile
+from operator import attrgetter
 from struct import Struct
 from struct import error as StructError  # noqa: N812
-from typing import Final, TypeAlias
+from typing import Final, TypeAlias, cast
 
-import msgspec
 from google.protobuf.message import DecodeError
+from msgspec.structs import asdict, astuple
 
 from ottla.cluster.partitions.recent_appends import ScatteredBytes
+from ottla.cluster.partitions.sent import Sent
 from ottla.model.errors import CorruptMessageError, InvalidRequestError
 from ottla.model.ids import Offset
+from ottla.replication.follower import Acknowledge
+from ottla.runtime.files import Buffer
 from ottla.v1.replication_pb2 import FollowedPartition, FollowRequest, FollowResponse
 from ottla.wire.malformed import MalformedError
 from ottla.wire.varint import put_uvarint, read_uvarint
@@ -29,22 +34,11 @@ _SENT: Final = Struct("<IIqqqqqI")
 ACKNOWLEDGEMENT: Final = Struct("<IIqq")
 """Handle, generation, end offset, log start offset."""
 
-_ZERO: Final = Offset(0)
+_COUNT: Final = Struct("<I")
+_OFFSETS_OF: Final = attrgetter(*Sent.__struct_fields__[:-1])
+_RECORDS_OF: Final = attrgetter("records")
 _WITH_LENGTH: Final = 2
 _PACKED_TAG: Final = FollowResponse.PACKED_FIELD_NUMBER << 3 | _WITH_LENGTH
-
-
-class Sent(msgspec.Struct, gc=False):
-    """Batches of one partition, or only its offsets; see ``FollowedPartition``."""
-
-    handle: int
-    generation: int
-    high_watermark: Offset = _ZERO
-    log_start_offset: Offset = _ZERO
-    replicated_offset: Offset = _ZERO
-    retained_from_offset: Offset = _ZERO
-    rest_bytes: int = 0
-    records: bytes | memoryview | ScatteredBytes = b""
 
 
 Response: TypeAlias = list[Sent | FollowedPartition]
@@ -58,34 +52,23 @@ def encode(response: Response, *, packed: bool) -> bytes:
     """Return the ``FollowResponse``."""
     if not packed:
         return FollowResponse(partitions=map(_as_message, response)).SerializeToString()
+    answers = cast("list[FollowedPartition]", list(takewhile(_is_answer, response)))
+    sent = response[len(answers) :]
+    records = list(map(_RECORDS_OF, sent))
+    sizes = list(map(len, records))
+    table = b"".join(map(_SENT.pack, *zip(*map(_OFFSETS_OF, sent), strict=True), sizes))
     start = bytearray((_PACKED_TAG,))
-    parts: list[bytes | bytearray | memoryview] = [start]
-    answers: list[FollowedPartition] = []
-    total_bytes = 0
-    for sent in response:
-        if not isinstance(sent, Sent):
-            answers.append(sent)
-            continue
-        records = sent.records
-        size_bytes = len(records)
-        header = _SENT.pack(
-            sent.handle,
-            sent.generation,
-            sent.high_watermark,
-            sent.log_start_offset,
-            sent.replicated_offset,
-            sent.retained_from_offset,
-            sent.rest_bytes,
-            size_bytes,
-        )
-        parts += (
-            (header, *records.buffers) if type(records) is ScatteredBytes else (header, records)  # type: ignore[arg-type]
-        )
-        total_bytes += _SENT.size + size_bytes
-    put_uvarint(start, total_bytes)
+    put_uvarint(start, _COUNT.size + len(table) + sum(sizes))
+    parts: list[Buffer] = [start, _COUNT.pack(len(sent)), table]
+    for each in records:
+        parts += each.buffers if type(each) is ScatteredBytes else (each,)
     if answers:
         parts.append(FollowResponse(partitions=answers).SerializeToString())
     return b"".join(parts)
+
+
+def _is_answer(entry: Sent | FollowedPartition) -> bool:
+    return type(entry) is not Sent
 
 
 def is_packed(message: bytes) -> bool:
@@ -102,20 +85,28 @@ def decode(message: bytes) -> Response:
         size_bytes, position = read_uvarint(view, 1)
         end = position + size_bytes
         response = _from_message(message[end:]) if end < len(message) else []
-        while position < end:
-            handle, generation, committed, start, replicated, retained, rest, size_bytes = (
-                _SENT.unpack_from(view, position)
-            )
-            position += _SENT.size + size_bytes
-            records = view[position - size_bytes : position]
-            response.append(
-                Sent(handle, generation, committed, start, replicated, retained, rest, records)
-            )
+        (count,) = _COUNT.unpack_from(view, position)
+        position += _COUNT.size
+        table = view[position : (position := position + count * _SENT.size)]
+        response += [
+            Sent(*row[:-1], view[position : (position := position + row[-1])])  # type: ignore[call-arg]
+            for row in _SENT.iter_unpack(table)
+        ]
     except (DecodeError, MalformedError, StructError, IndexError) as error:
         raise CorruptMessageError(f"the leader's message cannot be parsed: {error}") from None
     if not position == end <= len(message):
         raise CorruptMessageError("the leader's message ends in the middle of a partition")
     return response
+
+
+def records_bytes(response: Response) -> int:
+    """Return the size of a response's batches, which is what credit is counted in."""
+    return sum(map(len, map(_RECORDS_OF, response)))
+
+
+def pack_acknowledgements(handles: Iterable[int], effects: Iterable[Acknowledge]) -> bytes:
+    """Return ``packed_acknowledgements`` for partitions with these handles."""
+    return b"".join(map(ACKNOWLEDGEMENT.pack, handles, *zip(*map(astuple, effects), strict=True)))
 
 
 def acknowledgements_of(request: FollowRequest) -> Iterable[Acknowledgement]:
@@ -143,7 +134,7 @@ def _as_message(sent: Sent | FollowedPartition) -> FollowedPartition:
         return sent
     records = sent.records
     content = b"".join(records.buffers) if isinstance(records, ScatteredBytes) else bytes(records)
-    return FollowedPartition(**msgspec.structs.asdict(sent) | {"records": content})
+    return FollowedPartition(**asdict(sent) | {"records": content})
 
 
 def _from_message(message: bytes) -> Response:

@@ -32,6 +32,7 @@ from ottla.model.errors import (
 from ottla.model.ids import BrokerEpoch, BrokerId, LeaderEpoch, TopicId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.replication.leader import IsrMember
+from ottla.runtime.clock import Clock
 from ottla.v1.replication_pb2 import FollowerIdentity, FollowRequest
 
 IDENTITY_WAIT_MS: Final = 1_000
@@ -48,6 +49,7 @@ class FollowerStreams:
         broker_id: BrokerId,
         find: Callable[[TopicId, int], Partition | None],
         metadata: MetadataCache,
+        clock: Clock,
         readers: Executor,
         behind_rate: Callable[[], int | None] = lambda: None,
         sending: Callable[[], None] = lambda: None,
@@ -62,6 +64,7 @@ class FollowerStreams:
         self._broker_id = broker_id
         self._find = find
         self._metadata = metadata
+        self._clock = clock
         self._readers = readers
         self._sending = sending
         self._identity_wait_ms = identity_wait_ms
@@ -134,6 +137,7 @@ class FollowerStreams:
             follower,
             find=self._hosted,
             is_ahead=self._is_ahead,
+            clock=self._clock,
             readers=self._readers,
             behind_rate=self._behind_rate,
             sending=self._sending,

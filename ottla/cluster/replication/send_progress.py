@@ -13,14 +13,16 @@ leader rejects one, the partition is no longer sent.
 from __future__ import annotations
 
 import asyncio
-from typing import Final, cast
+from typing import Final, TypeAlias, cast
 
 from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.partitions.pending import Pending
 from ottla.cluster.partitions.recent_appends import RecentRead
+from ottla.cluster.partitions.sent import Sent
 from ottla.cluster.replication.divergence import divergence
-from ottla.cluster.replication.follow_messages import Response, Sent
+from ottla.cluster.replication.follow_messages import Response
 from ottla.model.errors import InvalidRequestError, OffsetOutOfRangeError, OttlaError
-from ottla.model.ids import NO_OFFSET, LeaderEpoch, Offset
+from ottla.model.ids import NO_OFFSET, BrokerId, LeaderEpoch, Offset
 from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, ORDINARY_REQUEST_BYTES
 from ottla.model.replacing import replace
 from ottla.replication.leader import FollowerFetched, IsrMember, PartitionLeader
@@ -28,6 +30,7 @@ from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.log_config import INT64_MAX
 from ottla.storage.segment.damage import DamagedLogError
 from ottla.storage.segment.reader import LogRead
+from ottla.storage.segment.tail import HeldBatches
 from ottla.v1.replication_pb2 import FollowedPartition, FollowPartition
 from ottla.v1.types_pb2 import Error
 
@@ -35,6 +38,8 @@ MESSAGE_CHARACTERS_MAX: Final = 500
 """Of one error: it may be sent for thousands of partitions at once."""
 
 _ZERO: Final = Offset(0)
+
+Read: TypeAlias = HeldBatches | RecentRead | LogRead
 
 
 class PiecesToSend:
@@ -74,29 +79,39 @@ class SendProgress:
         "_follower",
         "_large",
         "_last_fetch",
-        "_leader",
         "_leader_epoch",
         "_log_start_offset",
-        "_next_offset",
         "_retained_from",
         "_sent_high_watermark",
         "_sent_log_start",
         "_sent_replicated_offset",
-        "_was_awaited",
+        "awaited",
+        "changes",
         "cold_read",
         "generation",
         "handle",
         "is_behind",
         "is_queued",
         "is_removed",
+        "leadership",
+        "next_offset",
         "partition",
+        "updates",
     )
 
     def __init__(
-        self, partition: Partition, requested: FollowPartition, follower: IsrMember
+        self,
+        partition: Partition,
+        requested: FollowPartition,
+        follower: IsrMember,
+        *,
+        changes: Pending[SendProgress],
+        updates: Pending[SendProgress],
     ) -> None:
         """Prepare to copy what ``follower`` has requested for; :meth:`begin` does the rest."""
         self.partition = partition
+        self.changes = changes
+        self.updates = updates
         self.handle = requested.handle
         self.generation = requested.generation
         self.is_queued = False
@@ -105,16 +120,17 @@ class SendProgress:
         """Whether nothing more is to be sent of it."""
         self.is_behind = requested.catching_up
         """Whether its follower is catching up, and so may be throttled."""
-        self._was_awaited = False
+        self.awaited: frozenset[BrokerId] = frozenset()
+        """The leader's awaited followers when :meth:`decide_is_behind` last looked."""
         self.cold_read: asyncio.Future[LogRead | None] | None = None
         """What follows, being read from the disk, or read."""
         self._follower = follower
         self._large: PiecesToSend | None = None
         """The batch that follows, if a part of it was sent."""
-        self._leader: PartitionLeader | None = None
+        self.leadership: PartitionLeader | None = None
         """The leadership under which it began."""
         self._leader_epoch = LeaderEpoch(requested.leader_epoch)
-        self._next_offset = Offset(requested.fetch_offset)
+        self.next_offset = Offset(requested.fetch_offset)
         self._acknowledged = Offset(
             requested.fetch_offset
             if partition.settings.log.write_caching
@@ -127,12 +143,12 @@ class SendProgress:
         self._sent_high_watermark = NO_OFFSET
         self._sent_log_start = NO_OFFSET
         self._sent_replicated_offset = Offset(0)
-        self._retained_from = self._next_offset
+        self._retained_from = self.next_offset
 
     def __repr__(self) -> str:
         return (
             f"<SendProgress of {self.partition.topic_partition} to broker "
-            f"{self._follower.broker_id}: sent to {self._next_offset}, acknowledged to "
+            f"{self._follower.broker_id}: sent to {self.next_offset}, acknowledged to "
             f"{self._acknowledged}>"
         )
 
@@ -158,45 +174,41 @@ class SendProgress:
             )
         parts_at = divergence(
             self.partition.log,
-            fetch_offset=self._next_offset,
+            fetch_offset=self.next_offset,
             last_fetched_epoch=last_fetched_epoch,
         )
         if parts_at is None:
             self.fetched()
-            self._leader = self.partition.leader
-            self._retained_from = self._leader.retained_from(self._follower.broker_id)
+            self.leadership = self.partition.leader
+            self._retained_from = self.leadership.retained_from(self._follower.broker_id)
         return parts_at
 
-    def acknowledge(self, end_offset: Offset, *, log_start_offset: Offset | None) -> None:
-        """Take note that what is below ``end_offset`` is durable there; raises as `fetched`.
+    def acknowledge(
+        self, end_offset: Offset, log_start_offset: Offset | None, now_ms: int | None
+    ) -> None:
+        """Take note that what is below ``end_offset`` is durable there, and step the leader.
 
         Its log begins at ``log_start_offset``, whatever happens; ``None``: not reported.
+        ``now_ms`` is for :meth:`Partition.step_leader`. Raises what that does.
         """
-        if end_offset > self._next_offset:
+        if end_offset > self.next_offset:
             raise OffsetOutOfRangeError(
                 f"a follower acknowledged {self.partition.topic_partition} up to offset "
-                f"{end_offset}, but was only sent records below {self._next_offset}"
+                f"{end_offset}, but was only sent records below {self.next_offset}"
             )
         if end_offset > self._acknowledged:  # noqa: PLR1730 -- no call
             self._acknowledged = end_offset
         if log_start_offset is not None:
             self._log_start_offset = log_start_offset
-        self.fetched()
+        broker_id, broker_epoch = self._follower
+        self._last_fetch = FollowerFetched(
+            broker_id, broker_epoch, self._leader_epoch, self._acknowledged, self._log_start_offset
+        )
+        self.partition.step_leader(self._last_fetch, now_ms)
 
     def fetched(self) -> None:
-        """Step a heartbeat of the follower, which has what it acknowledged last.
-
-        Raises what :meth:`~ottla.replication.leader.PartitionLeader.step` does, and
-        :exc:`NotLeaderOrFollowerError`.
-        """
-        self._last_fetch = FollowerFetched(
-            replica=self._follower.broker_id,
-            broker_epoch=self._follower.broker_epoch,
-            leader_epoch=self._leader_epoch,
-            fetch_offset=self._acknowledged,
-            log_start_offset=self._log_start_offset,
-        )
-        self.partition.step_leader(self._last_fetch)
+        """Step a heartbeat of the follower, which repeats its last acknowledgement."""
+        self.acknowledge(self._acknowledged, None, None)
 
     def fetched_again(self) -> bool:
         """Like :meth:`fetched`, if neither end has anything new; return whether that was so."""
@@ -212,12 +224,12 @@ class SendProgress:
     @property
     def is_unacknowledged(self) -> bool:
         """Whether whole batches were sent that the follower has not acknowledged."""
-        return self._acknowledged < self._next_offset
+        return self._acknowledged < self.next_offset
 
     @property
     def has_more(self) -> bool:
         """Whether the log has records that were not sent."""
-        return self.partition.log.log_end_offset > self._next_offset
+        return self.partition.log.log_end_offset > self.next_offset
 
     @property
     def is_reading(self) -> bool:
@@ -246,11 +258,11 @@ class SendProgress:
         """
         if self.cold_read is not None and self.is_reading:
             return self.is_behind  # it changes queues when the thread is done
-        leader, was_awaited = self.partition.leadership, self._was_awaited
+        leader, follower = self.partition.leadership, self._follower.broker_id
         if leader is None:
             return False
-        self._was_awaited = self._follower.broker_id in leader.awaited
-        return not self._was_awaited and (self.is_behind or was_awaited)
+        was_awaited, self.awaited = follower in self.awaited, leader.awaited
+        return follower not in leader.awaited and (self.is_behind or was_awaited)
 
     def _replicated_offset(self) -> Offset:
         """Only compaction needs it, so other topics send no messages for it."""
@@ -259,7 +271,7 @@ class SendProgress:
             return partition.leader.replicated_offset
         return _ZERO
 
-    def read(self, *, max_bytes: int, minimum_one: bool) -> LogRead | RecentRead | None:
+    def read(self, *, max_bytes: int, minimum_one: bool) -> Read | None:
         """Read what follows; ``None``: it has to be read from the disk first.
 
         Raises:
@@ -267,13 +279,22 @@ class SendProgress:
             OffsetOutOfRangeError: what follows was deleted.
             StorageError: the disk failed.
         """
-        partition = self.partition
-        if partition.leadership is not self._leader:
+        partition, log = self.partition, self.partition.log
+        if partition.leadership is not self.leadership:
             partition.check_leader_epoch(self._leader_epoch)
-        if self.cold_read is None and self._large is None:
-            found = partition.log.read_tail(self._next_offset, INT64_MAX, max_bytes)
-            if found is not None:
-                return RecentRead(*found)
+        if (
+            self.cold_read is None
+            and self._large is None
+            and self.next_offset >= log.log_start_offset
+        ):
+            file = log.segments.active.log
+            held = file.tail[-1] if file.tail else None
+            if held is not None and (
+                held.base_offset != self.next_offset or held.size_bytes > max_bytes
+            ):
+                held = file.read_tail(self.next_offset, INT64_MAX, max_bytes)
+            if held is not None:
+                return held
         try:
             return self._read(max_bytes=max_bytes, minimum_one=minimum_one)
         except DamagedLogError as error:
@@ -288,7 +309,7 @@ class SendProgress:
             assert read is not None, "a read that may wait does not give up"
             if len(read.records) > max_bytes and not minimum_one:
                 return LogRead(
-                    records=b"", base_offset=self._next_offset, next_offset=self._next_offset
+                    records=b"", base_offset=self.next_offset, next_offset=self.next_offset
                 )
             self.cold_read = None
             if len(read.records) <= ORDINARY_REQUEST_BYTES:
@@ -315,8 +336,8 @@ class SendProgress:
 
     def _read_cached(self, max_bytes: int) -> LogRead | RecentRead | None:
         log = self.partition.log
-        return self.partition.take_recent(self._next_offset, max_bytes=max_bytes) or log.read(
-            self._next_offset,
+        return self.partition.take_recent(self.next_offset, max_bytes=max_bytes) or log.read(
+            self.next_offset,
             max_bytes=max_bytes,
             end_offset=log.log_end_offset,
             minimum_one=False,
@@ -326,14 +347,17 @@ class SendProgress:
     def read_cold(self, *, max_bytes: int) -> LogRead | None:
         """Read what follows, and wait for the disk; on another thread. Raises as :meth:`read`."""
         log = self.partition.log
-        return log.read(self._next_offset, max_bytes=max_bytes, end_offset=log.log_end_offset)
+        return log.read(self.next_offset, max_bytes=max_bytes, end_offset=log.log_end_offset)
 
-    def put(self, response: Response, read: LogRead | RecentRead | None) -> None:
-        """Add to ``response`` what was read, or the offsets alone."""
-        partition = self.partition
-        self._sent_high_watermark = partition.high_watermark
+    def put(self, response: Response, read: Read | None) -> None:
+        """Add to ``response`` what was read, or the offsets alone; while this broker leads."""
+        partition, leader = self.partition, self.partition.leadership
+        assert leader is not None, self
+        self._sent_high_watermark = leader.high_watermark
         self._sent_log_start = partition.log.log_start_offset
-        self._sent_replicated_offset = self._replicated_offset()
+        self._sent_replicated_offset = (
+            leader.replicated_offset if partition.settings.is_compacted else _ZERO
+        )
         sent = Sent(
             self.handle,
             self.generation,
@@ -350,7 +374,7 @@ class SendProgress:
                 if sent.rest_bytes:
                     return
                 self._large = None
-            self._next_offset = read.next_offset  # type: ignore[assignment]
+            self.next_offset = read.next_offset  # type: ignore[assignment]
 
 
 def refused(handle: int, generation: int, error: OttlaError) -> FollowedPartition:

@@ -18,11 +18,11 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from ottla.model.limits import MIB
-from ottla.record.batch import BatchHeader, RecordBatch
+from ottla.record.batch import RecordBatch
 from ottla.record.rewriting import gap, has_removal_mark, is_gap
 from ottla.runtime.files import Buffer, File, FileSystem
 from ottla.storage.format import CLEANED_SUFFIX, LOG_SUFFIX, POSITION_MAX, segment_file
-from ottla.storage.segment.indexes import SegmentIndexes, Span
+from ottla.storage.segment.indexes import SegmentIndexes
 from ottla.storage.segment.transaction_index import AbortedTransaction, TransactionIndex
 
 _WRITE_BYTES: Final = 4 * MIB
@@ -162,7 +162,9 @@ class SegmentWriter:
             )
         if changed and self._unchanged is not None:
             self._copy_unchanged(self._unchanged)
-        self._indexes.note(_span(header), self.size_bytes)
+        self._indexes.note(
+            header.last_offset, header.size_bytes, header.newest_record_ms, self.size_bytes
+        )
         self._indexes.spill_if_due()
         self._next_offset = header.next_offset
         self.size_bytes += header.size_bytes
@@ -195,7 +197,3 @@ class SegmentWriter:
             self._log = self._file_system.open(self._path, create=True)
             self._log.truncate(0)
         return self._log
-
-
-def _span(header: BatchHeader) -> Span:
-    return Span(header.last_offset, header.size_bytes, header.newest_record_ms)

@@ -1,16 +1,28 @@
 """Appends batches to a log: the one path for both leaders and followers.
 
+A leader passes its epoch, and its batches get their offsets here. A follower's batches have their
+offsets and epochs, and must begin where the log ends.
+
 All checks that can reject an append come first and change nothing. Everything after the single file
-write happens in memory and cannot fail. So an append is atomic.
+write happens in memory and cannot fail. So an append is atomic, except for a follower's that is
+larger than a segment: that is atomic per segment. The active segment is rolled if it has no room.
+
+:func:`append` raises:
+
+* ``RecordListTooLargeError`` if a leader's batches are larger than a segment may be;
+* ``OffsetOutOfRangeError`` if a follower's batches are not contiguous with the log;
+* ``InvalidRecordError`` if a control batch is not a transaction marker;
+* ``StorageError`` if the disk failed or is full, now or earlier.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ottla.model.errors import RecordListTooLargeError
+from ottla.model.errors import OffsetOutOfRangeError, RecordListTooLargeError
 from ottla.model.ids import NO_TIMESTAMP_MS, LeaderEpoch, Offset
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX
+from ottla.model.replacing import replace
 from ottla.record.batch import (
     BASE_BYTES,
     CONTROL_BIT,
@@ -23,59 +35,100 @@ from ottla.record.transaction_markers import read_marker
 from ottla.runtime.files import Buffer
 from ottla.storage.log.producer_replay import remember
 from ottla.storage.log.state import LogState
-from ottla.storage.segment.indexes import Span
-from ottla.storage.segment.segment import Extent, Segment
+from ottla.storage.segment.segment import Extent, Span
+from ottla.storage.segment.tail import HeldBatches
 
 
-def append(
-    state: LogState, batches: Sequence[RecordBatch], leader_epoch: int | None, now_ms: int
+def append(  # noqa: C901, PLR0912, PLR0915 -- no helper calls: it runs for every batch
+    state: LogState, batches: Sequence[RecordBatch], *, now_ms: int, leader_epoch: int | None = None
 ) -> None:
-    """Append to one segment; without a ``leader_epoch``, the batches have their place already.
-
-    Raises:
-        RecordListTooLargeError: a leader's batches are larger than a segment may be.
-        InvalidRecordError: a control batch is not a transaction marker.
-        StorageError: the disk failed or is full.
-    """
-    config, total = state.config, _measure(batches, state.end_offset)
-    if total.size_bytes > config.segment_bytes and leader_epoch is not None:
-        raise RecordListTooLargeError(
-            f"{len(batches)} batches with a total of {total.size_bytes} bytes do not fit into a "
-            f"segment of {state.topic_partition}, which holds {config.segment_bytes} bytes; send "
-            "fewer or smaller batches"
-        )
-    is_held = (
-        state.writes_behind
-        and not config.write_caching  # which promises that the page cache has it
-        and total.size_bytes <= TAIL_APPEND_BYTES_MAX
-    )
-    segment = state.segments.active
-    try:
-        if not segment.has_room_for(total, now_ms=now_ms, config=config):
-            state.roll(now_ms=now_ms)
-            segment = state.segments.active
-        if not segment.extent.size_bytes:
-            segment.first_written_ms = now_ms
-        segment.indexes.spill_if_due()
-        if not is_held:
-            state.write_behind()
-            segment.log.append(_buffers(batches, state.end_offset, leader_epoch))
-    except OSError as error:
-        raise state.failed(error, "appending to") from error
-    _take_note(state, segment, batches, leader_epoch, now_ms, is_held=is_held)
-
-
-def _measure(batches: Sequence[RecordBatch], offset: int) -> Span:
-    size_bytes, newest_ms = 0, NO_TIMESTAMP_MS
+    """Append batches whose checksums were checked; see the module."""
+    assert batches, "an append has batches"
+    if state.failure is not None:
+        state.check_writable()
+    offset: int = state.log_end_offset
+    end_offset, total_bytes, newest_ms = offset, 0, NO_TIMESTAMP_MS
     for batch in batches:
         header = batch.header
-        size_bytes += BASE_BYTES + header.batch_length
-        offset += header.last_offset_delta + 1
+        if leader_epoch is None and header.base_offset != end_offset:
+            raise _not_contiguous(state, header.base_offset, expected=end_offset)
+        total_bytes += BASE_BYTES + header.batch_length
+        end_offset += header.last_offset_delta + 1
         if header.max_timestamp > newest_ms and header.record_count:
             newest_ms = header.max_timestamp
         if header.attributes & CONTROL_BIT and header.producer_id >= 0:
             read_marker(batch)
-    return Span(offset - 1, size_bytes, newest_ms)
+    config, segment = state.config, state.segments.active
+    if total_bytes > config.segment_bytes and (leader_epoch is not None or len(batches) > 1):
+        _append_in_runs(state, batches, now_ms=now_ms, is_leader=leader_epoch is not None)
+        return
+    is_held = state.writes_behind and total_bytes <= TAIL_APPEND_BYTES_MAX
+    is_held &= not config.write_caching  # which promises that the page cache has it
+    try:
+        if not segment.has_room_for(Span(end_offset - 1, total_bytes, newest_ms), now_ms, config):
+            state.begin_next_segment(now_ms=now_ms)
+            segment = state.segments.active
+        if segment.indexes.is_spill_due:
+            segment.indexes.spill_if_due()
+        if not is_held:
+            state.write_tail()
+            segment.log.append(_buffers(batches, offset, leader_epoch))
+        elif state.unwritten_from is None:
+            state.unwritten_from = offset
+    except OSError as error:
+        raise state.failed(error, "appending to") from error
+
+    position = segment.extent.size_bytes
+    if not position:
+        segment.first_written_ms = now_ms
+    for batch in batches:
+        header = batch.header
+        next_offset, size_bytes = offset + header.last_offset_delta + 1, batch.view.nbytes
+        epoch = header.partition_leader_epoch if leader_epoch is None else leader_epoch
+        if is_held:
+            if leader_epoch is None:
+                content = bytes(batch.view)
+            else:
+                stamp = STAMPED.pack(offset, header.batch_length, epoch)
+                content = stamp + batch.view[STAMPED_BYTES:]
+            segment.log.tail.append(HeldBatches(content, offset, next_offset, position, size_bytes))  # type: ignore[arg-type]
+            segment.log.has_empty_batches |= not header.record_count
+        newest_ms = header.max_timestamp if header.record_count else NO_TIMESTAMP_MS
+        segment.indexes.note(next_offset - 1, size_bytes, newest_ms, position)
+        latest = state.leader_epochs.latest
+        if epoch >= 0 and (latest is None or latest.epoch != epoch):
+            state.leader_epochs.assign(LeaderEpoch(epoch), Offset(offset))
+        if header.attributes & CONTROL_BIT:
+            _note_marker(state, batch, offset, now_ms)
+        elif header.producer_id >= 0:
+            state.producer_states.append(header, base_offset=offset, now_ms=now_ms)
+        offset, position = next_offset, position + size_bytes
+    if not is_held:
+        segment.positions.note(offset, position)
+    segment.extent = Extent(offset, position)
+    state.log_end_offset = offset  # type: ignore[assignment]
+
+
+def _not_contiguous(state: LogState, base_offset: int, *, expected: int) -> OffsetOutOfRangeError:
+    return OffsetOutOfRangeError(
+        f"the next offset of {state.topic_partition} is {expected}, but the batch to append begins "
+        f"at {base_offset}; fetch from {state.log_end_offset}"
+    )
+
+
+def _append_in_runs(
+    state: LogState, batches: Sequence[RecordBatch], *, now_ms: int, is_leader: bool
+) -> None:
+    """Append more than fits into a segment, which only a follower may."""
+    segment_bytes = state.config.segment_bytes
+    if is_leader:
+        raise RecordListTooLargeError(
+            f"{len(batches)} batches with a total of {sum(len(each.view) for each in batches)} "
+            f"bytes do not fit into a segment of {state.topic_partition}, which holds "
+            f"{segment_bytes} bytes; send fewer or smaller batches"
+        )
+    for run in _runs_within(batches, segment_bytes):
+        append(state, run, now_ms=now_ms)
 
 
 def _buffers(batches: Sequence[RecordBatch], offset: int, leader_epoch: int | None) -> list[Buffer]:
@@ -88,57 +141,13 @@ def _buffers(batches: Sequence[RecordBatch], offset: int, leader_epoch: int | No
     return buffers
 
 
-def _take_note(
-    state: LogState,
-    segment: Segment,
-    batches: Sequence[RecordBatch],
-    leader_epoch: int | None,
-    now_ms: int,
-    *,
-    is_held: bool,
-) -> None:
-    """Put the batches into tail, indexes, epochs and producers, and then publish the new end."""
-    offset, position, file = state.end_offset, segment.extent.size_bytes, segment.log
-    epochs, producers = state.leader_epochs, state.producers
-    if is_held and state.unwritten_from is None:
-        state.unwritten_from = offset
-    latest = epochs.latest
-    for batch in batches:
-        header = batch.header
-        next_offset = offset + header.last_offset_delta + 1
-        size_bytes = BASE_BYTES + header.batch_length
-        epoch = header.partition_leader_epoch if leader_epoch is None else leader_epoch
-        if is_held:
-            if leader_epoch is None:
-                content = bytes(batch.view)
-            else:
-                content = (
-                    STAMPED.pack(offset, header.batch_length, epoch) + batch.view[STAMPED_BYTES:]
-                )
-            file.hold(content, offset, next_offset)
-            file.has_empty_batches |= not header.record_count
-        newest_ms = header.max_timestamp if header.record_count else NO_TIMESTAMP_MS
-        segment.indexes.note(Span(next_offset - 1, size_bytes, newest_ms), position)
-        if epoch >= 0 and (latest is None or latest.epoch != epoch):
-            epochs.assign(LeaderEpoch(epoch), Offset(offset))
-            latest = epochs.latest
-        if header.producer_id >= 0:
-            if not header.attributes & CONTROL_BIT:
-                producers.append(header, base_offset=offset, now_ms=now_ms)
-            elif aborted := remember(producers, _placed(batch, offset), now_ms=now_ms):
-                segment.transactions.append(aborted)
-        offset, position = next_offset, position + size_bytes
-    if not is_held:
-        segment.positions.note(offset, position)
-    segment.extent = Extent(offset, position)
-    state.end_offset = offset
+def _note_marker(state: LogState, batch: RecordBatch, offset: int, now_ms: int) -> None:
+    placed = RecordBatch(replace(batch.header, base_offset=offset), batch.view)
+    if aborted := remember(state.producer_states, placed, now_ms=now_ms):
+        state.segments.active.transactions.append(aborted)
 
 
-def _placed(batch: RecordBatch, offset: int) -> RecordBatch:
-    return RecordBatch(batch.header._replace(base_offset=offset), batch.view)
-
-
-def runs_within(batches: Sequence[RecordBatch], size_bytes: int) -> list[list[RecordBatch]]:
+def _runs_within(batches: Sequence[RecordBatch], size_bytes: int) -> list[list[RecordBatch]]:
     """Divide batches into runs of at most that size, or of one batch."""
     runs: list[list[RecordBatch]] = []
     room_bytes = -1

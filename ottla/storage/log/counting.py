@@ -56,7 +56,7 @@ def count_records(
     has_time: Callable[[], bool],
 ) -> RecordCount:
     """See :meth:`ottla.storage.log.log.PartitionLog.count_records`."""
-    start, end = max(offsets.start, state.start_offset), min(offsets.stop, state.end_offset)
+    start, end = max(offsets.start, state.log_start_offset), min(offsets.stop, state.log_end_offset)
     counter = _Counter(state, stable_offset, with_aborted=with_aborted, has_time=has_time)
     try:
         total = _joined(
@@ -90,7 +90,9 @@ class _Counter:
         self._has_time = has_time
         self._has_read = False
         self._cuts = state.cuts
-        self._expects_gaps = state.config.compaction is not None or state.producers.has_markers
+        self._expects_gaps = (
+            state.config.compaction is not None or state.producer_states.has_markers
+        )
 
     def count(self, segment: Segment, start: int, end: int) -> CountedRun:
         """Count within one segment."""

@@ -58,14 +58,14 @@ class Durability:
     __slots__ = (
         "_directory",
         "_epochs_written",
-        "_era",
         "_file_system",
         "_leader_epochs",
-        "_names_changed",
-        "_names_synced",
         "_truncation_mark",
         "_unsynced_files",
+        "era",
         "journaled_end",
+        "names_changed",
+        "names_synced",
     )
 
     def __init__(
@@ -83,11 +83,12 @@ class Durability:
         self._file_system = file_system
         self._leader_epochs = leader_epochs
         self._epochs_written = epochs_written
-        self._era = LogGeneration(durable_end)
+        self.era = LogGeneration(durable_end)
         self._truncation_mark = truncation_mark
         # The directory of a log that was just opened may hold files that were never synced.
-        self._names_changed = 1
-        self._names_synced = 0
+        self.names_changed = 1
+        self.names_synced = 0
+        """Once it equals ``names_changed``, a crash leaves the active segment's file."""
         self._unsynced_files: deque[Path] = deque()
         self.journaled_end = 0
         """Everything below is in the journal, or synced. Set by the appending thread."""
@@ -95,18 +96,7 @@ class Durability:
     @property
     def durable_end(self) -> int:
         """Everything below is synced in the segments."""
-        return self._era.durable_end
-
-    @property
-    def safe_end(self) -> int:
-        """Everything below survives a crash."""
-        synced_end = self._era.durable_end
-        return synced_end if synced_end > self.journaled_end else self.journaled_end  # noqa: FURB136
-
-    @property
-    def may_journal(self) -> bool:
-        """Whether a crash leaves the active segment, so that the journal can continue it."""
-        return self._names_changed == self._names_synced
+        return self.era.durable_end
 
     # --- The appending thread -----------------------------------------------------------
 
@@ -114,7 +104,7 @@ class Durability:
         """Take note that a file was made; ``unsynced`` is one that no other sync covers."""
         if unsynced is not None:
             self._unsynced_files.append(unsynced)
-        self._names_changed += 1
+        self.names_changed += 1
 
     def before_truncation(self, mark: TruncationMark) -> None:
         """Write down that the log is about to be cut. Waits for the disk.
@@ -132,7 +122,7 @@ class Durability:
 
     def after_truncation(self, offset: int) -> None:
         """Begin a new era: the log was cut to ``offset``, durably, if it was longer."""
-        self._era = LogGeneration(min(self.durable_end, offset))
+        self.era = LogGeneration(min(self.durable_end, offset))
         self.journaled_end = 0
 
     def remove_epochs(self) -> None:
@@ -168,7 +158,7 @@ class Durability:
 
     def begin_sync(self) -> SyncAttempt:
         """Begin a sync. Look at the end of the log after this, and sync after that."""
-        return SyncAttempt(self._era, self._names_changed)
+        return SyncAttempt(self.era, self.names_changed)
 
     def sync(self, attempt: SyncAttempt, segments: Segments, end_offset: int) -> None:
         """Make everything below ``end_offset`` durable; ``segments`` are all of the log.
@@ -190,9 +180,9 @@ class Durability:
         self._sync_files()
         synced(active.log.sync)
         self._write_epochs()
-        if names != self._names_synced:
+        if names != self.names_synced:
             synced(partial(self._file_system.sync_directory, self._directory))
-            self._names_synced = names
+            self.names_synced = names
         for segment in closed:
             segment.synced = True
         era.durable_end = max(era.durable_end, end_offset)

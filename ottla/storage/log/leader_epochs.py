@@ -43,10 +43,12 @@ class EpochEnd(NamedTuple):
 class LeaderEpochs:
     """The leader epochs that wrote a log, oldest first."""
 
-    __slots__ = ("_starts",)
+    __slots__ = ("_starts", "latest")
 
     def __init__(self, entries: Iterable[EpochStart] = ()) -> None:
         self._starts: list[EpochStart] = []
+        self.latest: EpochStart | None = None
+        """The newest entry; ``None`` while nothing was written."""
         for epoch, start_offset in entries:
             self.assign(epoch, start_offset)
 
@@ -58,11 +60,6 @@ class LeaderEpochs:
     def entries(self) -> Sequence[EpochStart]:
         """A copy of all entries, oldest first."""
         return tuple(self._starts)
-
-    @property
-    def latest(self) -> EpochStart | None:
-        """The newest entry; ``None`` while nothing was written."""
-        return self._starts[-1] if self._starts else None
 
     def assign(self, epoch: LeaderEpoch, start_offset: Offset) -> bool:
         """Begin ``epoch`` at ``start_offset``; return whether that changed anything.
@@ -79,6 +76,7 @@ class LeaderEpochs:
         while starts and (starts[-1].epoch >= epoch or starts[-1].start_offset >= start_offset):
             starts.pop()
         starts.append(EpochStart(epoch, start_offset))
+        self.latest = starts[-1]
         return True
 
     def epoch_at(self, offset: Offset) -> LeaderEpoch | None:
@@ -115,6 +113,7 @@ class LeaderEpochs:
         before = len(self._starts)
         while self._starts and self._starts[-1].start_offset >= end_offset:
             self._starts.pop()
+        self.latest = self._starts[-1] if self._starts else None
         return len(self._starts) != before
 
     def truncate_to_start(self, start_offset: Offset) -> bool:
@@ -128,11 +127,13 @@ class LeaderEpochs:
         if index == 0 or (index == 1 and self._starts[0].start_offset == start_offset):
             return False
         self._starts[:index] = [EpochStart(self._starts[index - 1].epoch, start_offset)]
+        self.latest = self._starts[-1]
         return True
 
     def clear(self) -> None:
         """Forget everything, as a log does that starts again at another offset."""
         self._starts.clear()
+        self.latest = None
 
     def encode(self) -> bytes:
         """Write the content of the checkpoint file."""

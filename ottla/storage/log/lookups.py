@@ -26,7 +26,7 @@ def offset_for_timestamp(
     state: LogState, timestamp_ms: int, *, end_offset: Offset
 ) -> FoundRecord | None:
     """Find a record; see :meth:`ottla.storage.log.log.PartitionLog.offset_for_timestamp`."""
-    start_offset, end_offset = state.start_offset, min(end_offset, Offset(state.end_offset))
+    start_offset, end_offset = state.log_start_offset, min(end_offset, Offset(state.log_end_offset))
     *closed, active = state.segments.from_offset(start_offset)
     try:
         for segment in (*closed, active):
@@ -48,8 +48,8 @@ def offset_for_timestamp(
 
 def first_record_from(state: LogState, offset: int, *, end_offset: Offset) -> FoundRecord | None:
     """Find a record; see :meth:`ottla.storage.log.log.PartitionLog.first_record_from`."""
-    start_offset = max(offset, state.start_offset)
-    end_offset = min(end_offset, Offset(state.end_offset))
+    start_offset = max(offset, state.log_start_offset)
+    end_offset = min(end_offset, Offset(state.log_end_offset))
     *closed, active = state.segments.from_offset(start_offset)
     try:
         for segment in (*closed, active):
@@ -70,7 +70,8 @@ def first_record_from(state: LogState, offset: int, *, end_offset: Offset) -> Fo
 
 def record_with_max_timestamp(state: LogState, *, end_offset: Offset) -> FoundRecord | None:
     """Find a record; see :meth:`ottla.storage.log.log.PartitionLog.record_with_max_timestamp`."""
-    start_offset, end_offset = state.start_offset, min(end_offset, Offset(state.end_offset))
+    start_offset: int = state.log_start_offset
+    end_offset = min(end_offset, state.log_end_offset)
     best: tuple[TimestampOffset, Segment] | None = None
     try:
         first, *others = state.segments.from_offset(start_offset)
@@ -87,7 +88,9 @@ def record_with_max_timestamp(state: LogState, *, end_offset: Offset) -> FoundRe
                 end_offset=end_offset,
                 closed=segment is not active,
             )
-            if largest is not None and (best is None or largest[0] > best[0][0]):
+            if largest is not None and (
+                best is None or largest.timestamp_ms > best[0].timestamp_ms
+            ):
                 best = largest, segment
         if best is None or (left is not None and left.timestamp_ms >= best[0].timestamp_ms):
             return left

@@ -76,10 +76,10 @@ def rebuild_transaction_index(producers: ProducerStates, segment: Segment) -> No
     Raises:
         DamagedLogError: there are no sound batches where they should be.
     """
-    end_offset, size = segment.extent
-    scan = BatchScan(segment.log, next_offset=segment.base_offset, end=size)
+    extent = segment.extent
+    scan = BatchScan(segment.log, next_offset=segment.base_offset, end=extent.size_bytes)
     aborted = [found for _, batch in scan if (found := remember(producers, batch)) is not None]
-    if scan.next_offset != end_offset and (damaged := segment.damaged()) is not None:
+    if scan.next_offset != extent.next_offset and (damaged := segment.damaged()) is not None:
         raise damaged
     segment.transactions.replace(aborted)
 

@@ -110,11 +110,19 @@ class ProducerEntry(NamedTuple):
 
 
 class _Batch(msgspec.Struct, gc=False):
-    first_sequence: int
     last_sequence: int
     last_offset: int
     offset_delta: int
     timestamp_ms: int
+
+    @property
+    def first_sequence(self) -> int:
+        # The counter has 2^31 values; in a batch that wraps, the first is above the last.
+        return (self.last_sequence - self.offset_delta) & SEQUENCE_MAX
+
+    @classmethod
+    def of(cls, entry: ProducerEntry | EarlierBatch) -> _Batch:
+        return cls(entry.last_sequence, entry.last_offset, entry.offset_delta, entry.timestamp_ms)
 
 
 class _Producer(msgspec.Struct):
@@ -168,7 +176,8 @@ class ProducerStates:
 
         ``previous`` is a batch of the same producer that will be appended just before, as
         part of the same append. Returns the earlier append if this is a retry of it, else
-        ``None``: it may be appended.
+        ``None``: it may be appended. Control batches pass: they are from a coordinator, which has
+        fenced the producer already.
 
         Raises:
             InvalidProducerEpochError: the producer's successor has written already.
@@ -176,9 +185,12 @@ class ProducerStates:
                 that is no longer remembered.
             InvalidTransactionStateError: it is outside the transaction that is open.
         """
-        if header.producer_id < 0:
+        if header.producer_id < 0 or header.attributes & CONTROL_BIT:
             return None
-        known = self._producers.get(header.producer_id)
+        try:
+            known: _Producer | None = self._producers[header.producer_id]
+        except KeyError:
+            known = None
         if header.base_sequence == NO_SEQUENCE:
             # A coordinator's own, on a producer's behalf: it numbers nothing.
             self.check_epoch(header.producer_id, header.producer_epoch)
@@ -205,20 +217,13 @@ class ProducerStates:
         return None
 
     def check_all(self, headers: Sequence[BatchHeader]) -> list[Duplicate | None]:
-        """Return of each batch of one append what :meth:`check` does; raises likewise.
-
-        Control batches pass: they are from a coordinator, which has fenced the producer already.
-        """
-        if len(headers) == 1 and not headers[0].attributes & CONTROL_BIT:
-            return [self.check(headers[0])]
+        """Return of each batch of one append what :meth:`check` does; raises likewise."""
         duplicates: list[Duplicate | None] = []
         previous: dict[int, BatchHeader] = {}
         for header in headers:
-            duplicate = None
-            if not header.is_control:
-                duplicate = self.check(header, previous=previous.get(header.producer_id))
-                if duplicate is None:
-                    previous[header.producer_id] = header
+            duplicate = self.check(header, previous=previous.get(header.producer_id))
+            if duplicate is None and not header.is_control:
+                previous[header.producer_id] = header
             duplicates.append(duplicate)
         return duplicates
 
@@ -294,12 +299,23 @@ class ProducerStates:
         as it is.
         """
         assert not header.attributes & CONTROL_BIT, header
-        if header.producer_id < 0:
+        producer_id = header.producer_id
+        if producer_id < 0:
             return
         if base_offset is None:
             base_offset = header.base_offset
-        producer = self._touched(header.producer_id, now_ms)
-        _remember(producer, header, base_offset)
+        # Inserted anew, so that it follows all that have been idle longer.
+        producer = self._producers.pop(producer_id, None) or self._new_producer()
+        self._producers[producer_id] = producer
+        producer.silent_since_ms = now_ms
+        if producer.epoch != header.producer_epoch:
+            if producer_id < PUBLISHER_ID_MIN:  # a publisher's is only the high bits of a number
+                producer.batches.clear()
+            producer.epoch = ProducerEpoch(header.producer_epoch)
+        producer.timestamp_ms = timestamp_ms = header.max_timestamp
+        first, delta = header.base_sequence, header.last_offset_delta
+        last = NO_SEQUENCE if first < 0 else (first + delta) & SEQUENCE_MAX
+        producer.batches.append(_Batch(last, base_offset + delta, delta, timestamp_ms))
         if header.attributes & TRANSACTIONAL_BIT and producer.transaction_first_offset == NO_OFFSET:
             producer.transaction_first_offset = Offset(base_offset)
             self._open[producer.transaction_first_offset] = ProducerId(header.producer_id)
@@ -319,9 +335,13 @@ class ProducerStates:
         """
         assert header.is_control, header
         producer_id = ProducerId(header.producer_id)
-        producer = self._touched(producer_id, now_ms)
+        producer = self._producers.pop(producer_id, None) or self._new_producer()
+        self._producers[producer_id] = producer
+        producer.silent_since_ms = now_ms
         first_offset = producer.transaction_first_offset
-        _enter_epoch(producer, ProducerEpoch(header.producer_epoch))
+        if producer.epoch != header.producer_epoch:
+            producer.batches.clear()
+            producer.epoch = ProducerEpoch(header.producer_epoch)
         producer.coordinator_epoch = coordinator_epoch
         producer.timestamp_ms = header.max_timestamp
         producer.transaction_first_offset = NO_OFFSET
@@ -417,7 +437,7 @@ class ProducerStates:
         for entry in entries:
             producer = _Producer(entry.epoch, entry.coordinator_epoch, entry.timestamp_ms)
             if entry.last_offset >= 0:
-                _enter_batch(producer, entry.last_sequence, entry.last_offset, entry.offset_delta)
+                producer.batches.append(_Batch.of(entry))
             if entry.transaction_first_offset >= 0:
                 producer.transaction_first_offset = entry.transaction_first_offset
                 self._open[entry.transaction_first_offset] = entry.producer_id
@@ -427,7 +447,7 @@ class ProducerStates:
         """Yield the batches that a snapshot leaves out, by producer and oldest first."""
         for producer_id, producer in self._producers.items():
             for batch in islice(producer.batches, max(0, len(producer.batches) - 1)):
-                yield EarlierBatch(producer_id, *msgspec.structs.astuple(batch)[1:])
+                yield EarlierBatch(producer_id, *msgspec.structs.astuple(batch))
 
     def load_earlier(self, batches: Iterable[EarlierBatch]) -> None:
         """Add what :meth:`earlier_batches` gave when the snapshot was made that was just loaded."""
@@ -436,17 +456,7 @@ class ProducerStates:
             if producer is not None:
                 last = list(producer.batches)
                 producer.batches.clear()
-                for _, last_sequence, last_offset, offset_delta, timestamp_ms in of_producer:
-                    first_sequence = (last_sequence - offset_delta) & SEQUENCE_MAX
-                    producer.batches.append(
-                        _Batch(
-                            first_sequence,
-                            last_sequence,
-                            Offset(last_offset),
-                            offset_delta,
-                            timestamp_ms,
-                        )
-                    )
+                producer.batches.extend(map(_Batch.of, of_producer))
                 producer.batches.extend(last)
 
     @classmethod
@@ -458,16 +468,11 @@ class ProducerStates:
 
     # --- Inside ----------------------------------------------------------------------------
 
-    def _touched(self, producer_id: int, now_ms: int | None) -> _Producer:
-        """Find or make a producer's state, and put it behind all that have been silent longer."""
-        producer = self._producers.pop(producer_id, None)
-        if producer is None:
-            producer = _Producer(ProducerEpoch(-1))
-            if len(self._producers) >= self._producers_max:
-                self._forget_longest_silent()
-        producer.silent_since_ms = now_ms
-        self._producers[producer_id] = producer
-        return producer
+    def _new_producer(self) -> _Producer:
+        """Make room for one more producer, and return its state."""
+        if len(self._producers) >= self._producers_max:
+            self._forget_longest_silent()
+        return _Producer(ProducerEpoch(-1))
 
     def _forget_longest_silent(self) -> None:
         for producer_id, producer in self._producers.items():
@@ -558,47 +563,21 @@ def _check_epoch_and_sequence(header: BatchHeader, known: _Producer) -> None:
 
 
 def _after(known: _Producer | None, previous: BatchHeader) -> _Producer:
-    """Copy the state, with ``previous`` appended."""
-    if known is None:
-        copy = _Producer(ProducerEpoch(-1))
-    else:
-        copy = _Producer(
-            known.epoch,
-            known.coordinator_epoch,
-            known.timestamp_ms,
-            known.transaction_first_offset,
-            known.batches.copy(),
+    """Return as much of the state after ``previous`` as is needed to check the next batch."""
+    after = _Producer(ProducerEpoch(previous.producer_epoch))
+    after.batches.append(
+        _Batch(
+            previous.last_sequence,
+            previous.last_offset,
+            previous.last_offset_delta,
+            previous.max_timestamp,
         )
-    _remember(copy, previous, previous.base_offset)
-    if previous.is_transactional and copy.transaction_first_offset == NO_OFFSET:
-        copy.transaction_first_offset = Offset(previous.base_offset)
-    return copy
-
-
-def _remember(producer: _Producer, header: BatchHeader, base_offset: int) -> None:
-    if header.producer_id >= PUBLISHER_ID_MIN:
-        producer.epoch = ProducerEpoch(header.producer_epoch)  # only the high bits of a number
-    elif producer.epoch != header.producer_epoch:
-        _enter_epoch(producer, ProducerEpoch(header.producer_epoch))
-    producer.timestamp_ms = header.max_timestamp
-    delta = header.last_offset_delta
-    _enter_batch(producer, header.last_sequence, base_offset + delta, delta)
-
-
-def _enter_epoch(producer: _Producer, epoch: ProducerEpoch) -> None:
-    if producer.epoch != epoch:
-        producer.batches.clear()
-        producer.epoch = epoch
-
-
-def _enter_batch(
-    producer: _Producer, last_sequence: int, last_offset: int, offset_delta: int
-) -> None:
-    # The counter has 2^31 values; in a batch that wraps, the first is above the last.
-    first_sequence = (last_sequence - offset_delta) & SEQUENCE_MAX
-    producer.batches.append(
-        _Batch(first_sequence, last_sequence, last_offset, offset_delta, producer.timestamp_ms)
     )
+    if known is not None:
+        after.transaction_first_offset = known.transaction_first_offset
+    if previous.is_transactional and after.transaction_first_offset == NO_OFFSET:
+        after.transaction_first_offset = Offset(previous.base_offset)
+    return after
 
 
 def _as_entry(producer_id: int, producer: _Producer) -> ProducerEntry:

@@ -75,7 +75,6 @@ from ottla.storage.log.truncation_note import (
 from ottla.storage.log_config import INT64_MAX, LogConfig
 from ottla.storage.segment.batch_scan import BatchScan
 from ottla.storage.segment.damage import Damage, DamagedLogError
-from ottla.storage.segment.indexes import Span
 from ottla.storage.segment.intact_batches import sound_end_beyond
 from ottla.storage.segment.reader import SegmentReader
 from ottla.storage.segment.segment import Extent, Segment, Segments
@@ -289,7 +288,7 @@ class _Recovery:
         """
         active = self._segments[-1]
         active.adopt_tail(active.log.size)
-        end_offset, size = active.extent
+        end_offset, size = active.extent.next_offset, active.extent.size_bytes
         self._refuse_if_durable(active.log.path, size, end_offset, "the log ends there")
         return end_offset == max(self._recovery_point, self._segments[0].base_offset)
 
@@ -549,11 +548,11 @@ class _Recovery:
             config=self._opening.config,
             segments=Segments(self._segments),
             leader_epochs=self._epochs,
-            producers=self._producers,
+            producer_states=self._producers,
             snapshots=self._snapshots,
             durability=durability,
-            start_offset=start_offset,
-            end_offset=end_offset,
+            log_start_offset=Offset(start_offset),
+            log_end_offset=Offset(end_offset),
             restart_point=self._restart_point,
         )
 
@@ -582,8 +581,9 @@ def scan_segment(
     scan = BatchScan(segment.log, next_offset=start.next_offset, position=start.size_bytes)
     for position, batch in scan:
         header = batch.header
-        span = Span(header.last_offset, header.size_bytes, header.newest_record_ms)
-        segment.indexes.note(span, position)
+        segment.indexes.note(
+            header.last_offset, header.size_bytes, header.newest_record_ms, position
+        )
         segment.indexes.spill_if_due()
         enter_epoch(leader_epochs, header)
         try:

@@ -1,19 +1,20 @@
 """The state of a log that appending, reading and truncating share.
 
 The appending thread changes the state one attribute at a time; other threads only read it.
-``end_offset`` changes last when the log grows, and first when it is truncated.
+``log_end_offset`` changes last when the log grows, and first when it is truncated.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import closing, suppress
+from dataclasses import dataclass
 from pathlib import Path
 
 from msgspec import Struct
 
 from ottla.model.errors import StorageError, TransientStorageError
-from ottla.model.ids import TopicPartition
+from ottla.model.ids import Offset, TopicPartition
 from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.runtime.files import FileSystem
 from ottla.storage.format import LOG_SUFFIX
@@ -44,8 +45,9 @@ class Swap(Struct, kw_only=True, eq=False):
     """Open once its files have the names of the old ones."""
 
 
-class LogState(Struct, kw_only=True):
-    """The parts of one log."""
+@dataclass(slots=True, kw_only=True, eq=False, repr=False)
+class LogState:
+    """The parts of one log. Only this package changes them."""
 
     topic_partition: TopicPartition
     directory: Path
@@ -53,14 +55,16 @@ class LogState(Struct, kw_only=True):
     config: LogConfig
     segments: Segments
     leader_epochs: LeaderEpochs
-    producers: ProducerStates
+    """Which leader epochs wrote the log. Written to disk with each sync."""
+    producer_states: ProducerStates
     snapshots: ProducerSnapshots
     durability: Durability
-    start_offset: int
-    end_offset: int
+    log_start_offset: Offset
+    """The offset of the first record that may be read."""
+    log_end_offset: Offset
     """Exclusive: the offset of the next record."""
     writes_behind: bool = False
-    """Whether small appends stay in the tail of the active segment until :meth:`write_behind`."""
+    """Whether small appends stay in the tail of the active segment until :meth:`write_tail`."""
     unwritten_from: int | None = None
     """The first offset that is in memory only. Set before the end grows, cleared after a write."""
     cuts: int = 0
@@ -95,12 +99,12 @@ class LogState(Struct, kw_only=True):
         )
         return self.failure
 
-    def write_behind(self) -> None:
+    def write_tail(self) -> None:
         """Write what is in memory only. Does not sync. :exc:`OSError`: it stays there."""
         if self.unwritten_from is not None:
             active = self.segments.active
             active.log.write_behind()
-            active.positions.note(*active.extent)
+            active.positions.note(active.extent.next_offset, active.extent.size_bytes)
             self.unwritten_from = None
 
     def new_segment(self, base_offset: int, *, now_ms: int) -> Segment:
@@ -122,7 +126,7 @@ class LogState(Struct, kw_only=True):
         self.durability.file_made()
         return segment
 
-    def roll(self, *, now_ms: int) -> None:
+    def begin_next_segment(self, *, now_ms: int) -> None:
         """Close the active segment, which has records, and begin the next one at the log's end.
 
         Writes the indexes and a producer snapshot but waits for nothing: the next sync covers them.
@@ -132,13 +136,13 @@ class LogState(Struct, kw_only=True):
         """
         active = self.segments.active
         assert active.extent.size_bytes > 0, active
-        self.write_behind()
+        self.write_tail()
         active.finish()
         self._write_snapshot()
-        self.segments.add(self.new_segment(self.end_offset, now_ms=now_ms))
+        self.segments.add(self.new_segment(self.log_end_offset, now_ms=now_ms))
         self.durability.forget_truncation()
 
-    def begin_restart_point(self) -> RestartPoint:
+    def write_restart_files(self) -> RestartPoint:
         """Write what recovery needs to begin at the log's end; return it without checksums.
 
         Does not sync.
@@ -147,16 +151,16 @@ class LogState(Struct, kw_only=True):
             OSError: trying again is possible.
         """
         active = self.segments.active
-        self.write_behind()
+        self.write_tail()
         active.indexes.finish()
         active.transactions.finish()
-        self.snapshots.write(self.end_offset, self.producers)
+        self.snapshots.write(self.log_end_offset, self.producer_states)
         self.snapshots.remove_all_but({segment.base_offset for segment in self.segments})
         return self._restart_point_at_end()
 
     def _restart_point_at_end(self) -> RestartPoint:
         active = self.segments.active
-        point = RestartPoint(active.base_offset, self.end_offset, {})
+        point = RestartPoint(active.base_offset, self.log_end_offset, {})
         files = {LOG_SUFFIX: Prefix(active.extent.size_bytes)}
         for suffix in (*INDEX_SUFFIXES, *SNAPSHOT_SUFFIXES):
             path = point.path(self.directory, suffix)
@@ -192,7 +196,7 @@ class LogState(Struct, kw_only=True):
         Raises:
             OSError: the disk failed.
         """
-        self.write_behind()
+        self.write_tail()
         *closed, active = self.segments.all
         for segment in closed:
             if segment.indexes.has_unwritten:
@@ -201,12 +205,12 @@ class LogState(Struct, kw_only=True):
         active.finish()
         self._write_snapshot()
         attempt = self.durability.begin_sync()
-        self.durability.sync(attempt, self.segments, self.end_offset)
+        self.durability.sync(attempt, self.segments, self.log_end_offset)
         active.sync_indexes()
         self.durability.forget_truncation()
         if active.extent.size_bytes >= RESTART_POINT_BYTES:  # for a crash soon after the next start
             self.finish_restart_point(self._restart_point_at_end(), cuts=self.cuts)
 
     def _write_snapshot(self) -> None:
-        for path in self.snapshots.write(self.end_offset, self.producers):
+        for path in self.snapshots.write(self.log_end_offset, self.producer_states):
             self.durability.file_made(unsynced=path)

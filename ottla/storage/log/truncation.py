@@ -29,7 +29,7 @@ def truncate_to(state: LogState, offset: int, *, now_ms: int) -> RemovedSegments
     """Cut the end; see :meth:`ottla.storage.log.log.PartitionLog.truncate_to`."""
     state.check_writable()
     settle(state, now_ms=now_ms)
-    if offset >= state.end_offset:
+    if offset >= state.log_end_offset:
         return _nothing(state)
     if offset < state.segments.all[0].base_offset:
         return start_at(state, offset, now_ms=now_ms)
@@ -51,19 +51,19 @@ def truncate_to(state: LogState, offset: int, *, now_ms: int) -> RemovedSegments
 def delete_records_before(state: LogState, offset: int) -> RemovedSegments:
     """Cut the beginning; see :meth:`ottla.storage.log.log.PartitionLog.delete_records_before`."""
     state.check_writable()
-    if offset > state.end_offset:
+    if offset > state.log_end_offset:
         raise OffsetOutOfRangeError(
             f"records before {offset} cannot be deleted: {state.topic_partition} ends at "
-            f"{state.end_offset}"
+            f"{state.log_end_offset}"
         )
     first = state.segments.all[0]
-    if offset <= state.start_offset and (
+    if offset <= state.log_start_offset and (
         first is state.segments.active or first.extent.next_offset > offset
     ):
         return _nothing(state)
-    state.start_offset = offset = max(offset, state.start_offset)
+    state.log_start_offset = offset = max(Offset(offset), state.log_start_offset)
     state.leader_epochs.truncate_to_start(Offset(offset))
-    state.producers.delete_before(Offset(offset))
+    state.producer_states.delete_before(Offset(offset))
     *closed, _ = state.segments.all
     segments = [segment for segment in closed if segment.extent.next_offset <= offset]
     if state.swap is not None:
@@ -95,8 +95,8 @@ def start_at(state: LogState, offset: int, *, now_ms: int) -> RemovedSegments:
 def _cut_end(
     state: LogState, segment: Segment, *, end_offset: int, position: int
 ) -> RemovedSegments:
-    state.end_offset = end_offset
-    state.start_offset = min(state.start_offset, end_offset)
+    state.log_end_offset = Offset(end_offset)
+    state.log_start_offset = min(state.log_start_offset, state.log_end_offset)
     state.snapshots.remove_above(end_offset)
     removed = unlink(
         state.directory, state.segments.drop_after(segment), file_system=state.file_system
@@ -104,14 +104,14 @@ def _cut_end(
     segment.truncate_to(end_offset, position)
     state.leader_epochs.truncate_to_end(Offset(end_offset))
     first = state.segments.all[0].base_offset
-    known = state.snapshots.load(state.producers, offset_min=first, offset_max=end_offset)
-    replay(state.producers, state.segments, start_offset=known or 0, end_offset=end_offset)
+    known = state.snapshots.load(state.producer_states, offset_min=first, offset_max=end_offset)
+    replay(state.producer_states, state.segments, start_offset=known or 0, end_offset=end_offset)
     state.durability.after_truncation(end_offset)
     return removed
 
 
 def _begin_anew(state: LogState, offset: int, *, now_ms: int) -> RemovedSegments:
-    state.end_offset = min(state.end_offset, offset)
+    state.log_end_offset = min(state.log_end_offset, Offset(offset))
     state.snapshots.remove_above(-1)
     state.leader_epochs.clear()
     state.durability.remove_epochs()
@@ -122,10 +122,10 @@ def _begin_anew(state: LogState, offset: int, *, now_ms: int) -> RemovedSegments
     removed = unlink(state.directory, state.segments.all, file_system=state.file_system)
     state.segments.replace_all(state.new_segment(offset, now_ms=now_ms))
     state.file_system.sync_directory(state.directory)
-    state.producers.clear()
-    state.start_offset = offset
+    state.producer_states.clear()
+    state.log_start_offset = Offset(offset)
     state.durability.after_truncation(offset)
-    state.end_offset = offset
+    state.log_end_offset = Offset(offset)
     return removed
 
 
@@ -137,9 +137,9 @@ def _note_truncation(state: LogState, *, end_offset: int, believed_end: int) -> 
     assert state.unwritten_from is None, "the flusher has not released the log"
     mark = TruncationMark(
         recovery_point_max=believed_end,
-        until=max(state.end_offset, end_offset),
-        log_start_offset_max=min(state.start_offset, end_offset),
-        log_start_offset_before=state.start_offset,
+        until=max(state.log_end_offset, end_offset),
+        log_start_offset_max=min(state.log_start_offset, end_offset),
+        log_start_offset_before=state.log_start_offset,
     )
     state.cuts += 1
     state.restart_point = None

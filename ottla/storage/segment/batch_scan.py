@@ -162,7 +162,7 @@ def _parse(content: memoryview) -> BatchHeader:
     """Like ``read_header``, with reasons that leave the position to the caller."""
     if len(content) < HEADER_BYTES:
         raise CorruptMessageError(f"{len(content)} bytes is too short for a batch header")
-    header = BatchHeader._make(HEADER.unpack_from(content))
+    header = BatchHeader(*HEADER.unpack_from(content))
     if header.magic != MAGIC:
         raise CorruptMessageError(f"the batch has magic {header.magic}, not {MAGIC}")
     if header.size_bytes < HEADER_BYTES:

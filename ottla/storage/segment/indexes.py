@@ -13,8 +13,6 @@ from itertools import islice
 from pathlib import Path
 from typing import Final
 
-from msgspec import Struct
-
 from ottla.model.errors import CorruptMessageError
 from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.record.batch import HEADER_BYTES, BatchHeader, RecordBatch, crc_matches, read_header
@@ -31,14 +29,6 @@ _BATCHES_COMPARED: Final = 64
 """With the end of a time index, at each of two places: all between two entries, by default."""
 
 
-class Span(Struct, frozen=True, gc=False):
-    """What the indexes have to know of a batch, or of several together."""
-
-    last_offset: int
-    size_bytes: int
-    max_timestamp_ms: int
-
-
 class SegmentIndexes:
     """The offset index and the time index of the segment at ``base_offset``."""
 
@@ -46,10 +36,11 @@ class SegmentIndexes:
         "_bytes_since_entry",
         "_largest",
         "_noted_since_spill",
-        "_roomy_within",
         "base_offset",
         "interval_bytes",
+        "is_spill_due",
         "offset",
+        "roomy_within",
         "time",
     )
 
@@ -77,8 +68,10 @@ class SegmentIndexes:
         self._largest: TimestampOffset | None = None
         self._bytes_since_entry = 0
         self._noted_since_spill = 0
-        self._roomy_within = -1
-        """The limit for which it was not full when it last got an entry."""
+        self.is_spill_due = False
+        """Whether so many entries wait in memory that :meth:`spill_if_due` writes them."""
+        self.roomy_within = -1
+        """A limit for which :meth:`is_full` is known to be false; each entry resets it."""
 
     @property
     def paths(self) -> tuple[Path, Path]:
@@ -99,13 +92,11 @@ class SegmentIndexes:
 
         The time index keeps room for the entry that closing the segment adds.
         """
-        if bytes_max == self._roomy_within:
-            return False
         is_full = (
             self.offset.entries.size_bytes > bytes_max - OFFSET_ENTRY.size
             or self.time.entries.size_bytes > bytes_max - 2 * TIME_ENTRY.size
         )
-        self._roomy_within = -1 if is_full else bytes_max
+        self.roomy_within = -1 if is_full else bytes_max
         return is_full
 
     def unsound(self, log: File, *, size_bytes: int) -> str | None:
@@ -125,30 +116,31 @@ class SegmentIndexes:
 
     # --- Writing --------------------------------------------------------------------
 
-    def note(self, span: Span, position: int) -> None:
+    def note(self, last_offset: int, size_bytes: int, max_timestamp_ms: int, position: int) -> None:
         """Take note of the batch at ``position``, the next one of the log."""
         largest = self._largest or self.largest()
-        if span.max_timestamp_ms > largest.timestamp_ms:
-            self._largest = largest = TimestampOffset(span.max_timestamp_ms, span.last_offset)
+        if max_timestamp_ms > largest.timestamp_ms:
+            self._largest = largest = TimestampOffset(max_timestamp_ms, last_offset)
         if self._bytes_since_entry > self.interval_bytes:
-            self.offset.append(span.last_offset, position)
+            self.offset.append(last_offset, position)
             self.time.append_if_later(largest)
-            self._noted_since_spill += 1
-            self._roomy_within = -1
+            self._noted_since_spill += 1  # in neither index more than so many wait
+            self.is_spill_due = self._noted_since_spill >= TAIL_ENTRIES
+            self.roomy_within = -1
             self._bytes_since_entry = 0
-        self._bytes_since_entry += span.size_bytes
+        self._bytes_since_entry += size_bytes
 
     def spill_if_due(self) -> None:
         """Write the entries that wait in memory if there are many. :exc:`OSError`: they stay."""
-        if self._noted_since_spill >= TAIL_ENTRIES:  # in neither index more than so many wait
+        if self.is_spill_due:
             self.offset.entries.spill()
             self.time.entries.spill()
-            self._noted_since_spill = 0
+            self._noted_since_spill, self.is_spill_due = 0, False
 
     def finish(self) -> None:
         """Write everything: the segment is not appended to from here on. Does not sync."""
         self.time.append_if_later(self.largest())
-        self._roomy_within = -1
+        self.roomy_within = -1
         for entries in (self.offset.entries, self.time.entries):
             entries.create()
             entries.spill()
@@ -216,9 +208,7 @@ class SegmentIndexes:
                 raise CorruptMessageError(
                     f"{log.path} begins with offset {header.base_offset}, not {self.base_offset}"
                 )
-            self.note(
-                Span(header.last_offset, header.size_bytes, header.newest_record_ms), position
-            )
+            self.note(header.last_offset, header.size_bytes, header.newest_record_ms, position)
 
     # --- Inside -----------------------------------------------------------------------
 

@@ -60,6 +60,11 @@ class LogRead(Struct, frozen=True, kw_only=True):
     oversized_bytes: int = 0
     """The size of the first batch, if nothing was read because that exceeds ``max_bytes``."""
 
+    @property
+    def size_bytes(self) -> int:
+        """The size of the batches."""
+        return len(self.records)
+
 
 class SegmentReader:
     """One read of one segment; see :func:`read_segment`."""

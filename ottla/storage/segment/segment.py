@@ -2,8 +2,8 @@
 
 Only the last segment of a log is written to; the others never change until they are removed. One
 thread appends while others read, without locks. That works because data below the end never
-changes, and because the end is published last and atomically: ``extent`` is a tuple of the next
-offset and the matching size, and a reader reads it once.
+changes, and because the end is published last and atomically: ``extent`` has the next offset
+and the matching size, and a reader reads it once.
 
 Recently used positions are cached (:class:`KnownPositions`), so no index lookup is needed for a
 consumer that continues where it stopped, or for a high watermark slightly before the end.
@@ -20,6 +20,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from msgspec import Struct
+
 from ottla.model.errors import CorruptMessageError, StorageError
 from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.record.batch import HEADER_BYTES, BatchHeader, read_header
@@ -29,17 +31,25 @@ from ottla.storage.log_config import LogConfig
 from ottla.storage.segment.batch_scan import read_bytes, walk_headers
 from ottla.storage.segment.damage import DamagedLogError, find_damage
 from ottla.storage.segment.entry_file import WouldWaitError
-from ottla.storage.segment.indexes import SegmentIndexes, Span
+from ottla.storage.segment.indexes import SegmentIndexes
 from ottla.storage.segment.tail import SegmentFile
 from ottla.storage.segment.transaction_index import TransactionIndex
 
 
-class Extent(NamedTuple):
+class Extent(Struct, frozen=True, gc=False):
     """How far a segment goes."""
 
     next_offset: int
     """Exclusive end; the base offset of the next segment, if there is one."""
     size_bytes: int
+
+
+class Span(Struct, frozen=True, gc=False):
+    """Batches that are about to be appended, as far as it matters for the choice of a segment."""
+
+    last_offset: int
+    size_bytes: int
+    max_timestamp_ms: int
 
 
 class CountedRun(NamedTuple):
@@ -147,7 +157,7 @@ class Segment:
         self._indexes_checked = False
 
     def __repr__(self) -> str:
-        end, size = self.extent
+        end, size = self.extent.next_offset, self.extent.size_bytes
         return f"<Segment [{self.base_offset},{end}) {size} bytes in {self.directory.name}>"
 
     # --- Opening ----------------------------------------------------------------------
@@ -212,8 +222,10 @@ class Segment:
 
     def damaged(self) -> DamagedLogError | None:
         """Read the whole log and return its first error; ``None`` if it is sound."""
-        end_offset, size = self.extent
-        damage = find_damage(self.log, self.base_offset, end=size, end_offset=end_offset)
+        extent = self.extent
+        damage = find_damage(
+            self.log, self.base_offset, end=extent.size_bytes, end_offset=extent.next_offset
+        )
         return None if damage is None else DamagedLogError(damage)
 
     def headers(self, position: int = 0) -> Iterator[tuple[int, BatchHeader]]:
@@ -243,7 +255,7 @@ class Segment:
 
     # --- Writing ----------------------------------------------------------------------
 
-    def has_room_for(self, span: Span, *, now_ms: int, config: LogConfig) -> bool:
+    def has_room_for(self, span: Span, now_ms: int, config: LogConfig) -> bool:
         """Whether batches may be appended that together have the properties of ``span``.
 
         An empty segment has room for anything. Time is measured as in Kafka: from the first
@@ -264,7 +276,10 @@ class Segment:
             and size + span.size_bytes <= POSITION_MAX
             and age_ms <= config.segment_ms
             and span.last_offset - self.base_offset <= RELATIVE_OFFSET_MAX
-            and not self.indexes.is_full(config.segment_index_bytes)
+            and (
+                config.segment_index_bytes == self.indexes.roomy_within
+                or not self.indexes.is_full(config.segment_index_bytes)
+            )
         )
 
     def is_older_than(self, age_ms: int, *, now_ms: int) -> bool:

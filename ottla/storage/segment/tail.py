@@ -8,36 +8,48 @@ The journal, followers and consumers take batches from the tail, without a syste
 checking them again. A read through the file interface includes the unwritten batches.
 
 One thread appends, writes, trims and calls :meth:`SegmentFile.read_tail`. Other threads may read as
-from any file, because the tail's lists only grow, and a trim replaces them together.
+from any file, because the tail only grows, and a trim replaces the list.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
+from operator import attrgetter
 from pathlib import Path
+from typing import Final
 
 from msgspec import Struct
 
+from ottla.model.ids import Offset
 from ottla.runtime.files import Buffer, File
 
 
-class _Tail(Struct, gc=False):
-    """Batch ``i`` goes from ``offsets[i]`` and ``positions[i]`` to those of ``i + 1``."""
+class HeldBatches(Struct, frozen=True, gc=False):
+    """Consecutive whole batches in memory, and their place in the segment."""
 
-    batches: list[bytes]
-    offsets: list[int]
-    positions: list[int]
+    records: bytes
+    base_offset: Offset
+    next_offset: Offset
+    position: int
+    size_bytes: int
+
+
+_RECORDS: Final = attrgetter("records")
+_BASE_OFFSET: Final = attrgetter("base_offset")
+_NEXT_OFFSET: Final = attrgetter("next_offset")
+_POSITION: Final = attrgetter("position")
 
 
 class SegmentFile:
     """A :class:`~ottla.runtime.files.File`; see the module."""
 
-    __slots__ = ("_file", "_tail", "_written", "has_empty_batches")
+    __slots__ = ("_file", "_written", "has_empty_batches", "tail")
 
     def __init__(self, file: File) -> None:
         self._file = file
-        self._tail: _Tail | None = None
+        self.tail: list[HeldBatches] = []
+        """One batch per element. To append in memory, add the batch that begins at :attr:`size`."""
         self._written = 0
         """How many batches of the tail are in the file."""
         self.has_empty_batches = False
@@ -48,60 +60,57 @@ class SegmentFile:
 
     # --- The tail ---
 
-    def hold(self, batch: bytes, base_offset: int, next_offset: int) -> None:
-        """Append a batch in memory."""
-        tail = self._tail
-        if tail is None:
-            tail = self._tail = _Tail([], [base_offset], [self._file.size])
-        tail.batches.append(batch)
-        tail.offsets.append(next_offset)
-        tail.positions.append(tail.positions[-1] + len(batch))
-
-    def read_tail(self, offset: int, end_offset: int, max_bytes: int) -> tuple[bytes, int] | None:
-        """Return the batches from ``offset`` that end by ``end_offset`` and fit, and their end.
+    def read_tail(self, offset: int, end_offset: int, max_bytes: int) -> HeldBatches | None:
+        """Return the batches from ``offset`` that end by ``end_offset`` and fit.
 
         ``None``: the tail has no such batch.
         """
-        tail = self._tail
-        if tail is None or offset >= tail.offsets[-1]:
+        tail = self.tail
+        if not tail or offset >= tail[-1].next_offset:
             return None
-        offsets, positions = tail.offsets, tail.positions
-        if offsets[-2] == offset and offsets[-1] <= end_offset:  # what most readers ask for
-            fits = positions[-1] - positions[-2] <= max_bytes
-            return (tail.batches[-1], offsets[-1]) if fits else None
-        first, last = bisect_left(offsets, offset), bisect_right(offsets, end_offset) - 1
-        if offsets[first] != offset or last <= first:
+        newest = tail[-1]
+        if newest.base_offset == offset:  # what most readers ask for
+            fits = newest.next_offset <= end_offset and newest.size_bytes <= max_bytes
+            return newest if fits else None
+        start = bisect_left(tail, offset, key=_BASE_OFFSET)
+        if offset > newest.base_offset or tail[start].base_offset != offset:
             return None
-        if positions[last] - positions[first] > max_bytes:
-            last = bisect_right(positions, positions[first] + max_bytes) - 1
-        return (b"".join(tail.batches[first:last]), offsets[last]) if last > first else None
+        position = tail[start].position
+        found = tail[start:]
+        if newest.next_offset > end_offset:
+            del found[bisect_right(found, end_offset, key=_NEXT_OFFSET) :]
+        if found and found[-1].position + found[-1].size_bytes > position + max_bytes:
+            del found[bisect_right(found, position + max_bytes, key=_POSITION) - 1 :]
+        if not found:
+            return None
+        last = found[-1]
+        size_bytes = last.position + last.size_bytes - position
+        records = b"".join(map(_RECORDS, found))
+        return HeldBatches(records, found[0].base_offset, last.next_offset, position, size_bytes)
 
     @property
     def unwritten_bytes(self) -> int:
         """How much is in memory only."""
-        tail = self._tail
-        return 0 if tail is None else tail.positions[-1] - tail.positions[self._written]
+        tail = self.tail
+        return self.size - tail[self._written].position if self._written < len(tail) else 0
 
     def write_behind(self) -> None:
         """Write what is in memory only. :exc:`OSError`: it stays there."""
-        tail = self._tail
-        if tail is not None and self._written < len(tail.batches):
-            self._file.append([b"".join(tail.batches[self._written :])])
-            self._written = len(tail.batches)
+        if unwritten := self.tail[self._written :]:
+            self._file.append([b"".join(map(_RECORDS, unwritten))])
+            self._written = len(self.tail)
 
     def trim(self) -> bool:
         """Drop from memory what is in the file; return whether a tail is left."""
-        tail, count = self._tail, self._written
-        if tail is None or count == len(tail.batches):
-            self._tail, self.has_empty_batches = None, False
-        elif count:
-            self._tail = _Tail(tail.batches[count:], tail.offsets[count:], tail.positions[count:])
-        self._written = 0
-        return self._tail is not None
+        if self._written:
+            self.tail, self._written = self.tail[self._written :], 0
+        if not self.tail:
+            self.has_empty_batches = False
+        return bool(self.tail)
 
     def settle(self) -> None:
         """Write everything, and keep nothing in memory. :exc:`OSError`: it stays there."""
-        if self._tail is not None:
+        if self.tail:
             self.write_behind()
             self.trim()
 
@@ -113,8 +122,11 @@ class SegmentFile:
 
     @property
     def size(self) -> int:
-        tail = self._tail
-        return self._file.size if tail is None else tail.positions[-1]
+        tail = self.tail
+        if not tail:
+            return self._file.size
+        newest = tail[-1]
+        return newest.position + newest.size_bytes
 
     def append(self, buffers: Sequence[Buffer]) -> None:
         self.settle()
@@ -134,14 +146,13 @@ class SegmentFile:
 
     def _split(self, position: int, size: int) -> tuple[int, bytes]:
         """Return how many of these bytes to read from the file, and those that follow."""
-        tail, end = self._tail, position + size
-        if tail is None or end <= tail.positions[0]:
+        tail, end = self.tail, position + size
+        if not tail or end <= tail[0].position:
             return size, b""
-        positions = tail.positions
-        start = max(position, positions[0])
-        first = bisect_right(positions, start) - 1
-        held = b"".join(tail.batches[first : bisect_left(positions, end)])
-        return start - position, held[start - positions[first] : end - positions[first]]
+        start = max(position, tail[0].position)
+        first = bisect_right(tail, start, key=_POSITION) - 1
+        held = b"".join(map(_RECORDS, tail[first : bisect_left(tail, end, key=_POSITION)]))
+        return start - position, held[start - tail[first].position : end - tail[first].position]
 
     def drop_cached(self, end: int) -> None:
         self._file.drop_cached(end)
@@ -155,5 +166,5 @@ class SegmentFile:
         self._file.truncate(size)
 
     def close(self) -> None:
-        self._tail = None
+        self.tail, self._written = [], 0
         self._file.close()

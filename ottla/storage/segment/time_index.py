@@ -13,7 +13,8 @@ from __future__ import annotations
 
 from operator import itemgetter
 from pathlib import Path
-from typing import NamedTuple
+
+from msgspec import Struct
 
 from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.runtime.files import FileSystem
@@ -24,7 +25,7 @@ _timestamp = itemgetter(0)
 _relative_offset = itemgetter(1)
 
 
-class TimestampOffset(NamedTuple):
+class TimestampOffset(Struct, frozen=True, gc=False):
     """A timestamp and the offset of a record that has it, or of the last one in its batch."""
 
     timestamp_ms: int

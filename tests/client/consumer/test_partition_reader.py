@@ -9,6 +9,7 @@ from ottla.client.errors import DeserializationError
 from ottla.client.settings import ConsumerSettings
 from ottla.model.errors import CorruptMessageError, InvalidRecordError, RefusedError
 from ottla.model.ids import TopicPartition
+from ottla.model.replacing import replace
 from ottla.record.batch import (
     CONTROL_BIT,
     HEADER_BYTES,
@@ -29,7 +30,7 @@ def batch(base_offset: int, count: int = 10, *, codec: Codec = Codec.NONE, **cha
     for number in range(count):
         builder.append(key=b"k", value=b"%d" % (base_offset + number), timestamp_ms=number)
     built = RecordBatch.at(builder.build())
-    header = built.header._replace(base_offset=base_offset, **changes)
+    header = replace(built.header, base_offset=base_offset, **changes)
     return bytes(with_header(header, built.view[HEADER_BYTES:]).view)
 
 

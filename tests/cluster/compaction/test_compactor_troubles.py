@@ -153,7 +153,7 @@ async def test_damaged_only_replica_is_not_read_again_at_once(world, compactions
 
 async def test_damage_found_while_planning_takes_the_replica_offline(world, compactions):
     await world.change_partition("table", 0, replicas=(ME, OTHER), in_sync_replicas=(ME, OTHER))
-    segment = world.partition("table").log._state.segments.all[0]
+    segment = world.partition("table").log.segments.all[0]
     segment._indexes_checked = False  # as after a restart
     world.disk.open(first_file(world, ".timeindex")).append([b"torn"])
     world.disk.flip_bit(first_file(world, ".log"), 16)

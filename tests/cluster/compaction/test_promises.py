@@ -159,7 +159,7 @@ async def test_tombstone_with_the_earliest_timestamp_is_compacted(world):
     await fill(world, segment_ms="1000")
     await write(world, b"17", b"private")
     tombstone, earliest_ms = keyed((b"17", None)), START_MS - INT64_MAX
-    header = tombstone.header._replace(base_timestamp=earliest_ms, max_timestamp=earliest_ms)
+    header = replace(tombstone.header, base_timestamp=earliest_ms, max_timestamp=earliest_ms)
     await world.appended(bytes(with_header(header, tombstone.records).view), name="table")
 
     await idle(world, 2_000)

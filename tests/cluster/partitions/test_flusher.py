@@ -153,7 +153,9 @@ async def test_segments_are_written_behind_without_further_appends():
         await world.appended()
 
         await until(lambda: world.disk.open(SEGMENT).size == 2 * len(batch()))
-        await until(lambda: world.partition().log.read_tail(1, 2, 1_000) is None)
+        await until(
+            lambda: world.partition().log.segments.active.log.read_tail(1, 2, 1_000) is None
+        )
 
 
 async def test_full_journal_fails_nobody_and_is_reused():
@@ -452,6 +454,10 @@ async def test_tail_is_written_behind_while_the_journal_hangs():
         await until(lambda: world.disk.waiting)
         for offset in (2, 3):
             world.begin(("web", 0, batch()), acks=0)
-            await until(lambda offset=offset: log.read_tail(offset, offset + 1, 1_000) is None)
+            await until(
+                lambda offset=offset: (
+                    log.segments.active.log.read_tail(offset, offset + 1, 1_000) is None
+                )
+            )
 
         assert log.unwritten_bytes == 0

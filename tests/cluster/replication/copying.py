@@ -78,6 +78,7 @@ class CopyingWorld(World):
             find=self.replicas.by_topic_id,
             sending=self.flusher.begin_soon,
             metadata=self.metadata,
+            clock=self.clock,
             readers=self.readers,
             identity_wait_ms=20,
         )

@@ -39,6 +39,7 @@ class Leading(World):
             find=self.replicas.by_topic_id,
             sending=self.flusher.begin_soon,
             metadata=self.metadata,
+            clock=self.clock,
             readers=self.readers,
             behind_rate=lambda: self.sending_rate,
             identity_wait_ms=20,

@@ -7,7 +7,7 @@ import pytest
 from ottla.model.ids import NO_BROKER, Offset
 from tests.cluster.compactions import compactor_of
 from tests.cluster.replication.copying import Pair
-from tests.cluster.world import ME, OTHER, START_MS, until
+from tests.cluster.world import ME, OTHER, START_MS, IdleWatcher, until
 from tests.storage.compacting import keyed, records_in, table_of
 from tests.storage.world import batches_in, marker
 
@@ -159,9 +159,9 @@ async def test_replica_that_missed_a_marker_is_rebuilt(pair):
 async def test_new_replica_is_not_sent_a_removed_value_that_the_leader_has_in_memory(pair):
     await until(lambda: pair.one.partition("orders").watchers)
     watchers = pair.one.partition("orders").watchers
-    watchers["a follower that takes nothing"] = lambda: None
+    watchers[idle := IdleWatcher()] = None
     await write(pair, record(b"a", b"private"))
-    del watchers["a follower that takes nothing"]
+    del watchers[idle]
     await write(pair, record(b"a", None), record(b"b", b"1"))
     await pair.copied()
     await compact(pair.one)

@@ -12,6 +12,7 @@ from ottla.grpc_common.streams import WRITE_ENDS_MS
 from ottla.model.errors import InvalidRequestError, UnknownTopicIdError
 from ottla.model.limits import LOGS_PER_DIRECTORY_MAX
 from ottla.replication.leader import IsrMember
+from ottla.runtime.system_clock import SystemClock
 from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
 from ottla.v1.replication_pb2 import FollowPartition, FollowRequest, FollowResponse
 from tests.cluster.replication.following import turns
@@ -45,6 +46,7 @@ def rejections(*steps, write_ms=0):
             IsrMember(OTHER, 1),
             find=find,
             is_ahead=lambda *_: True,
+            clock=SystemClock(),
             readers=None,
             behind_rate=ByteRate(),
             sending=lambda: None,

@@ -4,9 +4,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from ottla.cluster.partitions.sent import Sent
 from ottla.cluster.replication.follow_messages import (
     ACKNOWLEDGEMENT,
-    Sent,
     acknowledgements_of,
     decode,
     encode,

@@ -20,6 +20,7 @@ from ottla.model.ids import BrokerEpoch, LeaderEpoch, Offset, PartitionEpoch
 from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, REQUEST_BYTES_MAX
 from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
+from ottla.replication.leader import Tick
 from ottla.storage.format import segment_file
 from tests.cluster.replication.following import (
     CREDIT_BYTES,
@@ -461,7 +462,7 @@ async def test_heartbeat_keeps_an_idle_follower_in_sync(leading: Leading) -> Non
     await turns()
 
     leading.clock.passed_ms += 29_000
-    leading.partition("orders").flushed()
+    leading.partition("orders").step_leader(Tick())
 
     (proposal,) = proposed
     assert [member.broker_id for member in proposal.members] == [ME, OTHER]

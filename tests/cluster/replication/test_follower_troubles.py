@@ -7,7 +7,7 @@ import pytest
 from ottla.model.errors import InvalidRequestError, NotLeaderOrFollowerError
 from ottla.record.batch import RecordBatch, restamped, with_header
 from tests.cluster.replication.copying import Pair
-from tests.cluster.world import ME, OTHER, START_MS, batch, until
+from tests.cluster.world import ME, OTHER, START_MS, batch, receive, until
 from tests.storage.world import marker
 
 
@@ -49,9 +49,8 @@ async def until_begun(world, *, times):
 )
 async def test_bad_batch_is_rejected_and_requested_again(pair, caplog, records):
     following = pair.two.partition("orders").following
-    generation = following.next_generation - 1
 
-    following.received(records, generation=generation, high_watermark=1, log_start_offset=0)
+    receive(following, records, high_watermark=1)
 
     await until_begun(pair.two, times=2)
     assert "replica.append_rejected" in caplog.messages

@@ -46,7 +46,13 @@ async def many_partitions(leading):
 
 
 async def test_heartbeat_skips_the_step_only_while_nothing_is_new(leading):
-    progress = SendProgress(leading.partition("orders"), FollowPartition(), IsrMember(OTHER, 1))
+    progress = SendProgress(
+        leading.partition("orders"),
+        FollowPartition(),
+        IsrMember(OTHER, 1),
+        changes=None,
+        updates=None,
+    )
     progress.begin(None)
     progress.put([], None)
     assert progress.fetched_again()

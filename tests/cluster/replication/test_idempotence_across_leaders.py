@@ -9,6 +9,7 @@ import pytest
 
 from ottla.model.errors import InvalidProducerEpochError, OutOfOrderSequenceError
 from ottla.model.ids import Offset
+from ottla.model.replacing import replace
 from ottla.record.batch import HEADER_BYTES, split_batches, with_header
 from tests.cluster.replication.following import Leading
 from tests.cluster.world import ME, OTHER, START_MS, batch, error_of, until
@@ -25,7 +26,7 @@ async def next_leader() -> AsyncIterator[Leading]:
     await world.start()
     await world.change_partition("orders", 0, leader=OTHER)
     (sent,) = split_batches(FIRST)
-    written = with_header(sent.header._replace(partition_leader_epoch=1), sent.view[HEADER_BYTES:])
+    written = with_header(replace(sent.header, partition_leader_epoch=1), sent.view[HEADER_BYTES:])
     world.partition("orders").log.append_replicated([written], now_ms=START_MS)
     await world.change_partition("orders", 0, leader=ME)
     yield world

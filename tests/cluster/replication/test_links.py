@@ -17,6 +17,7 @@ from ottla.model.image import ClusterImage
 from ottla.model.limits import FOLLOW_CREDIT_BYTES, PARTITIONS_PER_REQUEST_MAX
 from ottla.model.replacing import replace
 from ottla.replication.follower import Acknowledge, Begin, LinkClosed, LinkOpened
+from ottla.runtime.system_clock import SystemClock
 from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
 from tests.cluster.replication.following import THIRD
 from tests.cluster.world import DIRECTORY, ME, OTHER, broker
@@ -67,6 +68,7 @@ class Replica:
 
     topic_id = UUID(int=1)
     topic_partition = TopicPartition("orders", 0)
+    acknowledgement = ACKNOWLEDGE
 
     def __init__(self, leader, *, is_in_sync):
         self.leader = leader
@@ -95,7 +97,7 @@ class Follower:
             logs=None,
             directory=self.directory,
             flusher=None,
-            clock=None,
+            clock=SystemClock(),
             log_thread=None,
             lag_time_max_ms=900,
             catch_up_rate=lambda: self.rate,
@@ -155,7 +157,7 @@ async def test_heartbeat_is_sent_three_times_per_lag_time(follower):
     replica = await follower.follow()
     await let_pass(910)
 
-    replica.call.acknowledge(replica, ACKNOWLEDGE)
+    replica.call.acknowledgements.add(replica)
     await let_pass(1)
 
     alive = [request.alive for request in follower.calls[0].requests]
@@ -167,7 +169,7 @@ async def test_released_partition_is_ended_once_and_its_pending_messages_are_dro
     replica = await follower.follow()
     (call,) = follower.calls
     replica.call.begin(replica, BEGIN)
-    replica.call.acknowledge(replica, ACKNOWLEDGE)
+    replica.call.acknowledgements.add(replica)
     follower.fetcher.release(replica)
     await let_pass(400)
 
@@ -186,7 +188,7 @@ async def test_end_of_a_partition_is_sent_at_once(follower):
 @with_follower
 async def test_new_begin_voids_an_unsent_acknowledgement(follower):
     replica = await follower.follow()
-    replica.call.acknowledge(replica, ACKNOWLEDGE)
+    replica.call.acknowledgements.add(replica)
     replica.call.begin(replica, BEGIN)
     await let_pass(1)
 
@@ -353,7 +355,7 @@ async def test_acknowledgement_never_precedes_a_begin_that_needs_a_second_messag
     await follower.follow()
     for _ in range(PARTITIONS_PER_REQUEST_MAX + 1):
         follower.fetcher.assign(last := Replica(OTHER, is_in_sync=True))
-    last.call.acknowledge(last, ACKNOWLEDGE)
+    last.call.acknowledgements.add(last)
     await let_pass(1)
 
     sizes = [(len(each.begin), len(each.acknowledgements)) for each in follower.calls[0].requests]

@@ -5,7 +5,7 @@ import pytest
 from ottla.cluster.partitions.recent_appends import RecentAppends
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX
 from ottla.record.batch import split_batches
-from tests.cluster.world import batch
+from tests.cluster.world import IdleWatcher, batch
 
 
 def of_producer(producer_id, sequence):
@@ -81,7 +81,7 @@ def test_large_batch_is_copied_only_where_it_would_hold_much_more(batches_in_req
 
 
 async def test_large_first_batch_of_a_log_is_sent_from_memory(world):
-    world.partition().watchers["a follower"] = lambda: None
+    world.partition().watchers[IdleWatcher()] = None
 
     await world.appended(batch(bytes(TAIL_APPEND_BYTES_MAX)))
 

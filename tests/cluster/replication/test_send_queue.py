@@ -11,17 +11,20 @@ from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
 class Copy:
     """A partition whose high watermark rises, and to which records are appended."""
 
-    partition = SimpleNamespace(is_leader=True)
-    is_queued = is_reading = is_removed = is_behind = holds_read = has_more = has_updates = False
+    is_queued = is_reading = is_removed = is_behind = holds_read = has_updates = False
+    awaited = frozenset()
 
-    def decide_is_behind(self):
-        return self.is_behind
+    def __init__(self):
+        self.next_offset = 0
+        self.log = SimpleNamespace(log_end_offset=0)
+        self.leadership = SimpleNamespace(awaited=self.awaited)
+        self.partition = SimpleNamespace(log=self.log, leadership=self.leadership)
 
     def read(self, **_limits):
-        return SimpleNamespace(records=b"a batch")
+        return SimpleNamespace(size_bytes=7)
 
     def put(self, response, read):
-        self.has_more = self.has_updates = False
+        self.next_offset, self.has_updates = self.log.log_end_offset, False
         response.append("offsets" if read is None else "records")
 
 
@@ -39,8 +42,12 @@ async def sent(*steps):
     sending = asyncio.create_task(send())
     for after_ms, new in steps:
         await let_pass(after_ms)
-        copy.has_more, copy.has_updates = new == "records", new == "offsets"
-        queue.changed(copy)
+        if new == "records":
+            copy.log.log_end_offset += 1
+            queue.changes.add(copy)
+        else:
+            copy.has_updates = True
+            queue.updates.add(copy)
     await let_pass(10 * UPDATES_DELAY_MS)
     sending.cancel()
     return messages

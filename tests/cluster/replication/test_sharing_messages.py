@@ -22,31 +22,31 @@ from tests.cluster.world import OTHER, batch
 class Replica:
     """A partition with batches of one size to send."""
 
-    partition = SimpleNamespace(is_leader=True)
     is_queued = is_reading = is_removed = holds_read = has_updates = False
+    awaited = frozenset()
 
     def __init__(self, name, *, batch_bytes, batches=1_000):
         self.name = name
         self.is_behind = name == "behind"
         self._batch_bytes = batch_bytes
-        self._left_bytes = batches * batch_bytes
-
-    @property
-    def has_more(self):
-        return self._left_bytes > 0
+        self.next_offset = 0
+        log = SimpleNamespace(log_end_offset=batches * batch_bytes)  # an offset per byte
+        self.leadership = SimpleNamespace(awaited=self.awaited)
+        self.partition = SimpleNamespace(log=log, leadership=self.leadership)
 
     def decide_is_behind(self):
         return self.is_behind
 
     def read(self, *, max_bytes, minimum_one):
         batches = max(max_bytes // self._batch_bytes, minimum_one)
-        return SimpleNamespace(records=range(min(batches * self._batch_bytes, self._left_bytes)))
+        left_bytes = self.partition.log.log_end_offset - self.next_offset
+        return SimpleNamespace(size_bytes=min(batches * self._batch_bytes, left_bytes))
 
     def put(self, response, read):
         self.has_updates = False
-        read = read or SimpleNamespace(records=b"")
-        self._left_bytes -= len(read.records)
-        response.append((self.name, len(read.records)))
+        size_bytes = 0 if read is None else read.size_bytes
+        self.next_offset += size_bytes
+        response.append((self.name, size_bytes))
 
 
 def messages(*replicas, credit_bytes=3 * FOLLOW_MESSAGE_BYTES_MAX, rate=None):
@@ -62,7 +62,7 @@ def messages(*replicas, credit_bytes=3 * FOLLOW_MESSAGE_BYTES_MAX, rate=None):
         queue.limit_behind(rate)
         queue.grant(credit_bytes)
         for replica in replicas:
-            queue.changed(replica)
+            queue.changes.add(replica)
         sending = asyncio.create_task(send(queue))
         await let_pass(1_000)
         sending.cancel()
@@ -167,7 +167,9 @@ async def test_replica_that_catches_up_gets_less_than_twice_an_oversized_batch(w
     for _ in range(3):
         await world.appended()
     requested = FollowPartition(catching_up=True)
-    progress = SendProgress(world.partition(), requested, IsrMember(OTHER, 1))
+    progress = SendProgress(
+        world.partition(), requested, IsrMember(OTHER, 1), changes=None, updates=None
+    )
 
     read = progress.read(max_bytes=len(batch()) - 1, minimum_one=True)
 
@@ -181,7 +183,9 @@ async def test_read_from_the_disk_is_sent_if_it_fits_or_is_first_in_its_message(
     world, lacking_bytes, is_first, is_sent
 ):
     await world.appended()
-    progress = SendProgress(world.partition(), FollowPartition(), IsrMember(OTHER, 1))
+    progress = SendProgress(
+        world.partition(), FollowPartition(), IsrMember(OTHER, 1), changes=None, updates=None
+    )
     progress.cold_read = asyncio.Future()
     progress.cold_read.set_result(progress.read_cold(max_bytes=MIB))
 

@@ -20,7 +20,7 @@ from ottla.model.replacing import replace
 from ottla.record.batch import HEADER_BYTES, split_batches, with_header
 from ottla.replication.follower import LinkOpened
 from tests.cluster.replication.following import THIRD, Leading
-from tests.cluster.world import ME, OTHER, batch, broker, error_of
+from tests.cluster.world import ME, OTHER, batch, broker, error_of, receive
 
 ORDERS_0 = TopicPartition("orders", 0)
 HERE, THERE = "rack-1", "rack-2"
@@ -89,16 +89,11 @@ class Reading(Leading):
         sent = bytearray()
         for number, value in enumerate(values):
             (plain,) = split_batches(batch(value))
-            header = plain.header._replace(base_offset=end + number, partition_leader_epoch=1)
+            header = replace(plain.header, base_offset=end + number, partition_leader_epoch=1)
             sent += with_header(header, plain.view[HEADER_BYTES:]).view
         following = self.partition("orders").following
         assert following is not None
-        following.received(
-            bytes(sent),
-            generation=following.next_generation - 1,
-            high_watermark=high_watermark,
-            log_start_offset=0,
-        )
+        receive(following, bytes(sent), high_watermark=high_watermark)
 
 
 @pytest.fixture

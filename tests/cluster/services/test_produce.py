@@ -31,6 +31,7 @@ from ottla.model.limits import (
     TAIL_APPEND_BYTES_MAX,
 )
 from ottla.model.metadata_levels import FIRST_LEVEL, LATEST_LEVEL
+from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, split_batches, with_header
 from ottla.record.compression import Codec
 from tests.cluster.world import (
@@ -201,7 +202,7 @@ async def test_records_whose_header_has_no_largest_timestamp_are_found_by_time(
     world: World,
 ) -> None:
     right = RecordBatch.at(batch(b"a", b"b"))
-    sent = with_header(right.header._replace(max_timestamp=-1), right.records)
+    sent = with_header(replace(right.header, max_timestamp=-1), right.records)
 
     await world.appended(bytes(sent.view))
 
@@ -213,7 +214,7 @@ async def test_records_whose_header_has_no_largest_timestamp_are_found_by_time(
 
 async def test_batch_whose_header_contradicts_itself_is_read_on_a_thread(world: World) -> None:
     right = RecordBatch.at(batch(b"a", b"b"))
-    sent = with_header(right.header._replace(max_timestamp=-1), right.records)
+    sent = with_header(replace(right.header, max_timestamp=-1), right.records)
     parts = to_append(("web", 0, batch() + bytes(sent.view)))
 
     assert world.produce.begin_produce(parts, acks=ALL, timeout_ms=0) is None

@@ -10,6 +10,7 @@ import pytest
 from ottla.kafka.handling import Throttled
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.limits import FETCH_RESPONSE_BYTES_MAX, MIB
+from ottla.model.replacing import replace
 from ottla.record.batch import TRANSACTIONAL_BIT, split_batches, with_header
 from ottla.wire.messages.fetch import (
     FetchPartition,
@@ -310,7 +311,7 @@ async def open_transaction(kafka_server: DataServer) -> None:
     """Have a record of a transaction that is open at offset 1, behind a plain one."""
     await kafka_server.produced(batch(b"plain"))
     (open_,) = split_batches(batch(b"open", producer_id=7, producer_epoch=0, sequence=0))
-    header = open_.header._replace(attributes=TRANSACTIONAL_BIT)
+    header = replace(open_.header, attributes=TRANSACTIONAL_BIT)
     kafka_server.world.partition().append([with_header(header, open_.records)], acks=1)
     await kafka_server.world.flushed()
 

@@ -23,7 +23,16 @@ from ottla.storage.format import segment_file
 from ottla.storage.log.log import PartitionLog
 from ottla.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ForgottenTopic
 from tests.cluster.services.test_follower_reads import THERE, Reading
-from tests.cluster.world import DIRECTORY, ME, OTHER, BusyReaders, NoPartitionFetcher, batch, broker
+from tests.cluster.world import (
+    DIRECTORY,
+    ME,
+    OTHER,
+    BusyReaders,
+    NoPartitionFetcher,
+    batch,
+    broker,
+    receive,
+)
 from tests.kafka.data.server import FETCH_NEWEST, DataServer, begun, context
 
 NOT_LEADER, NOT_AUTHORIZED, INVALID_EPOCH, FENCED_EPOCH = 6, 29, 71, 74
@@ -358,9 +367,7 @@ async def test_a_followers_records_and_log_start_are_noticed(racks):
     assert await consumer.fetch({0: 1}) == {}
 
     following = racks.world.partition("orders").following
-    following.received(
-        b"", generation=following.next_generation - 1, high_watermark=1, log_start_offset=1
-    )
+    receive(following, b"", high_watermark=1, log_start_offset=1)
 
     assert (await consumer.fetch())[0].log_start_offset == 1
 

@@ -9,6 +9,7 @@ import pytest
 
 from ottla.kafka.handling import Begun, DisconnectError
 from ottla.model.limits import PRODUCE_TIMEOUT_MAX_MS
+from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, TimestampType, split_batches, with_header
 from ottla.record.builder import BatchBuilder
 from ottla.record.compression import Codec
@@ -40,7 +41,7 @@ def numbered(sequence: int, *values: bytes, producer_id: int = 7, epoch: int = 0
 def altered(content: bytes, **fields: int) -> bytes:
     """Change fields of the header and give it the right checksum again."""
     (whole,) = split_batches(content)
-    return bytes(with_header(whole.header._replace(**fields), whole.records).view)
+    return bytes(with_header(replace(whole.header, **fields), whole.records).view)
 
 
 # --- What is answered -------------------------------------------------------------------------

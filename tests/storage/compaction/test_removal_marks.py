@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from ottla.model.ids import Offset
+from ottla.model.replacing import replace
 from ottla.record.batch import read_header, with_header
 from ottla.record.records import iterate_records
 from ottla.record.rewriting import has_removal_mark, with_records
@@ -169,6 +170,6 @@ def test_aborted_batches_are_found_among_the_transactions_of_their_producer():
         for producer, first, last in [(7, 6, 8), (8, 0, 9), (7, 2, 4)]
     )
     batch = keyed((b"a", b"1"), producer=7, transactional=True)
-    placed = [with_header(batch.header._replace(base_offset=n), batch.records) for n in range(10)]
+    placed = [with_header(replace(batch.header, base_offset=n), batch.records) for n in range(10)]
 
     assert [each.header.base_offset for each in placed if aborted.has(each.header)] == [2, 3, 6, 7]

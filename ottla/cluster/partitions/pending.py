@@ -1,0 +1,43 @@
+"""Tells a replication stream which of its partitions have something to send.
+
+A partition only adds itself to a set of the stream. The stream is woken for the first one, and
+examines them all when it builds its next message. So a partition that changes many times in a round
+is examined once.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, Generic, Protocol, TypeVar
+
+T = TypeVar("T")
+
+
+class Pending(Generic[T]):
+    """The partitions of one stream that have something to send."""
+
+    __slots__ = ("members", "wake")
+
+    def __init__(self, wake: Callable[[], None]) -> None:
+        self.wake = wake
+        """Called before the first member is added."""
+        self.members: dict[T, None] = {}
+        """In the order in which they were added."""
+
+    def add(self, member: T) -> None:
+        """Add a member. Code that runs for every batch does the same inline."""
+        if not self.members:
+            self.wake()
+        self.members[member] = None
+
+
+class Watcher(Protocol):
+    """One partition in one follower's stream."""
+
+    @property
+    def changes(self) -> Pending[Any]:
+        """For new records, a new log start offset, and the end of the leadership."""
+
+    @property
+    def updates(self) -> Pending[Any]:
+        """For a new high watermark, which is less urgent."""
