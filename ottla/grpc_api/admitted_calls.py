@@ -64,6 +64,8 @@ class AdmittedCalls(ServerInterceptor):
         """Intercept the methods of ``services``, which are full names."""
         self._admission = admission
         self._prefixes = tuple(f"/{service}/" for service in services)
+        self._wrapped: dict[str, tuple[Handler, Handler]] = {}
+        """The latest handler of each method that exists, and the one that admits its calls."""
 
     async def intercept_service(
         self,
@@ -74,7 +76,13 @@ class AdmittedCalls(ServerInterceptor):
         handler, method = await continuation(handler_call_details), handler_call_details.method
         if handler is None or not method.startswith(self._prefixes):
             return handler
-        reception = self._admission.reception(brings_records=method in _BRING_RECORDS)
+        wrapped = self._wrapped.get(method)
+        if wrapped is None or wrapped[0] is not handler:
+            admitting = self._wrap(handler, brings_records=method in _BRING_RECORDS)
+            wrapped = self._wrapped[method] = handler, admitting
+        return wrapped[1]
+
+    def _wrap(self, handler: Handler, *, brings_records: bool) -> Handler:
         serve = _serve_stream if handler.request_streaming else _serve_one
         make = (
             grpc.stream_stream_rpc_method_handler
@@ -83,6 +91,7 @@ class AdmittedCalls(ServerInterceptor):
         )
 
         async def admitted(requests: object, context: Context) -> object:
+            reception = self._admission.reception(brings_records=brings_records)
             try:
                 try:
                     return await serve(handler, context, reception)
