@@ -64,6 +64,7 @@ class _Queued(Struct):
     topic_id: TopicId
     committed: asyncio.Future[PartitionAppended]
     timer: asyncio.TimerHandle
+    in_wave: bool
 
 
 class _Queue(Struct):
@@ -115,6 +116,7 @@ class BrokerForwarder:
         *,
         timeout_ms: int,
         topic_id: TopicId | None = None,
+        in_wave: bool = False,
     ) -> asyncio.Future[PartitionAppended]:
         loop = asyncio.get_running_loop()
         committed: asyncio.Future[PartitionAppended] = loop.create_future()
@@ -129,7 +131,9 @@ class BrokerForwarder:
             committed.set_exception(error.with_traceback(None))
             return committed
         timer = loop.call_later(timeout_ms / 1000, _expire, committed, queue, timeout_ms)
-        queue.batches.append(_Queued(batch, producer_id, leadership.topic_id, committed, timer))
+        queue.batches.append(
+            _Queued(batch, producer_id, leadership.topic_id, committed, timer, in_wave)
+        )
         queue.size_bytes += size_bytes
         self.queued_bytes += size_bytes
         return committed
@@ -191,7 +195,8 @@ class BrokerForwarder:
         if leadership.leader == NO_BROKER:
             return LeaderNotAvailableError("it has no leader")
         sent = _next_run(queue)
-        run = Run(queue.name, leadership.topic_id, leadership.epoch, [each.batch for each in sent])
+        batches = [each.batch for each in sent]
+        run = Run(queue.name, leadership.topic_id, leadership.epoch, batches, sent[0].in_wave)
         results = await self._leader_at(leadership.leader).append(run)
         failure = None
         for queued, result in zip(sent, results, strict=True):

@@ -12,7 +12,7 @@ import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from ottla.cluster.api.access import CALLER
 from ottla.cluster.api.forwarding import Forwarder
@@ -59,6 +59,9 @@ UNGATHERED_MAX: Final = 3
 GATHER_BYTES_MAX: Final = 16 * KIB
 """Larger requests never wait for others, because their memory is not counted yet."""
 
+GATHER_TIMEOUT_MIN_MS: Final = 1_000
+"""Requests with a shorter timeout never wait for others, which would use up much of it."""
+
 INLINE_KEY_BYTES_MAX: Final = 4 * KIB
 """Longer keys are hashed on a thread; this many bytes take a third of a millisecond."""
 
@@ -69,6 +72,22 @@ CHUNK_MEMORY_BYTES: Final = 1_500
 """The Python objects of a chunk and its request."""
 
 _KEY_BYTES_PER_UNIT: Final = 16
+
+
+class _Planned(NamedTuple):
+    plan: Plan
+    batches: list[bytes]
+    """One for each chunk, if the request is numbered."""
+    timeout_ms: int
+    left_ms: int
+
+    @property
+    def may_wait(self) -> bool:
+        return (
+            self.plan.record_count < FIRST_SLICE_UNITS
+            and self.plan.size_bytes <= GATHER_BYTES_MAX
+            and self.left_ms >= GATHER_TIMEOUT_MIN_MS
+        )
 
 
 class BrokerPublishService:
@@ -106,30 +125,32 @@ class BrokerPublishService:
 
     async def publish(self, publication: Publication) -> Published:
         self._under_way += 1
+        released, in_wave = None, False
         try:
-            send = await self._prepare(publication, gathers=self._under_way > UNGATHERED_MAX)
-            return await send().future
+            planned = await self._planned(publication)
+            if (self._gathering.is_active or self._under_way > UNGATHERED_MAX) and planned.may_wait:
+                in_wave = (await (released := self._gathering.hold())).is_large
+            return await self._send(planned, in_wave=in_wave).future
         finally:
             self._under_way -= 1
+            if released is not None:
+                self._gathering.finished(released)
 
     def open_stream(self) -> BrokerPublishStream:
         return BrokerPublishStream(self._prepare)
 
-    async def _prepare(self, publication: Publication, *, gathers: bool = False) -> Prepared:
-        """Do everything that can reject a request; the result sends it, without waiting."""
+    async def _prepare(self, publication: Publication) -> Prepared:
+        return partial(self._send, await self._planned(publication))
+
+    async def _planned(self, publication: Publication) -> _Planned:
+        """Do everything that can reject a request."""
         check_fields(publication)
         timeout_ms = publication.timeout_ms or PRODUCE_TIMEOUT_DEFAULT_MS
         deadline = Deadline(timeout_ms)
         planning = self._plan(publication, deadline)
         time_rate = self._quotas.time_rate(*caller_names()) if self._quotas.has_quotas else None
         plan, batches = await (measured(planning, time_rate.spend) if time_rate else planning)
-        if (
-            gathers
-            and plan.record_count < FIRST_SLICE_UNITS
-            and plan.size_bytes <= GATHER_BYTES_MAX
-        ):
-            await self._gathering.hold()
-        return partial(self._send, plan, batches, timeout_ms, deadline.left_ms)
+        return _Planned(plan, batches, timeout_ms, deadline.left_ms)
 
     async def _plan(self, publication: Publication, deadline: Deadline) -> tuple[Plan, list[bytes]]:
         topic, settings = await self._targets.find(publication)
@@ -213,16 +234,15 @@ class BrokerPublishService:
             records.clear()
         return batches
 
-    def _send(
-        self, plan: Plan, batches: list[bytes], timeout_ms: int, left_ms: int
-    ) -> PendingPublication:
+    def _send(self, planned: _Planned, *, in_wave: bool = False) -> PendingPublication:
+        plan, batches, timeout_ms, left_ms = planned
         topic = plan.topic
         request = PendingPublication(
             plan, timeout_ms=timeout_ms, left_ms=left_ms, throttle_ms=self._spend_quota(plan)
         )
         self.memory.add(topic.name, sum(map(_memory_bytes, plan.chunks)))
         if not batches:
-            self._shared.add(plan, request)
+            self._shared.add(plan, request, in_wave=in_wave)
             return request
         for chunk, batch in zip(plan.chunks, batches, strict=True):
             appended = self._forwarder.append(
@@ -230,6 +250,7 @@ class BrokerPublishService:
                 batch,
                 timeout_ms=left_ms,
                 topic_id=topic.topic_id,
+                in_wave=in_wave,
             )
             appended.add_done_callback(partial(self._settle, topic.name, chunk, request))
             request.future.add_done_callback(partial(_withdraw, appended))

@@ -33,6 +33,7 @@ class _Queued(Struct):
     request: PendingPublication
     wall_ms: int
     batch_bytes_max: int
+    in_wave: bool
     is_alone: bool = False
 
 
@@ -62,7 +63,7 @@ class SharedBatches:
         self._numbers = count(1)
         self._queues: dict[tuple[TopicId, int], _Queue] = {}
 
-    def add(self, plan: Plan, request: PendingPublication) -> None:
+    def add(self, plan: Plan, request: PendingPublication, *, in_wave: bool) -> None:
         """Queue all chunks of a request."""
         topic = plan.topic
         for chunk in plan.chunks:
@@ -71,7 +72,9 @@ class SharedBatches:
                 queue = _Queue(TopicPartition(topic.name, chunk.partition), topic.topic_id)
                 self._queues[topic.topic_id, chunk.partition] = queue
                 self._pacer.call_soon(partial(self._send, queue))
-            queue.chunks.append(_Queued(chunk, request, plan.wall_ms, plan.batch_bytes_max))
+            queue.chunks.append(
+                _Queued(chunk, request, plan.wall_ms, plan.batch_bytes_max, in_wave)
+            )
 
     def _send(self, queue: _Queue) -> int:
         """Send the next batch, or forget an empty queue; return the units of work."""
@@ -92,6 +95,7 @@ class SharedBatches:
                 builder.build(),
                 timeout_ms=max(each.request.left_ms for each in sent),
                 topic_id=queue.topic_id,
+                in_wave=all(each.in_wave for each in sent),
             ).add_done_callback(partial(self._settle, queue, sent, number))
         return sum(each.chunk.units for each in sent)
 

@@ -181,6 +181,7 @@ class _Stream:
                 topic_id=run.topic_id.bytes,
                 leader_epoch=run.leader_epoch,
                 batches=run.batches,
+                in_wave=run.in_wave,
             )
         return request
 
@@ -283,9 +284,10 @@ class _ServedCall:
         authentication = self._context.auth_context()
         try:
             async for request in requests:
-                check_broker(authentication, BrokerId(request.broker_id))
+                source = BrokerId(request.broker_id)
+                check_broker(authentication, source)
                 for each in request.runs:
-                    task = tasks.create_task(self._append(each.number, _run(each)))
+                    task = tasks.create_task(self._append(each.number, _run(each, source)))
                     self._running[task] = None
                     task.add_done_callback(self._running.pop)
         except OttlaError as error:
@@ -310,10 +312,12 @@ class _ServedCall:
         self._wake.set()
 
 
-def _run(run: pb.ForwardRequest.Run) -> Run:
+def _run(run: pb.ForwardRequest.Run, source: BrokerId) -> Run:
     try:
         topic_id = TopicId(UUID(bytes=run.topic_id))
     except ValueError:
         raise InvalidRequestError("specify each topic by its 16-byte id") from None
     name = TopicPartition(run.topic, run.partition)
-    return Run(name, topic_id, LeaderEpoch(run.leader_epoch), list(run.batches))
+    return Run(
+        name, topic_id, LeaderEpoch(run.leader_epoch), list(run.batches), run.in_wave, source
+    )

@@ -12,9 +12,14 @@ from ottla.cluster.api.publish import Publication, RecordToPublish
 from ottla.cluster.api.services import PartitionAppended
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.partitions.settings import PartitionSettings
-from ottla.cluster.publish.gathering import PAUSES_MAX, QUIET_ITERATIONS
+from ottla.cluster.publish.gathering import LARGE_WAVE_MIN, PAUSES_MAX, QUIET_ITERATIONS
 from ottla.cluster.publish.pacer import UNITS_PER_ITERATION
-from ottla.cluster.publish.service import SLICE_UNITS, UNGATHERED_MAX, BrokerPublishService
+from ottla.cluster.publish.service import (
+    GATHER_TIMEOUT_MIN_MS,
+    SLICE_UNITS,
+    UNGATHERED_MAX,
+    BrokerPublishService,
+)
 from ottla.cluster.publish.stream import STREAM_BYTES_MAX
 from ottla.cluster.publish.targets import Targets
 from ottla.cluster.services.client_rates import QuotaWindows
@@ -44,6 +49,7 @@ class Sent(NamedTuple):
     partition: int
     batch: RecordBatch
     future: asyncio.Future
+    in_wave: bool
 
     @property
     def values(self):
@@ -56,9 +62,9 @@ class Sent(NamedTuple):
 class HeldForwarder(list):
     """Keeps each batch until the test gives it a result."""
 
-    def append(self, topic_partition, batch, **_):
+    def append(self, topic_partition, batch, *, in_wave, **_):
         future = asyncio.get_running_loop().create_future()
-        super().append(Sent(topic_partition.partition, RecordBatch.at(batch), future))
+        super().append(Sent(topic_partition.partition, RecordBatch.at(batch), future, in_wave))
         return future
 
 
@@ -163,6 +169,16 @@ async def test_requests_that_keep_arriving_share_a_batch():
     assert [len(each.values) for each in sent] == [UNGATHERED_MAX, 10]
 
 
+@pytest.mark.parametrize("count", [LARGE_WAVE_MIN - 1, LARGE_WAVE_MIN])
+async def test_only_a_large_wave_may_wait_at_its_leaders(count):
+    service, sent = new_service()
+
+    _tasks = await trickle(service, count)
+    await settled()
+
+    assert [each.in_wave for each in sent] == [False, count == LARGE_WAVE_MIN]
+
+
 async def test_requests_that_never_stop_arriving_are_sent_all_the_same():
     service, sent = new_service()
 
@@ -180,6 +196,20 @@ async def test_lone_request_waits_for_no_others():
 
     assert len(sent) == 1
     assert not task.done()
+
+
+async def test_request_with_a_short_timeout_waits_for_no_others():
+    service, sent = new_service()
+    tasks = await begin(service, *[of(b"busy", to="three")] * (UNGATHERED_MAX + 1))
+
+    urgent = of(b"urgent", timeout_ms=GATHER_TIMEOUT_MIN_MS - 1)
+    tasks.append(asyncio.create_task(service.publish(urgent)))
+    for _ in range(QUIET_ITERATIONS // 2):
+        await asyncio.sleep(0)
+
+    assert sent[-1].values == [b"urgent"]
+    for task in tasks:
+        task.cancel()
 
 
 async def test_positions_are_in_the_order_of_the_request():
