@@ -10,6 +10,7 @@ from __future__ import annotations
 import base64
 import time
 from collections.abc import Iterable, Mapping
+from functools import lru_cache
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from ottla.cluster.api.access import CLIENT_ID, Caller
@@ -34,8 +35,10 @@ _USER_AGENT: Final = "user-agent"
 _BASIC: Final = "basic"
 _BEARER: Final = "bearer"
 _CERTIFICATE: Final = "x509_pem_cert"
+_PEERS_REMEMBERED: Final = 1_024
 
 
+@lru_cache(maxsize=_PEERS_REMEMBERED)
 def host_of(peer: str) -> str:
     """Return the address in what gRPC calls a peer, such as ``ipv4:127.0.0.1:4711``."""
     _, _, address = peer.partition(":")

@@ -10,7 +10,6 @@ from ottla.cluster.api.publish import Published
 from ottla.cluster.publish.plan import Chunk, Plan
 from ottla.model.errors import OttlaError, RequestTimedOutError
 from ottla.model.ids import NO_OFFSET, Offset
-from ottla.runtime.futures import may_go_unretrieved
 
 EXPIRY_DELAY_MS: Final = 20
 """Lets the forwarder's timeout come first, because its error names the cause."""
@@ -24,7 +23,7 @@ class PendingPublication:
     ) -> None:
         """``throttle_ms`` returns how long the client's quotas delay the response."""
         self._loop = loop = asyncio.get_running_loop()
-        self.future: Final[asyncio.Future[Published]] = may_go_unretrieved(loop.create_future())
+        self.future: Final[asyncio.Future[Published]] = loop.create_future()
         self.deadline_s: Final = loop.time() + left_ms / 1000
         self.size_bytes: Final = plan.size_bytes
         self.on_failure: Callable[[PendingPublication], None] | None = None
@@ -36,7 +35,7 @@ class PendingPublication:
         self._outstanding = len(plan.chunks)
         self._is_repeat = False
         self._timer = loop.call_at(self.deadline_s + EXPIRY_DELAY_MS / 1000, self._expire)
-        self.future.add_done_callback(self._stop_timer)
+        self.future.add_done_callback(self._ended)
 
     @property
     def left_ms(self) -> int:
@@ -81,5 +80,7 @@ class PendingPublication:
             )
         )
 
-    def _stop_timer(self, _: object) -> None:
+    def _ended(self, future: asyncio.Future[Published]) -> None:
         self._timer.cancel()
+        if not future.cancelled():
+            future.exception()  # Its caller may be gone, which is not worth a warning.

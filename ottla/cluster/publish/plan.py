@@ -70,7 +70,8 @@ class Plan:
         rules = settings.rules
         self._topic_bytes_max = min(rules.max_message_bytes, rules.segment_bytes) - HEADER_BYTES
         self.batch_bytes_max: Final = min(BATCH_BYTES_MAX, self._topic_bytes_max)
-        self.keyless_partition: Final = _keyless_partition(publication, topic, wall_ms=wall_ms)
+        self.keyless_partition: int | None = None
+        """Chosen for the first record without a key."""
         self._is_numbered = bool(publication.publisher)
         self._open: dict[int, Chunk] = {}
         self._unchecked: list[RecordToPublish] = []
@@ -166,7 +167,7 @@ def check_fields(publication: Publication) -> None:
         raise InvalidRequestError("partition or partition_count is negative; use 0 or more")
 
 
-def _keyless_partition(publication: Publication, topic: TopicImage, *, wall_ms: int) -> int:
+def choose_keyless_partition(publication: Publication, topic: TopicImage, *, wall_ms: int) -> int:
     """Choose the partition of the records without a key; for a repeat, the same one."""
     count = publication.partition_count or len(topic.partitions)
     if publication.publisher:

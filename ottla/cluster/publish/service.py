@@ -29,6 +29,7 @@ from ottla.cluster.publish.plan import (
     Plan,
     builder_for,
     check_fields,
+    choose_keyless_partition,
     fill,
 )
 from ottla.cluster.publish.shared_batches import SharedBatches
@@ -192,7 +193,10 @@ class BrokerPublishService:
             if partition is not None:
                 pass
             elif key is None:
-                partition = plan.keyless_partition
+                if (partition := plan.keyless_partition) is None:
+                    partition = plan.keyless_partition = choose_keyless_partition(
+                        publication, plan.topic, wall_ms=plan.wall_ms
+                    )
             elif len(key) <= INLINE_KEY_BYTES_MAX:
                 partition = partition_for_key(key, count)
                 units -= len(key) // _KEY_BYTES_PER_UNIT
