@@ -46,7 +46,7 @@ async def access_page(page: Page) -> Response:
         rules = None
     found = [rule for rule in rules or () if wanted in str(rule).lower()]
     asked = {name: page.asked(name) for name in ("user", "operation", "type", "name")}
-    return page.render(
+    return await page.render(
         "access.html",
         users=users,
         is_enforced=rules is not None,

@@ -235,7 +235,7 @@ async def _answered(page: Page, handler: Handler) -> Response:
         # A user who may not read a topic's records may still use its other tabs.
         is_denied = isinstance(error, TopicAuthorizationError)
         topic = page.request.path_params.get("topic") if is_denied else None
-        response = page.render(
+        response = await page.render(
             "error.html", status=status, sentence=sentence_of(error), topic=topic
         )
         if status == _UNAUTHORIZED:

@@ -42,7 +42,7 @@ async def brokers_page(page: Page) -> Response:
     """Show the metadata quorum."""
     admin = await page.admin()
     cluster, quorum = await asyncio.gather(admin.describe_cluster(), admin.describe_quorum())
-    return page.render(
+    return await page.render(
         "brokers.html",
         cluster=cluster,
         quorum=quorum,
@@ -69,7 +69,7 @@ async def broker_page(page: Page) -> Response:
         if resource.name
         else ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG
     )
-    return page.render(
+    return await page.render(
         "broker.html",
         broker=page.path("broker"),
         is_all=not resource.name,
@@ -92,7 +92,7 @@ async def change_broker(page: Page) -> Response:
     if key == consequences.DEFAULT_POLICY and not (form.get("confirmed") or form.get("reset")):
         await admin.alter_configs({resource: [change]}, validate_only=True)
         if warnings := await consequences.of_default_policy(admin, change.value):
-            return page.warn(f"Change {key}", warnings, form, "brokers", page.path("broker"))
+            return await page.warn(f"Change {key}", warnings, form, "brokers", page.path("broker"))
     await admin.alter_configs({resource: [change]})
     return page.go_to("brokers", page.path("broker"), done=key)
 

@@ -49,7 +49,7 @@ async def connectors_page(page: Page) -> Response:
         )
     except NoWorkerError:
         reports = None
-    return page.render(
+    return await page.render(
         "connectors.html",
         reports=reports,
         worker=redact(page.clients.connect_worker),
@@ -63,7 +63,7 @@ async def connector_page(page: Page) -> Response:
     await (await page.admin()).describe_quorum()
     folder = secrets_directory(os.environ)
     found = await _asked(page, lambda worker: report(worker, worker.status(name), folder))
-    return page.render(
+    return await page.render(
         "connector.html",
         connector=found.status,
         warnings=found.warnings,

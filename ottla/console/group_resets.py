@@ -31,7 +31,7 @@ async def ask_to_reset(page: Page) -> Response:
     plan = await plan_reset(admin, group, target, partitions)
     if not plan.changes:
         raise InvalidRequestError(f"group {group} has no committed offsets; specify a topic")
-    return page.render(
+    return await page.render(
         "reset.html",
         group=group,
         changes=plan.changes[:ROWS],

@@ -41,7 +41,7 @@ async def groups_page(page: Page) -> Response:
         page, [each for each in listed[DESCRIBED_MAX:] if each.group_id in names]
     )
     measured = {row.name: row for row in late}
-    return page.render(
+    return await page.render(
         "groups.html",
         rows=[measured.get(row.name, row) for row in shown],
         count=len(rows),
@@ -66,7 +66,7 @@ async def topic_groups_page(page: Page) -> Response:
             its = [each for each in row.lag.partitions if each.topic_partition.topic == topic]
             lag = GroupLag(row.lag.group, its)
             rows.append(row._replace(lag=lag, seconds=lag.seconds(now_ms())))
-    return page.render(
+    return await page.render(
         "topic_groups.html",
         topic=topic,
         summary=await summary_of(page, described),
@@ -102,7 +102,7 @@ async def _group_page(page: Page, name: str) -> Response:
     if len(partitions) > PARTITIONS_SHOWN:
         partitions = sorted(partitions, key=lambda each: -(each.records or 0))[:PARTITIONS_SHOWN]
     present = [] if lag.records is None else [(0, lag.records)]
-    return page.render(
+    return await page.render(
         "group.html",
         group=lag.group,
         lag=lag,

@@ -17,6 +17,9 @@ from ottla.console.text import Shown
 COLOURED_CHARACTERS_MAX: Final = 50_000
 """Longer values are shown plain: colouring runs on the broker's event loop."""
 
+ESCAPED_AT_ONCE: Final = 100_000
+"""Characters of a plain value in one piece: less than a millisecond."""
+
 FOLDED_DEPTH_MAX: Final = 24
 
 _JSON: Final = re.compile(
@@ -39,42 +42,40 @@ def matches_of(text: str, *, ignore_case: bool, exact: Sequence[str] = ()) -> Ma
 
 def inline(shown: Shown, matches: Matches = None) -> Markup:
     """Return a value as running text."""
-    return _coloured(shown.text, shown, matches)
+    return Markup("".join(_coloured(shown.text, shown, matches)))  # noqa: S704 -- joins markup
 
 
-def block(shown: Shown, matches: Matches = None) -> Markup:
-    """Return a value for a preformatted block; objects and arrays of indented JSON fold."""
+def block(shown: Shown, matches: Matches = None) -> Iterator[Markup]:
+    """Yield a value for a preformatted block in small pieces; objects and arrays of JSON fold."""
     if shown.form != "JSON" or len(shown.text) > COLOURED_CHARACTERS_MAX:
-        return inline(shown, matches)
-    parts: list[Markup] = []
+        yield from _coloured(shown.text, shown, matches)
+        return
     depth = 0
     for line in shown.text.split("\n"):
-        html = _coloured(line, shown, matches)
+        html = Markup().join(_coloured(line, shown, matches))
         if line.endswith(("{", "[")):
             depth += 1
             if depth <= FOLDED_DEPTH_MAX:
                 kind = "object" if line.endswith("{") else "array"
-                parts.append(
-                    Markup('<details open class="{}"><summary>{}</summary>').format(kind, html)
-                )
+                yield Markup('<details open class="{}"><summary>{}</summary>').format(kind, html)
                 continue
-        parts.append(Markup("<div>{}</div>").format(html))
+        yield Markup("<div>{}</div>").format(html)
         if depth and line.lstrip().startswith(("}", "]")):
-            parts.append(Markup("</details>") if depth <= FOLDED_DEPTH_MAX else Markup())
+            yield Markup("</details>") if depth <= FOLDED_DEPTH_MAX else Markup()
             depth -= 1
-    return Markup().join(parts) + Markup("</details>") * min(depth, FOLDED_DEPTH_MAX)
+    yield Markup("</details>") * min(depth, FOLDED_DEPTH_MAX)
 
 
-def _coloured(text: str, shown: Shown, matches: Matches) -> Markup:
+def _coloured(text: str, shown: Shown, matches: Matches) -> Iterator[Markup]:
     if shown.form not in {"JSON", "text"} or len(shown.text) > COLOURED_CHARACTERS_MAX:
-        return escape(text)
+        for start in range(0, len(text), ESCAPED_AT_ONCE):
+            yield escape(text[start : start + ESCAPED_AT_ONCE])
+        return
     marks = [] if matches is None else [each.span() for each in matches.finditer(text)]
     marks.reverse()
-    parts = []
     for start, end, kind in _tokens(text, _JSON if shown.form == "JSON" else _TEXT):
-        html = _marked(text, start, end, marks)
-        parts.append(f'<span class="{kind}">{html}</span>' if kind else html)
-    return Markup("".join(parts))  # noqa: S704 -- _marked has escaped all of the text
+        html = _marked(text, start, end, marks)  # which escapes all of the text
+        yield Markup(f'<span class="{kind}">{html}</span>' if kind else html)  # noqa: S704
 
 
 def _tokens(text: str, pattern: re.Pattern[str]) -> Iterator[tuple[int, int, str | None]]:

@@ -40,7 +40,7 @@ async def overview_page(page: Page) -> Response:
         _happenings(admin, brokers),
     )
     findings = checked.findings if checked else ()
-    response = page.render(
+    response = await page.render(
         "overview.html",
         cluster=cluster,
         brokers=brokers,

@@ -4,13 +4,17 @@ The cost of a page depends on the cluster and the machine, so it is measured, an
 tells the browser how long to wait. The measure is the CPU time of the whole broker, which also
 serves the console's requests. A busy broker is therefore polled less often.
 
-Work on single records is paced within a request, too, because it runs on the broker's event loop.
+Searching and rendering are paced within a request, too, because they share the event loop.
 """
 
 from __future__ import annotations
 
 import asyncio
-from typing import Final
+import time
+from collections.abc import Iterable
+from typing import Final, TypeVar
+
+T = TypeVar("T")
 
 PAUSE_HEADER: Final = "Ottla-Pause-Ms"
 REFRESH_HEADER: Final = "Ottla-Refresh"
@@ -49,6 +53,17 @@ class Pacer:
         if self._busy_s > BUSY_S:
             await asyncio.sleep(self._busy_s * IDLE_SHARE)
             self._busy_s = 0.0
+
+    async def collect(self, items: Iterable[T]) -> list[T]:
+        """Return all items of a lazy iterable, each of which takes little time to make."""
+        collected = []
+        began_s = time.perf_counter()
+        for item in items:
+            collected.append(item)
+            if (worked_s := time.perf_counter() - began_s) > BUSY_S:
+                await self.worked(worked_s)
+                began_s = time.perf_counter()
+        return collected
 
 
 def page_pause_ms(cost_s: float) -> int:

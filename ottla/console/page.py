@@ -16,7 +16,7 @@ from ottla.config.points_in_time import timestamp_of
 from ottla.console.clients import Clients, Credentials, Viewer
 from ottla.console.decoding import Decoding
 from ottla.console.log_reader import LogReader
-from ottla.console.pace import REFRESH_HEADER
+from ottla.console.pace import REFRESH_HEADER, Pacer
 from ottla.console.prefix import with_prefix
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.ids import TopicPartition
@@ -79,18 +79,22 @@ class Page:
         body = (await self.request.body()).decode("utf-8", "replace")
         return dict(parse_qsl(body, keep_blank_values=True))
 
-    def render(self, template: str, *, status: int = 200, **values: Any) -> Response:  # noqa: ANN401
-        """Return a page made from a template."""
-        html = self._templates.get_template(template).render(
+    async def render(self, template: str, *, status: int = 200, **values: Any) -> Response:  # noqa: ANN401
+        """Return a page made from a template, in short turns: the event loop is the broker's.
+
+        A macro or a filter is one step, so a template must not put a long loop into one.
+        """
+        pieces = self._templates.get_template(template).generate(
             cluster_id=self.clients.cluster_id(self.user),
             path=self.request.url.path,
             user=self.user.username,
             now_ms=now_ms(),
             **values,
         )
+        html = "".join(await Pacer().collect(pieces))
         return HTMLResponse(with_prefix(html, self.request.headers), status_code=status)
 
-    def ask(
+    async def ask(
         self,
         title: str,
         says: Sequence[str],
@@ -103,7 +107,7 @@ class Page:
         status: int = 200,
     ) -> Response:
         """Ask for confirmation of a change. With ``name``, the user must type that name."""
-        return self.render(
+        return await self.render(
             "ask.html",
             status=status,
             title=title,
@@ -115,11 +119,11 @@ class Page:
             is_dangerous=is_dangerous or bool(name),
         )
 
-    def warn(
+    async def warn(
         self, title: str, warnings: Sequence[str], form: Mapping[str, str], *parts: str
     ) -> Response:
         """Hold back a form that would lose records, until it is sent again with ``confirmed``."""
-        return self.ask(
+        return await self.ask(
             title,
             [sentence_of(each) for each in warnings],
             action=address(*parts),

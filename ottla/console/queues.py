@@ -30,7 +30,7 @@ async def queues_page(page: Page) -> Response:
     names = [each for each in await admin.list_queues() if asked["find"].lower() in each.lower()]
     skip = page.asked_number("skip", 0, most=len(names))
     found = await describe_queues(admin, names[skip : skip + ROWS])
-    return page.render(
+    return await page.render(
         "queues.html",
         rows=[
             (name, None if isinstance(each, OttlaError) else each, _status(each))
@@ -60,7 +60,7 @@ async def _queue_page(page: Page, name: str) -> Response:
             letters = await admin.dead_letters(name, pending.part(skip, ROWS).texts(), limit=ROWS)
         except OttlaError as error:
             why_none = str(error)
-    return page.render(
+    return await page.render(
         "queue.html",
         queue=queue,
         condition=_status(queue),
@@ -91,7 +91,7 @@ async def resolve_letters(page: Page) -> Response:
         if action == "resend":
             says = await resend_warnings(admin, name, (await admin.describe_queue(name)).topics)
         if says:
-            return page.ask(
+            return await page.ask(
                 f"Send {letters} again" if action == "resend" else f"Discard {letters}",
                 [sentence_of(each) for each in says],
                 action="/dead-letters",

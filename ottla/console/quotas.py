@@ -55,7 +55,7 @@ async def quotas_page(page: Page) -> Response:
         for entity, values in found.items()
         for key, value in values.items()
     ]
-    return page.render(
+    return await page.render(
         "quotas.html",
         rows=sorted(rows, key=lambda row: row[:2]),
         meanings=MEANINGS,

@@ -22,7 +22,8 @@ from ottla.model.ids import TopicPartition
 CHARACTERS_SHOWN: Final = 20_000
 """A browser takes long to lay out more; the rest is a click away."""
 
-CHARACTERS_MAX: Final = 20_000_000
+CHARACTERS_MAX: Final = 8_000_000
+"""Of "Show all": this fits a response of the worker process. The download has the rest."""
 
 FORMS: Final = ("JSON", "text", "bytes")
 DECODED: Final = "decoded"
@@ -46,7 +47,7 @@ async def record_page(page: Page) -> Response:
         forms.append(SCHEMA)
     asked = page.asked("as")
     form = asked if value is not None and asked in (*FORMS, *forms) else own
-    return page.render(
+    return await page.render(
         "record.html",
         topic=page.path("topic"),
         row=row,
@@ -76,7 +77,9 @@ async def _shown(page: Page, form: str, value: bytes, decoded: Decoded | None) -
         schema = await (await page.viewer()).registry.schema(decoded.schema_id)
         return await page.clients.worker.shown_schema(schema)
     if decoded is not None and decoded.json is not None and form == DECODED:
-        return await page.clients.worker.shown_json(decoded.json, most)
+        return await page.clients.worker.shown("JSON", decoded.json, most)
+    if min(len(value), most) > CHARACTERS_SHOWN:  # too much work for the event loop
+        return await page.clients.worker.shown(form, value, most)
     return shown_as(form, value, characters_max=most)
 
 
@@ -96,7 +99,7 @@ async def ask_to_send_again(page: Page) -> Response:
     """Preview a copy of the record or, with ``tombstone``, the deletion of its key."""
     row = await _record(page)
     target = page.asked("to") or page.path("topic")
-    return page.render(
+    return await page.render(
         "send_again.html",
         topic=page.path("topic"),
         row=row,

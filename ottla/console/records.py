@@ -65,7 +65,7 @@ async def records_page(page: Page) -> Response:
     after = places_in(page.asked("after"), topic)
     found = await _find(page, logs, bounds, question, after)
     tail = after | {each: offsets.stop for each, offsets in bounds.items()}
-    return page.render(
+    return await page.render(
         "records.html",
         topic=topic,
         summary=await summary_of(page, described),

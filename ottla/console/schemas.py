@@ -14,6 +14,7 @@ from starlette.responses import Response
 from ottla.client.schemas.errors import SchemaNotFoundError
 from ottla.client.schemas.listing import latest_versions, summaries, version_numbers
 from ottla.client.schemas.registry import SchemaRegistry
+from ottla.console.pace import Pacer
 from ottla.console.page import Page, number_in
 from ottla.model.errors import InvalidRequestError
 from ottla.model.registry import NUMBER_MAX
@@ -32,15 +33,17 @@ async def subjects_page(page: Page) -> Response:
     registry = await _registry(page)
     asked = {"find": page.asked("find"), "deleted": page.asked("deleted")}
     everything = await registry.subjects(deleted=True) if asked["deleted"] else []
-    live = set(await registry.subjects())
-    names = sorted(each for each in live.union(everything) if asked["find"].lower() in each.lower())
+    listed = await registry.subjects()
+    live, find = set(listed), asked["find"].lower()
+    known = dict.fromkeys([*everything, *listed])  # nearly in order, which makes sorting cheap
+    names = sorted(await Pacer().collect(each for each in known if find in each.lower()))
     skip = page.asked_number("skip", 0, most=len(names))
     shown = names[skip : skip + ROWS]
     rows = await latest_versions(registry, [each for each in shown if each in live])
     gone = await latest_versions(
         registry, [each for each in shown if each not in live], deleted=True
     )
-    return page.render(
+    return await page.render(
         "subjects.html",
         rows=sorted(rows + gone, key=lambda each: each.subject),
         live=live,
@@ -76,7 +79,7 @@ async def _subject_page(page: Page, subject: str) -> Response:
     listed = [(subject, each) for each in newest_first[skip : skip + VERSIONS_SHOWN]]
     asked = {"version": str(number), "compare": page.asked("compare")}
     own_level = await registry.compatibility(subject)
-    return page.render(
+    return await page.render(
         "subject.html",
         subject=subject,
         version=version,
@@ -108,7 +111,7 @@ async def schema_page(page: Page) -> Response:
             headers={"Content-Disposition": f'attachment; filename="{name}"'},
         )
     uses = [] if isinstance(schema_id, UUID) else await registry.uses(schema_id, deleted=True)
-    return page.render(
+    return await page.render(
         "schema.html",
         schema_id=schema_id,
         schema=schema,

@@ -1,4 +1,7 @@
-"""Formats numbers, times and bytes as plain text, which templates then escape."""
+"""Formats numbers, times and bytes as plain text, which templates then escape.
+
+This runs on the broker's event loop, so its cost follows what is shown, not the size of a value.
+"""
 
 from __future__ import annotations
 
@@ -6,6 +9,8 @@ import json
 import re
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
+
+import msgspec
 
 from ottla.model.json_text import indented
 from ottla.model.wording import duration
@@ -30,6 +35,11 @@ MATCH_CONTEXT: Final = 40
 HEX_BYTES_A_LINE: Final = 16
 DECODED_BYTES_SEARCHED: Final = 32 * 1024
 """For the match in a row. A few bytes can decode to megabytes."""
+SAMPLE_BYTES: Final = 8 * 1024
+"""The start of a value, which decides whether it is text."""
+_BYTES_PER_CHARACTER: Final = 8
+"""Read for each character that is shown: enough for escapes, and for the usual white space."""
+_ANY_JSON: Final = msgspec.json.Decoder(msgspec.Raw)
 
 
 class Shown(NamedTuple):
@@ -82,11 +92,12 @@ def excerpt(
         data = decoded[:DECODED_BYTES_SEARCHED]
         shown = shown_as("JSON", data, characters_max=CUT_AT_CHARACTERS)
     if data is not None and shown.form == "text" and b"\x1b" in data:
-        data = _COLOUR_CODE.sub("", data.decode("latin-1")).encode("latin-1")
+        plain = _without_colours(data[:DECODED_BYTES_SEARCHED])
+        data = plain + data[DECODED_BYTES_SEARCHED:]
         shown = shown_as("text", data, characters_max=CUT_AT_CHARACTERS)
     if data is None or matches is None or shown.form == "bytes":
         return shown
-    text = _decoded(data)
+    text = _decoded(_around_match(data, matches))
     if shown.form == "JSON":
         text = _ESCAPED.sub(_unescaped, text)
     found = matches.search(text)
@@ -96,6 +107,20 @@ def excerpt(
     return Shown(f"…{text[start : start + CUT_AT_CHARACTERS]}", "text", is_cut=True)
 
 
+def _without_colours(data: bytes) -> bytes:
+    return _COLOUR_CODE.sub("", data.decode("latin-1")).encode("latin-1")
+
+
+def _around_match(data: bytes, matches: re.Pattern[str]) -> bytes:
+    """Return a small value whole; of a large one, the part with its first match, or its start."""
+    if len(data) <= DECODED_BYTES_SEARCHED:
+        return data
+    text = data.decode("utf-8", "surrogateescape")
+    found = matches.search(text)
+    start = 0 if found is None else max(0, found.start() - CUT_AT_CHARACTERS)
+    return text[start : start + DECODED_BYTES_SEARCHED].encode("utf-8", "surrogateescape")
+
+
 def shown_as(form: str, data: bytes, *, characters_max: int) -> Shown:
     """Return bytes in one of the forms; JSON is indented if it is shown whole."""
     is_list = characters_max <= CUT_AT_CHARACTERS
@@ -103,16 +128,19 @@ def shown_as(form: str, data: bytes, *, characters_max: int) -> Shown:
         count = characters_max // (8 if is_list else 4)
         text = data[:count].hex(" ") if is_list else _hexadecimal(data[:count])
         return Shown(text, form, is_cut=len(data) > count)
-    text = _decoded(data)
+    start = data[: _BYTES_PER_CHARACTER * characters_max]
+    text = _decoded(start)
     if form == "JSON":
         # Parsing would change numbers and drop duplicate names.
-        text = _ESCAPED.sub(_unescaped, text[: 8 * characters_max] if is_list else indented(text))
-    return Shown(text[:characters_max], form, is_cut=len(text) > characters_max)
+        text = _ESCAPED.sub(_unescaped, text)
+        text = text if is_list else indented(text, characters_min=characters_max)
+    is_cut = len(text) > characters_max or len(start) < len(data)
+    return Shown(text[:characters_max], form, is_cut=is_cut)
 
 
 def form_of(data: bytes) -> str:
     """Return ``JSON``, ``text`` or ``bytes``. Text may have colour codes and a few odd bytes."""
-    text = data.decode("utf-8", "surrogateescape")
+    text = data[:SAMPLE_BYTES].decode("utf-8", "surrogateescape")
     plain = _COLOUR_CODE.sub("", text)
     rest, controls = _CONTROL.subn("", plain)
     undecoded = _UNDECODED.subn("", rest)[1]
@@ -123,8 +151,11 @@ def form_of(data: bytes) -> str:
         return "bytes"
     if text.lstrip()[:1] in {"{", "["}:
         try:
-            json.loads(text)
-        except (ValueError, RecursionError):
+            if len(data) <= SAMPLE_BYTES:
+                json.loads(text)  # which also accepts NaN, and bytes that are not UTF-8
+            else:
+                _ANY_JSON.decode(data)  # builds no values
+        except (msgspec.DecodeError, ValueError, RecursionError):
             return "text"
         return "JSON"
     return "text"

@@ -41,7 +41,7 @@ async def ask_to_create(page: Page) -> Response:
         if retention == "-1"
         else f"Records are deleted after {duration(int(retention))}."
     )
-    return page.ask(
+    return await page.ask(
         f"Create {topic.name}",
         [
             (
@@ -72,7 +72,7 @@ async def ask_to_enlarge(page: Page) -> Response:
     (topic,) = await admin.describe_topics([name])
     await admin.create_partitions({name: total}, validate_only=True)
     warnings = await of_altering(admin, name, partitions=total, configs={}, deleted_configs=())
-    return page.ask(
+    return await page.ask(
         f"Add partitions to {name}",
         [
             (
@@ -106,7 +106,7 @@ async def ask_to_empty(page: Page) -> Response:
     plan = await plan_emptying(admin, name, before_ms=time_in(before) if before else None)
     if not plan.ends:
         raise InvalidRequestError(f"{name} has no records{f' before {before}' if before else ''}")
-    return page.ask(
+    return await page.ask(
         f"Empty {name}",
         [
             f"This permanently deletes {plan.deleted.text()} of {name}.",
@@ -138,7 +138,7 @@ async def ask_to_delete(page: Page) -> Response:
     (topic,) = await with_sizes(admin, await admin.describe_topics([name]))
     row = topic_row(topic, (await records_of_topics(admin, [topic]))[name])
     records = "all its records" if row.records is None else f"its {row.records.text()}"
-    return page.ask(
+    return await page.ask(
         f"Delete {name}",
         [
             (

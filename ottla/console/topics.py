@@ -91,7 +91,7 @@ async def topics_page(page: Page) -> Response:
     )
     skip = page.asked_number("skip", 0, most=len(found))
     rows = [Listed(row, rates.of(row.name)) for row in found[skip : skip + ROWS]]
-    return page.render(
+    return await page.render(
         "topics.html",
         rows=rows,
         retention=await _retention(admin, [row.topic.name for row in rows]),
@@ -156,7 +156,7 @@ async def topic_page(page: Page) -> Response:
         configs.get(ConfigResource.topic(name), ()),
         key=lambda entry: (entry.source is not ConfigSource.DYNAMIC_TOPIC_CONFIG, entry.key),
     )
-    return page.render(
+    return await page.render(
         "topic.html",
         topic=name,
         summary=await summary_of(page, topic),
@@ -183,7 +183,7 @@ async def partitions_page(page: Page) -> Response:
         rows = sorted(rows, key=lambda row: row[1] == "ok")[:PARTITIONS_SHOWN]
     logs = Logs(admin, [topic])
     bounds = await logs.bounds(TopicPartition(name, each.partition) for each, *_ in rows)
-    return page.render(
+    return await page.render(
         "topic_partitions.html",
         topic=name,
         summary=await summary_of(page, topic),
@@ -235,6 +235,6 @@ async def change_topic(page: Page) -> Response:
         if warnings := await consequences.of_altering(
             admin, name, partitions=None, configs=configs, deleted_configs=deleted
         ):
-            return page.warn(f"Change {key} of {name}", warnings, form, "topics", name)
+            return await page.warn(f"Change {key} of {name}", warnings, form, "topics", name)
     await admin.alter_configs(changes)
     return page.go_to("topics", name, done=f"{key} was changed.")

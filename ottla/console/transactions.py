@@ -39,7 +39,7 @@ async def transactions_page(page: Page) -> Response:
     )
     skip = page.asked_number("skip", 0, most=len(rows))
     asked = {"find": page.asked("find"), "all": "1" if wants_all else ""}
-    return page.render(
+    return await page.render(
         "transactions.html",
         rows=rows[skip : skip + ROWS],
         count=len(rows),

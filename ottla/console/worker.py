@@ -1,4 +1,4 @@
-"""The console's worker process, for everything that parses a schema or depends on one.
+"""The console's worker process, for large values and for everything that needs a schema.
 
 The console runs in a broker. In a thread, a costly schema or record would hold the interpreter's
 lock, and so delay producers. The registry checks schemas in another process, so that a search and
@@ -43,8 +43,9 @@ class _Convert(Struct, tag=True):
     bodies: Sequence[bytes]
 
 
-class _ShowJson(Struct, tag=True):
-    text: bytes
+class _Show(Struct, tag=True):
+    form: str
+    data: bytes
     characters_max: int
 
 
@@ -57,7 +58,7 @@ class _ShowChanges(Struct, tag=True):
     new: Schema
 
 
-_Request = _Convert | _ShowJson | _ShowSchema | _ShowChanges
+_Request = _Convert | _Show | _ShowSchema | _ShowChanges
 
 
 class ConsoleWorker(WorkerProcess):
@@ -69,9 +70,9 @@ class ConsoleWorker(WorkerProcess):
         """See :meth:`JsonConverter.convert`."""
         return await self.call(_Convert(schema, bodies), list[Converted])
 
-    async def shown_json(self, text: bytes, characters_max: int) -> Shown:
-        """Return decoded JSON, indented. A few bytes of a record can decode to megabytes."""
-        return await self.call(_ShowJson(text, min(characters_max, DECODED_BYTES_MAX)), Shown)
+    async def shown(self, form: str, data: bytes, characters_max: int) -> Shown:
+        """See :func:`shown_as`."""
+        return await self.call(_Show(form, data, characters_max), Shown)
 
     async def shown_schema(self, schema: Schema) -> Shown:
         """Return the text of a schema for people."""
@@ -86,8 +87,8 @@ def _respond(converter: JsonConverter, request: _Request) -> object:
     match request:
         case _Convert(schema, bodies):
             return converter.convert(schema, bodies)
-        case _ShowJson(text, characters_max):
-            return shown_as("JSON", text, characters_max=characters_max)
+        case _Show(form, data, characters_max):
+            return shown_as(form, data, characters_max=characters_max)
         case _ShowSchema(schema):
             return _shown_schema(schema)
         case _ShowChanges(old, new):

@@ -30,6 +30,21 @@ CONNECTION: Final = "ottla.connection"
 """The extension of the scope that has the ``client``, and a function to ``abort``."""
 
 
+def created_in_thread(create: Callable[[], Application]) -> Application:
+    """Return an application that is created for its first request, without blocking the loop."""
+    lock = asyncio.Lock()
+    created: Application | None = None
+
+    async def serve(scope: Message, receive: Receive, send: Send) -> None:
+        nonlocal created
+        async with lock:
+            if created is None:
+                created = await asyncio.to_thread(create)
+        await created(scope, receive, send)
+
+    return serve
+
+
 class Exchange:
     """A request and its response."""
 

@@ -24,12 +24,12 @@ import asyncio
 import socket
 import ssl
 from collections.abc import Awaitable, Callable, Mapping
-from functools import cache
+from functools import cache, partial
 from typing import Final, NamedTuple
 
 import h11
 
-from ottla.http.asgi import Application, Exchange
+from ottla.http.asgi import Application, Exchange, created_in_thread
 from ottla.http.capacity import Connections, Pool
 from ottla.http.client import Client
 from ottla.http.connection import HTTP_REQUEST_TIMEOUT_S, Connection
@@ -115,7 +115,7 @@ class HttpServer:
         ``tls`` returns the newest context. With ``requires_tls`` only probes work without it.
         """
         self._metrics = metrics
-        self._pages = None if pages is None else cache(pages)
+        self._pages = None if pages is None else cache(partial(created_in_thread, pages))
         self._apis = {prefix: cache(create) for prefix, create in (apis or {}).items()}
         self._probes = {b"/healthz": health, b"/readyz": readiness, b"/syncedz": synced}
         self._api_error = api_error

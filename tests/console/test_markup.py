@@ -8,10 +8,15 @@ import re
 
 import pytest
 
-from ottla.console.markup import block, inline, matches_of
+from ottla.console import markup as pieces
+from ottla.console.markup import inline, matches_of
 from ottla.console.text import excerpt, readable
 
 MARKUP = '<img src="/x" onerror="1">'
+
+
+def block(*arguments):
+    return "".join(pieces.block(*arguments))
 
 
 def text_of(markup):
@@ -42,7 +47,8 @@ def test_every_fold_is_closed_also_in_deep_or_truncated_json(characters_max):
     assert markup.count("<details") == markup.count("</details>") > 0
 
 
-def test_row_shows_a_match_that_is_far_from_the_start():
-    shown = excerpt(b"x" * 1_000 + b"needle", matches_of("NEEDLE", ignore_case=True))
+@pytest.mark.parametrize("distance", [1_000, 1_000_000])
+def test_row_shows_a_match_that_is_far_from_the_start(distance):
+    shown = excerpt(b"x" * distance + b"needle", matches_of("NEEDLE", ignore_case=True))
 
     assert shown.text.endswith("needle")

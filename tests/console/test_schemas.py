@@ -1,6 +1,7 @@
 """The console decodes and searches records that have a schema, and shows subjects."""
 
 import asyncio
+import gc
 import html
 import json
 import re
@@ -248,6 +249,37 @@ async def test_record_does_not_reveal_the_schema_of_a_topic_that_the_user_may_no
     assert "salary" not in page + (await as_user(site, f"{records}/0/0", **{"as": "schema"})).text
     assert "ann" in page.partition("<main")[2]
     assert "payroll" not in (await as_user(site, "/subjects")).text
+
+
+async def longest_share_of_one_turn(site, path, **query):
+    """Return the share of a page's CPU time during which no other task could run."""
+    await site.get(path, **query)  # compiles the templates
+    loading, turns_s = asyncio.ensure_future(site.get(path, **query)), []
+    gc.disable()
+    try:
+        while not loading.done():
+            began_s = time.thread_time()
+            await asyncio.wait([loading], timeout=0.001)
+            turns_s.append(time.thread_time() - began_s)
+    finally:
+        gc.enable()
+    assert loading.result().status == 200
+    return max(turns_s) / sum(turns_s)
+
+
+async def test_page_of_a_large_schema_is_rendered_in_turns(site, registry):
+    schema = record(**{f"field_{number}": OPTIONAL for number in range(2_000)})
+    schema_id = await registry.register("large", schema)
+
+    assert await longest_share_of_one_turn(site, f"/schemas/{schema_id}") < 1 / 3
+
+
+@pytest.mark.parametrize(("path", "query"), [("", {}), ("/0/0", {"whole": "1"})])
+async def test_pages_of_large_records_are_rendered_in_turns(site, path, query):
+    topic = await site.topic()
+    await produce(site, topic, *[json.dumps([{"a": 1}] * 50_000).encode()] * 30)
+
+    assert await longest_share_of_one_turn(site, f"/topics/{topic}/records{path}", **query) < 1 / 3
 
 
 async def subjects_page_with(settings):

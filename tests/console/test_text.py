@@ -68,3 +68,17 @@ def test_bytes_have_lines_on_their_page() -> None:
 )
 def test_json_is_indented_with_its_values_as_they_were_sent(text: str, lines: list[str]) -> None:
     assert indented(text).split("\n") == lines
+
+
+def test_large_json_is_recognised_and_indented_as_far_as_it_is_shown():
+    shown = readable(b'{"a":"%b"}' % (b"x, y " * 100_000), characters_max=1_000)
+
+    assert shown == (('{\n  "a": "' + "x, y " * 200)[:1_000], "JSON", True)
+
+
+def test_large_value_that_only_starts_like_json_is_text():
+    assert readable(b"[" + b"1," * 100_000).form == "text"
+
+
+def test_json_whose_end_is_not_read_is_marked_as_truncated():
+    assert readable(b"[1," + b" " * 100_000 + b"2]", characters_max=1_000).is_cut

@@ -10,7 +10,7 @@ changed meanwhile (:mod:`ottla.controller.schemas`). If it has, the comparison i
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
 from typing import Final, TypeVar
@@ -65,7 +65,7 @@ CHECK_TIMEOUT_MS: Final = 25_000
 """All checks and retries of one request. Confluent's clients wait 30 s or longer."""
 
 SUBJECTS_PER_TURN_MAX: Final = 500
-"""Subjects that are listed before other tasks run: a few milliseconds with ACLs."""
+"""Subjects or versions that are listed before other tasks run: a few milliseconds with ACLs."""
 
 REASONS_MAX: Final = 10
 """Incompatibilities that a rejection names."""
@@ -95,7 +95,7 @@ class BrokerSchemaService:
     async def subjects(self, *, prefix: str = "", deleted: bool = False) -> dict[str, bool]:
         await self._catch_up.attempt()
         registry, found = self._registry, {}
-        for name in await self._readable(registry, prefix):
+        async for name in _in_turns(await self._readable(registry, prefix)):
             subject = registry.subjects[name]
             if subject.is_live or (deleted and subject.versions):
                 found[name] = not subject.is_live
@@ -116,7 +116,7 @@ class BrokerSchemaService:
         self._rights.check_read(subject)
         registry = await self._having(lambda state: state.existing(subject, deleted=deleted))
         listed = registry.subject(subject).listed(deleted=deleted)
-        return [_described(registry, subject, version) for version in listed]
+        return [_described(registry, subject, version) async for version in _in_turns(listed)]
 
     async def version(
         self, subject: str, version: int = LATEST, *, deleted: bool = False
@@ -144,8 +144,10 @@ class BrokerSchemaService:
         registry, may_read = self._registry, self._rights.readable()
         return [
             _described(registry, name, version)
-            for name, version in registry.versions_of(schema_id)
-            if (deleted or not version.is_deleted) and may_read(name)
+            async for name in _in_turns(dict.fromkeys(registry.users.find(schema_id) or ()))
+            if may_read(name)
+            for version in registry.subjects[name].listed(deleted=deleted)
+            if version.schema_id == schema_id
         ]
 
     async def referenced_by(self, subject: str, version: int) -> Sequence[int]:
@@ -183,7 +185,7 @@ class BrokerSchemaService:
         await self._catch_up.wait()
         registry = self._registry
         found: dict[str | None, tuple[str, str]] = {None: (registry.compatibility, registry.mode)}
-        for name in await self._readable(registry, ""):
+        async for name in _in_turns(await self._readable(registry, "")):
             subject = registry.subjects[name]
             if subject.compatibility or subject.mode:
                 found[name] = subject.compatibility, subject.mode
@@ -199,13 +201,14 @@ class BrokerSchemaService:
         return self._catch_up.image.registry
 
     async def _readable(self, registry: Registry, prefix: str) -> list[str]:
-        names, may_read = sorted(registry.subjects), self._rights.readable()
-        found: list[str] = []
-        for start in range(0, len(names), SUBJECTS_PER_TURN_MAX):
-            piece = names[start : start + SUBJECTS_PER_TURN_MAX]
-            found += [name for name in piece if name.startswith(prefix) and may_read(name)]
-            await asyncio.sleep(0)
-        return found
+        may_read = self._rights.readable()
+        return sorted(
+            [
+                name
+                async for name in _in_turns(registry.subjects)
+                if name.startswith(prefix) and may_read(name)
+            ]
+        )
 
     def _find_readable(self, key: int | UUID) -> RegisteredSchema | None:
         registry, may_read = self._registry, self._rights.readable()
@@ -394,6 +397,14 @@ class BrokerSchemaService:
         if result.error_code:
             raise RegistryError(Code(result.error_code), result.message)
         return result
+
+
+async def _in_turns(items: Iterable[T]) -> AsyncIterator[T]:
+    """Yield the items of an immutable collection, and let other tasks run now and then."""
+    for count, item in enumerate(items, start=1):
+        yield item
+        if count % SUBJECTS_PER_TURN_MAX == 0:
+            await asyncio.sleep(0)
 
 
 async def _known(
