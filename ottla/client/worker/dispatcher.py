@@ -22,6 +22,8 @@ _log = logging.getLogger(__name__)
 class Dispatcher:
     """See above. It belongs to the running event loop."""
 
+    consumer_type: type[ShareConsumer] = ShareConsumer
+
     def __init__(
         self,
         queue: str,
@@ -32,7 +34,7 @@ class Dispatcher:
         kind = TaskSlots if handler.is_async else ThreadSlots
         self.slots = kind(settings.slots, handler, self._collect)
         self._settings = settings
-        self._consumer = ShareConsumer(
+        self._consumer = self.consumer_type(
             queue,
             settings.group_id or queue,
             settings,
