@@ -29,6 +29,7 @@ from benchmarks import (
     large_log,
     machine,
     many_partitions,
+    parts,
     pubsub,
     replicated,
     restart,
@@ -66,6 +67,7 @@ SIZED: dict[str, tuple[str, Callable[[Path, Sizes], list[Figure]]]] = {
     "large-log": ("A large log", large_log.measure),
     "crowded": ("Many connections and partitions", crowded.measure),
     "scaling": ("One, two and four brokers", scaling.measure),
+    "parts": ("Ordinary traffic without syncs or replication", parts.measure),
     "pubsub": ("Publish and Subscribe", pubsub.measure),
 }
 

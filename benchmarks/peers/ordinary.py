@@ -24,11 +24,13 @@ from benchmarks.systems.system import System, addresses_of
 Flags = Mapping[str, object]
 Run = Callable[[System, Load], Figures]
 
+PARTITIONS: Final = 12
 MANY_PARTITIONS: Final = 48
 MANY: Final[Flags] = {"clients": 50, "rate": 2_000, "linger-ms": 5}
+BUSY_PARTITIONS: Final = 100
+BUSY: Final[Flags] = {"clients": 4, "rate": 20_000, "bytes": 1_000, "linger-ms": 1, "consumers": 1}
 WIDE_PARTITIONS: Final = 5_000
 
-_PARTITIONS: Final = 12
 _JAVA_RECORDS: Final = 150_000
 _WARM_UP: Final[Flags] = {"clients": 16, "consumers": 1, "seconds": 4}
 _FIRST_WARM_UP_PART: Final = 1.5
@@ -57,7 +59,7 @@ def warm_topics(
         for system in bench.systems(brokers, of=KafkaProtocolSystem):
             with bench.attempt(system.name):
                 if system not in bench.warmed:
-                    with system.topic(_PARTITIONS) as load:
+                    with system.topic(PARTITIONS) as load:
                         work = partial(first_warm_up, system, load)
                         bench.warm_up(system, work, _FIRST_WARM_UP_PART)
                     bench.warmed.add(system)
@@ -92,7 +94,7 @@ def _java(bench: Bench) -> None:
         records = int(_JAVA_RECORDS * share * bench.scale)
         return programs.run_producer_performance(command, records, partial(_brokers_s, system))
 
-    with warm_topics(bench, _PARTITIONS, partial(run, share=0.5)) as loads:
+    with warm_topics(bench, PARTITIONS, partial(run, share=0.5)) as loads:
         _rounds(bench, loads, run)
 
 
@@ -106,7 +108,7 @@ def _python(flags: Flags, bench: Bench) -> None:
             client = {"client": "ottla", "brokers": addresses_of(system.peer_ports)}
         return _run_windowed(bench, system, command, _target(load) | client | dict(flags))
 
-    with warm_topics(bench, _PARTITIONS, run) as loads:
+    with warm_topics(bench, PARTITIONS, run) as loads:
         _rounds(bench, loads, run)
 
 
@@ -132,13 +134,11 @@ def _brokers_s(system: System) -> float:
     return processes.cpu_s(system.pids) - processes.compiling_s(system.pids)
 
 
-_BUSY: Final[Flags] = {"clients": 4, "rate": 20_000, "bytes": 1_000, "linger-ms": 1, "consumers": 1}
-
 WORKS: Final[Mapping[str, Callable[[Bench], None]]] = {
-    "waiting": partial(_applications, _PARTITIONS, {"clients": 64}),
-    "lone": partial(_applications, _PARTITIONS, {"clients": 1}),
+    "waiting": partial(_applications, PARTITIONS, {"clients": 64}),
+    "lone": partial(_applications, PARTITIONS, {"clients": 1}),
     "many": partial(_applications, MANY_PARTITIONS, {**MANY, "consumers": 2, "seconds": 3}),
-    "busy": partial(_applications, 100, {**_BUSY, "seconds": 3}),
+    "busy": partial(_applications, BUSY_PARTITIONS, {**BUSY, "seconds": 3}),
     "java": _java,
     "tasks": partial(_python, {"processes": 1, "tasks": 64}),
     "processes": partial(_python, {"processes": 8, "tasks": 8}),
