@@ -105,6 +105,15 @@ def test_voters_are_added_first_and_the_controller_is_removed_last(capsys):
     assert "with one voter, there is no controller while it is down" in printed.err
 
 
+def test_change_that_fails_at_two_voters_warns_that_both_are_needed(capsys):
+    with ServedCluster(brokers=3) as served:
+        served.do(lambda cluster: cluster.changes.append(("stays voter", 1)))
+
+        printed = refused(served, capsys, "cluster", "voters", "set", "3")
+
+    assert "voters: 1,3\nstopped at two voters" in printed
+
+
 def test_voters_stay_unchanged_if_one_of_the_new_ones_does_not_exist(served, capsys):
     assert "there is no broker 9" in refused(served, capsys, "cluster", "voters", "set", "1,2,9")
     assert not served.do(lambda cluster: [c for c in cluster.changes if c[0] == "added"])

@@ -9,7 +9,8 @@ from typing import Any
 
 import grpc
 
-from ottla.model.errors import ElectionNotNeededError, OttlaError, StorageError
+from ottla.grpc_common.errors import abort
+from ottla.model.errors import ElectionNotNeededError, InvalidRequestError, OttlaError, StorageError
 from ottla.v1 import cluster_pb2, cluster_pb2_grpc
 from tests.client.fake_admin import described
 
@@ -149,6 +150,8 @@ class FakeClusterService(cluster_pb2_grpc.ClusterServicer):
         return cluster_pb2.AddVoterResponse(voters=self._change_voters("added", request.broker_id))
 
     async def RemoveVoter(self, request, context):
+        if ("stays voter", request.broker_id) in self.cluster.changes:
+            await abort(context, InvalidRequestError("no running majority"))
         voters = self._change_voters("removed", request.broker_id)
         return cluster_pb2.RemoveVoterResponse(voters=voters)
 

@@ -39,12 +39,18 @@ def set_voters(connection: Connection, broker_ids: Collection[int], *, yes: bool
         warn(_warnings(before, wanted), yes=yes)
     if min(len(before), len(wanted)) == 1 and len(before | wanted) > 1 and len(wanted) != _PAIR:
         say("for a moment there will be two voters; if either fails then, there is no controller")
-    voters = with_admin(
-        connection,
-        lambda admin: admin.set_voters(
-            wanted, on_change=lambda now: say(f"voters: {_listed(now)}")
-        ),
-    )
+    steps: list[list[int]] = []
+
+    def note(now: list[int]) -> None:
+        steps.append(now)
+        say(f"voters: {_listed(now)}")
+
+    try:
+        voters = with_admin(connection, lambda admin: admin.set_voters(wanted, on_change=note))
+    except BaseException:
+        if steps and len(steps[-1]) == _PAIR:
+            say("stopped at two voters, and the controller needs both; repeat the command")
+        raise
     print(f"the voters are {'already' if wanted == before else 'now'} {_listed(voters)}")
 
 
