@@ -28,7 +28,6 @@ from tests.client.fake_broker import (
     Fault,
     LateError,
     Refusal,
-    StreamRefusal,
 )
 from tests.client.waiting import until
 from tests.seeds import seeds
@@ -275,10 +274,9 @@ async def settled(handle: RecordHandle) -> OttlaError | None:
 async def test_batch_because_of_which_a_whole_stream_is_refused_is_found(
     cluster: FakeCluster,
 ) -> None:
-    refused = StreamRefusal(42)
-    # The third batch is refused wherever it turns up: on the first stream in company, then alone.
-    cluster.plan = iter([None, None, refused, None, refused])
+    # One batch is refused wherever it turns up: on the first stream in company, then alone.
     values = numbered(300)
+    values[25] = cluster.poison = b"poison"
     async with eager(cluster, batch_size=200) as producer:
         handles = await send_all(producer, values)
 
@@ -287,7 +285,7 @@ async def test_batch_because_of_which_a_whole_stream_is_refused_is_found(
         for value, handle in zip(values, handles, strict=True)
         if isinstance(handle.exception(), InvalidRequestError)
     }
-    assert failed
+    assert b"poison" in failed
     assert cluster.topics["web"][0].values() == [v for v in values if v not in failed]
 
 
