@@ -34,6 +34,7 @@ from ottla.client.metadata import MetadataCache
 from ottla.client.producer.accumulator import Accumulator
 from ottla.client.producer.delivery import ProducerBatch
 from ottla.client.producer.partition_queue import PartitionQueue
+from ottla.client.producer.shared_round import SharedRound
 from ottla.client.producer.stream import ProduceStream
 from ottla.client.settings import ProducerSettings
 from ottla.model.errors import ConcurrentTransactionsError, NotLeaderOrFollowerError, OttlaError
@@ -71,6 +72,7 @@ class Sender:
         self._metadata = metadata
         self._settings = settings
         self._streams: dict[int, ProduceStream] = {}
+        self._shared_round = SharedRound(self._streams.values())
         self._cautious_requests: dict[int, int] = {}
         self._broker_failures: dict[int, int] = {}
         self._leaderless: set[PartitionQueue] = set()
@@ -245,6 +247,7 @@ class Sender:
             self._connections.to(self._metadata.snapshot.brokers[broker_id]),
             self._settings,
             lock=self._accumulator.lock,
+            shared_round=self._shared_round,
             answered=self._answered,
             doubted=self._metadata.request_refresh,
             cautious_requests=self._cautious_requests.pop(broker_id, 0),

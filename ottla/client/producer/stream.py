@@ -9,7 +9,8 @@ The stream works in *rounds*. A request is put together from what is ready at th
 be written, and an idle stream writes at once. While a request is unanswered, batches that are not
 full keep filling, and go together when the response arrives, or after ``ROUND_WAIT_MAX_MS``: a
 message costs client and broker far more than a record. Urgent batches (full, retried or flushed)
-do not wait, so bulk data is pipelined.
+do not wait, so bulk data is pipelined. The streams of a producer align their rounds
+(:mod:`ottla.client.producer.shared_round`).
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ from ottla.client.connections import BrokerConnection
 from ottla.client.errors import BrokerUnavailableError
 from ottla.client.producer.delivery import Appended, ProducerBatch
 from ottla.client.producer.partition_queue import PartitionQueue
+from ottla.client.producer.shared_round import SharedRound
 from ottla.client.rpc import error_from_message
 from ottla.client.settings import ProducerSettings
 from ottla.client.stream_tasks import StreamTasks, write
@@ -64,6 +66,8 @@ class SentRequest:
     batches: list[tuple[PartitionQueue, ProducerBatch]]
     taken_back: set[PartitionQueue] = field(default_factory=set)
     """Partitions whose answer does not count."""
+    was_awaited: bool = False
+    """Whether other streams have waited for it."""
 
     def open_batches(self) -> Iterator[tuple[PartitionQueue, ProducerBatch]]:
         """Return the batches whose answers count."""
@@ -77,6 +81,7 @@ class ProduceStream:
         connection: to the broker.
         settings: sizes and times.
         lock: guards the queues.
+        shared_round: of all streams of the producer.
         answered: called, with the lock held, for each partition answered:
             ``(queue, error or None)``; the queue knows already.
         doubted: called every now and then while an answer is overdue.
@@ -90,6 +95,7 @@ class ProduceStream:
         settings: ProducerSettings,
         *,
         lock: Lock,
+        shared_round: SharedRound,
         answered: Callable[[PartitionQueue, OttlaError | None], None],
         doubted: Callable[[], None],
         cautious_requests: int,
@@ -103,12 +109,14 @@ class ProduceStream:
         self._connection = connection
         self._settings = settings
         self._lock = lock
+        self._shared_round = shared_round
         self._answered = answered
         self._doubted = doubted
         self._loop = asyncio.get_running_loop()
         self._idle_writer: asyncio.Future[None] | None = None
         self._round_timer: asyncio.TimerHandle | None = None
         self._is_hurried = False
+        self._round_trip_ms = 0.0
         self._acks = settings.required_acks
         self._patience_ms = max(1, int(settings.request_timeout_ms * BROKER_PATIENCE))
         self._correlation_id = 0
@@ -120,12 +128,12 @@ class ProduceStream:
         queue.is_offered = True
         self.offered.append(queue)
         self._is_hurried |= queue.is_urgent()
-        self._wake_writer()
+        self.wake_writer()
 
     def hurry(self) -> None:
         """Write the next request without waiting for a response: an offered queue is urgent."""
         self._is_hurried = True
-        self._wake_writer()
+        self.wake_writer()
 
     def withdraw(self, queue: PartitionQueue) -> None:
         """Send nothing more of a queue; what is in flight stays."""
@@ -176,7 +184,7 @@ class ProduceStream:
             if not await write(call, request):
                 return
 
-    def _wake_writer(self) -> None:
+    def wake_writer(self) -> None:
         """Resume the writer if it is idle and a request may be written."""
         writer = self._idle_writer
         if writer is not None and not writer.done() and self._may_write():
@@ -185,7 +193,8 @@ class ProduceStream:
 
     def _may_write(self) -> bool:
         """Whether a request may be written now; sets a timer if only time is missing for that."""
-        if not self.offered:
+        is_held = self._round_trip_ms > self._shared_round.holds_above_ms
+        if not self.offered or (is_held and not self._is_hurried):
             return False
         if not self.unanswered:
             return True
@@ -203,7 +212,7 @@ class ProduceStream:
 
     def _round_timer_expired(self) -> None:
         self._round_timer = None
-        self._wake_writer()
+        self.wake_writer()
 
     def _next_request(self) -> log_pb2.ProduceRequest | None:
         if not self._may_write():
@@ -260,6 +269,7 @@ class ProduceStream:
             return
         sent = self.unanswered[0]
         self.answered_count += 1
+        has_waiters = any(batch.waiters for _, batch in sent.batches)
         with self._lock:
             for (queue, batch), result in zip(sent.batches, results, strict=True):
                 if queue in sent.taken_back:
@@ -280,7 +290,10 @@ class ProduceStream:
         # Last, so that the tasks that waited for these records run before the writer does: what
         # they send next is part of the next request.
         self.unanswered.popleft()
-        self._wake_writer()
+        self._round_trip_ms = self._loop.time() * 1000 - sent.sent_ms
+        took_ms = min(self._round_trip_ms, ROUND_WAIT_MAX_MS)
+        self._shared_round.responded(sent, wait_max_ms=took_ms if has_waiters else 0)
+        self.wake_writer()
 
     # --- Time -----------------------------------------------------------------------
 

@@ -102,6 +102,15 @@ async def test_many_waiting_tasks_cost_few_requests_and_calls_per_record(trio):
     assert calls.total / 640 < 36
 
 
+async def test_waiting_tasks_send_to_all_brokers_in_one_round(trio):
+    trio.create("web", 12)
+    async with Producer(trio.bootstrap) as producer:
+        await send_to_each(producer, 12)
+        await send_in_tasks(producer, tasks=8, records=50)
+
+    assert trio.calls["ProduceRequest"] / 400 < 0.43
+
+
 async def test_lone_record_costs_one_request_and_few_calls(cluster):
     async with Producer(cluster.bootstrap, linger_ms=LONG_MS) as producer:
         await send_to_each(producer, 1)
