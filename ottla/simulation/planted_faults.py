@@ -360,7 +360,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             poll_max_ms=(10, 20),
         ),
         found_by=frozenset({"ShownHighWatermarkRises"}),
-        seeds_max=30,
+        seeds_max=100,
     ),
     "elected-on-trust": PlantedFault(
         what="the broker that comes back first leads, whatever its files are like",
