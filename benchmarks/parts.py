@@ -47,7 +47,7 @@ def measure(directory: Path, sizes: Sizes) -> list[Figure]:
     """Run each workload on each variant for ``sizes.seconds`` per round."""
     program = str(programs.build_applications(directory))
     rounds: defaultdict[tuple[str, str], list[float]] = defaultdict(list)
-    with Ottla(directory / "parts", 3) as system:
+    with Ottla(directory, 3) as system:
         for workload, (partitions, flags) in _WORKLOADS.items():
             with ExitStack() as topics:
                 loads = {
