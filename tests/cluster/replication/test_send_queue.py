@@ -63,3 +63,16 @@ def test_high_watermark_that_keeps_rising_goes_out_in_time():
     messages = run_in_virtual_time(sent(*[(3, "offsets")] * 20))
 
     assert messages[0] == ("offsets", 3 + UPDATES_DELAY_MS)
+
+
+def test_high_watermark_goes_with_the_records_of_another_partition():
+    async def scenario():
+        queue = SendQueue(readers=None, failed=None, behind_rate=ByteRate())
+        queue.grant(1_000)
+        committed, appended = Copy(), Copy()
+        committed.has_updates, appended.log.log_end_offset = True, 1
+        queue.updates.add(committed)
+        queue.changes.add(appended)
+        return await queue.next_response()
+
+    assert run_in_virtual_time(scenario()) == ["records", "offsets"]
