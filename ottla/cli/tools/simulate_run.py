@@ -80,7 +80,8 @@ def _outcomes(seeds: Sequence[int], choice: _Choice, jobs: int) -> Iterator[Outc
                     return
                 yield waiting.popleft().result()
         finally:
-            pool.shutdown(wait=False, cancel_futures=True)
+            # Without waiting, Python's exit handler can write to a pipe that the pool has closed.
+            pool.shutdown(cancel_futures=True)
 
 
 def _play_one(seed: int, choice: _Choice) -> Outcome:
