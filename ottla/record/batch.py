@@ -163,6 +163,12 @@ class RecordBatch(msgspec.Struct, frozen=True, eq=False):
     view: memoryview
 
     @classmethod
+    def of(cls, header: BatchHeader, view: memoryview) -> RecordBatch:
+        """Pair a header with its bytes, which were not taken apart by this module."""
+        assert BASE_BYTES + header.batch_length == view.nbytes, (header, view.nbytes)
+        return cls(header, view)
+
+    @classmethod
     def at(cls, buffer: Buffer, position: int = 0) -> RecordBatch:
         """Take the batch that begins at ``position``, without copying.
 
@@ -354,4 +360,4 @@ def with_header(header: BatchHeader, records: Buffer) -> RecordBatch:
     header = replace(
         header, batch_length=HEADER_BYTES - BASE_BYTES + len(records), magic=MAGIC, crc=crc
     )
-    return RecordBatch(header, memoryview(b"".join((HEADER.pack(*astuple(header)), records))))
+    return RecordBatch.of(header, memoryview(b"".join((HEADER.pack(*astuple(header)), records))))

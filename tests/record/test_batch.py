@@ -262,4 +262,6 @@ def test_log_append_time_leaves_the_original_and_all_other_fields_alone() -> Non
 
 
 def test_a_batch_is_exactly_its_bytes() -> None:
+    with pytest.raises(AssertionError):
+        RecordBatch.of(read_header(KNOWN), memoryview(KNOWN)[:-1])
     assert len(RecordBatch.at(KNOWN + b"more").records) == len(KNOWN) - HEADER_BYTES

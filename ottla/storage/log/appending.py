@@ -142,7 +142,7 @@ def _buffers(batches: Sequence[RecordBatch], offset: int, leader_epoch: int | No
 
 
 def _note_marker(state: LogState, batch: RecordBatch, offset: int, now_ms: int) -> None:
-    placed = RecordBatch(replace(batch.header, base_offset=offset), batch.view)
+    placed = RecordBatch.of(replace(batch.header, base_offset=offset), batch.view)
     if aborted := remember(state.producer_states, placed, now_ms=now_ms):
         state.segments.active.transactions.append(aborted)
 

@@ -171,7 +171,7 @@ class _Counter:
             count = len(offsets) if _is_dense(header) else header.record_count
             if not _is_dense(header) and len(offsets) <= header.last_offset_delta:
                 content = memoryview(read_bytes(segment.log, position, header.size_bytes))
-                kept = iterate_records(RecordBatch(header, content))
+                kept = iterate_records(RecordBatch.of(header, content))
                 offsets = [record.offset for record in kept if start <= record.offset < end]
                 count = len(offsets)
             records += count

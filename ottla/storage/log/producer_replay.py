@@ -96,6 +96,6 @@ def _replay_segment(
             return
         if header.is_control:
             content = segment.log.read_at(at, header.size_bytes)
-            remember(producers, RecordBatch(header, memoryview(content)))
+            remember(producers, RecordBatch.of(header, memoryview(content)))
         elif header.has_producer:
             producers.append(header)

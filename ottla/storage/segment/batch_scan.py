@@ -138,7 +138,7 @@ class BatchScan:
             )
         if header.last_offset_delta < 0:
             raise CorruptMessageError(f"the batch has last offset delta {header.last_offset_delta}")
-        batch = RecordBatch(header, self._at(header.size_bytes))
+        batch = RecordBatch.of(header, self._at(header.size_bytes))
         if not crc_matches(batch):
             raise CorruptMessageError(
                 f"the batch at offset {header.base_offset} does not match the checksum in its "

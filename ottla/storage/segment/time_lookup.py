@@ -245,7 +245,7 @@ def _check_entry(segment: Segment, reader: SegmentReader, entry: TimestampOffset
 
 def _read(segment: Segment, batch: _FoundBatch) -> RecordBatch:
     content = read_bytes(segment.log, batch.position, batch.header.size_bytes)
-    found = RecordBatch(batch.header, memoryview(content))
+    found = RecordBatch.of(batch.header, memoryview(content))
     if not crc_matches(found) and (damaged := segment.damaged()) is not None:
         raise damaged
     return found
