@@ -227,6 +227,7 @@ def test_truncating_below_the_first_segment_starts_the_log_there() -> None:
 def test_deleted_prefix_hides_its_records_and_frees_whole_segments() -> None:
     world = World(**SMALL)
     world.append_each(20)
+    world.log.flush()
     bases = world.segment_bases()
 
     removed = world.log.delete_records_before(Offset(bases[2] + 1))
@@ -241,9 +242,38 @@ def test_deleted_prefix_hides_its_records_and_frees_whole_segments() -> None:
     assert offsets(world)[0] == bases[2] + 1
 
 
+def test_segment_is_only_hidden_until_the_name_of_its_successor_is_synced() -> None:
+    world = World(**SMALL)
+    world.append_each(10)
+    world.log.flush()
+    world.append_each(10)
+
+    world.log.delete_records_before(Offset(15))
+    before_sync = world.segment_bases()
+    world.log.sync_names()
+    world.log.delete_records_before(Offset(15))
+
+    assert world.log.log_start_offset == 15
+    assert (before_sync, world.segment_bases()) == ([5, 10, 15], [15])
+
+
+@pytest.mark.parametrize("reopen", [World.restart, World.crash])
+def test_segments_that_were_checkpointed_before_a_start_are_deleted_at_once(reopen) -> None:
+    world = World(**SMALL)
+    world.append_each(20)
+    world.log.flush()
+    world.checkpoint()
+    reopen(world)
+
+    world.log.delete_records_before(Offset(15))
+
+    assert world.segment_bases() == [15]
+
+
 def test_files_of_deleted_segments_wait_until_they_are_removed() -> None:
     world = World(**SMALL)
     world.append_each(20)
+    world.log.flush()
     second = world.segment_bases()[1]
 
     removed = world.log.delete_records_before(Offset(second))

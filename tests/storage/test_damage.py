@@ -221,6 +221,7 @@ def test_log_whose_first_segments_were_deleted_is_not_damaged(
 ) -> None:
     world = World(**SMALL)
     world.append_each(60)
+    world.log.flush()
     start = world.segment_bases()[2] + into_a_segment
     world.log.delete_records_before(Offset(start)).remove()
     world.log.close()

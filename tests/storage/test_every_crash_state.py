@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from ottla.model.ids import Offset
+from ottla.model.ids import LeaderEpoch, Offset
 from ottla.simulation.disk import SimulatedDisk
 from ottla.storage.log_config import CompactionConfig
 from tests.storage.compacting import compact, keyed
@@ -56,6 +56,18 @@ def truncate_and_append(life: Life) -> None:
     life.flush()
 
 
+def roll_and_delete_everything(life: Life) -> None:
+    log = life.world.log
+    log.roll(now_ms=0)
+    life.delete_before(log.log_end_offset, remove=False)
+
+
+def roll_twice_and_delete_up_to_the_first(life: Life) -> None:
+    end_offset = life.world.log.log_end_offset
+    life.append_each(2, 600, epoch=2)
+    life.delete_before(end_offset, remove=False)
+
+
 OPERATIONS: dict[str, Callable[[Life], None]] = {
     "roll and flush": roll_and_flush,
     "truncate the active segment": lambda life: life.truncate_to(22),
@@ -85,6 +97,35 @@ def test_log_matches_its_history_after_any_crash(name: str) -> None:
         assert world.findings() == []
 
     check_every_crash(disk, lambda: OPERATIONS[name](life), during=recover, after=after)
+
+
+@pytest.mark.parametrize(
+    "operation", [roll_and_delete_everything, roll_twice_and_delete_up_to_the_first]
+)
+def test_deletion_before_an_unsynced_segment_deletes_no_more_after_any_crash(operation) -> None:
+    disk = EnumeratingDisk(seed=0)
+    life = checkpointed_life(disk)
+    end_offset = life.world.log.log_end_offset
+
+    def recover(crashed: SimulatedDisk) -> None:
+        log = reopened(life.world, crashed).log
+        assert log.log_start_offset <= end_offset <= log.log_end_offset
+
+    check_every_crash(disk, lambda: operation(life), during=recover)
+
+
+@pytest.mark.parametrize("start_offset", [0, 90])
+def test_log_that_recovery_begins_keeps_its_start_after_any_crash(start_offset: int) -> None:
+    disk = EnumeratingDisk(seed=0)
+    world = World(disk)
+    world.log_start = start_offset
+    world.kill()
+    world.append_each(1)
+
+    def recover(crashed: SimulatedDisk) -> None:
+        assert reopened(world, crashed).log.log_start_offset == start_offset
+
+    check_every_crash(disk, lambda: world.log.roll(now_ms=0), during=recover)
 
 
 def test_flushed_segments_need_no_repair_after_a_crash() -> None:
@@ -219,6 +260,17 @@ def test_new_partition_and_its_first_record_survive_any_crash() -> None:
         assert values_in(Broker(crashed, Acknowledged()).manager.logs[WEB]) == {0: b"web 0"}
 
     check_every_crash(disk, lambda: producing_broker(disk, 1), during=recover, after=after)
+
+
+def test_new_partition_that_rolls_before_its_first_sync_starts_at_zero_after_any_crash() -> None:
+    disk = EnumeratingDisk(seed=0)
+    log = producing_broker(disk, 0).manager.logs[WEB]
+    log.append([batch()], leader_epoch=LeaderEpoch(1), now_ms=0)
+
+    def recover(crashed: SimulatedDisk) -> None:
+        assert Broker(crashed, Acknowledged()).manager.logs[WEB].log_start_offset == 0
+
+    check_every_crash(disk, lambda: log.roll(now_ms=0), during=recover)
 
 
 def test_created_partition_has_its_topic_id_after_any_crash() -> None:

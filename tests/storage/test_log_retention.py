@@ -82,8 +82,23 @@ def test_active_segment_whose_records_are_all_old_is_rolled_and_goes(disk: Simul
     append(log, 5, age_ms=1000)
 
     retain(manager, high_watermark=5)
+    start_after_roll = log.log_start_offset
+    retain(manager, high_watermark=5)
 
-    assert (log.log_start_offset, log.log_end_offset, log.segment_count) == (5, 5, 1)
+    assert (start_after_roll, log.log_end_offset, log.segment_count) == (5, 5, 1)
+
+
+def test_planning_for_a_partition_that_is_deleted_meanwhile_is_no_disk_failure(
+    disk: SimulatedDisk,
+) -> None:
+    manager = started(disk)
+    log = manager.create(WEB, TOPIC, LogConfig(retention_ms=500), wall_ms=WALL_MS)
+    append(log, 5, age_ms=1000)
+    disk.rename(log.directory, DATA / "web-0.deleted")
+
+    manager.plan_retention({WEB: Offset(5)}, wall_ms=WALL_MS)
+
+    assert log.failure is None
 
 
 def test_active_segment_that_was_appended_to_since_the_plan_stays(disk: SimulatedDisk) -> None:
@@ -145,5 +160,5 @@ def test_active_segment_goes_when_all_its_records_are_deleted(disk, deleted, pla
     append(log, 10)
     log.delete_records_before(Offset(deleted))
 
-    assert retain(manager, high_watermark=10) == plans
+    assert [retain(manager, high_watermark=10) for _ in range(3)] == [plans, plans, 0]
     assert (log.size_bytes == 0) == bool(plans)

@@ -112,6 +112,7 @@ def test_logs_without_idempotent_producers_have_no_such_file() -> None:
 
 def test_file_goes_with_its_segment() -> None:
     world = world_with_batches(12, segment_bytes=200)
+    world.log.flush()
     second = world.segment_bases()[2]
 
     world.log.delete_records_before(Offset(second)).remove()

@@ -2,7 +2,8 @@
 
 A new directory must survive a crash before the broker responds, and must not look damaged if the
 crash comes first. So its ``partition.metadata`` is written under a temporary name, synced and
-renamed, and the directory's own name is synced last.
+renamed, and the directory's own name is synced last. The empty first segment is created here too,
+so that its name needs no sync of its own.
 
 Each step is done for all partitions before the next begins. A journaling file system persists the
 changes of all of them at the first sync, so most later syncs have nothing to do, and the data
@@ -21,6 +22,7 @@ from ottla.model.ids import TopicId, TopicPartition
 from ottla.runtime.files import File, FileSystem
 from ottla.storage.directory.partition_metadata import FILE_NAME as PARTITION_METADATA_FILE
 from ottla.storage.directory.partition_metadata import encode_partition_metadata
+from ottla.storage.format import LOG_SUFFIX, segment_file
 from ottla.storage.log_config import LogConfig
 
 _UNFINISHED: Final = PARTITION_METADATA_FILE + ".tmp"
@@ -52,6 +54,7 @@ def make_partition_directories(
 
     def publish(directory: Path) -> None:
         file_system.rename(directory / _UNFINISHED, directory / PARTITION_METADATA_FILE)
+        file_system.open(segment_file(directory, 0, LOG_SUFFIX), create=True).close()
 
     try:
         _each(write, wanted, failed)

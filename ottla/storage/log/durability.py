@@ -180,12 +180,19 @@ class Durability:
         self._sync_files()
         synced(active.log.sync)
         self._write_epochs()
-        if names != self.names_synced:
-            synced(partial(self._file_system.sync_directory, self._directory))
+        if names != self.names_synced or not active.name_synced:
+            self.sync_names(segments)
             self.names_synced = names
         for segment in closed:
             segment.synced = True
         era.durable_end = max(era.durable_end, end_offset)
+
+    def sync_names(self, segments: Segments) -> None:
+        """Sync the directory, which takes no free space. On any thread; raises as :meth:`sync`."""
+        present = segments.all
+        synced(partial(self._file_system.sync_directory, self._directory))
+        for segment in present:
+            segment.name_synced = True
 
     def _sync_files(self) -> None:
         while self._unsynced_files:

@@ -262,7 +262,7 @@ class _Recovery:
             self._refuse_if_durable(
                 self._directory, 0, self._log_start_offset, "there is no segment"
             )
-            self._open_segment(self._log_start_offset).begin()
+            self._create_first_segment(self._log_start_offset)
             self._is_new = True
         for segment, successor in pairwise(self._segments):
             segment.adopt(successor.base_offset)
@@ -279,6 +279,11 @@ class _Recovery:
         self._stack.callback(segment.close)
         self._segments.append(segment)
         return segment
+
+    def _create_first_segment(self, base_offset: int) -> None:
+        """Synced, because nothing would show that it is missing if only its successor survived."""
+        self._open_segment(base_offset).begin()
+        self._file_system.sync_directory(self._directory)
 
     def _is_as_it_was_left(self) -> bool:
         """Compare the log's end with what was written down at the clean stop.
@@ -539,6 +544,8 @@ class _Recovery:
             durable_end=min(self._recovery_point, end_offset),
             truncation_mark=self._mark,
         )
+        for segment in self._segments:
+            segment.name_synced = self._clean or segment.base_offset < self._recovery_point
         for path in self._snapshots_written:
             durability.file_made(unsynced=path)
         return LogState(
@@ -559,7 +566,7 @@ class _Recovery:
     def _begin_anew(self, offset: int) -> None:
         unlink(self._directory, self._segments, file_system=self._file_system).remove()
         self._segments.clear()
-        self._open_segment(offset).begin()
+        self._create_first_segment(offset)
         self._epochs.clear()
         self._producers.clear()
         self._snapshots.remove_above(-1)

@@ -12,6 +12,9 @@ removed (:meth:`~ottla.storage.directory.log_manager.LogManager.remove_later` en
 there is no mark and the first segment begins after the checkpointed log start offset, a segment was
 lost.
 
+A segment is marked only after the name of its successor has been synced. Otherwise a crash could
+keep the mark and lose the successor, and the log would have no segment, or start too late.
+
 At the *end* of the log, new segments will reuse the file names, so the old files give them up at
 once.
 """

@@ -1,7 +1,10 @@
 """Plans and then applies retention for a log that is in use.
 
-Planning may read an index from disk, so it runs off the thread that appends. Applying runs on that
-thread and does not wait. Anything that has changed in between is checked again.
+Planning may read an index and sync the directory, so it runs off the thread that appends. Applying
+runs on that thread and does not wait. Anything that has changed in between is checked again.
+
+An active segment takes two plans. The first rolls it and hides its records; the second removes it,
+once the name of the new segment is synced (:mod:`ottla.storage.log.removal`).
 """
 
 from __future__ import annotations
@@ -26,6 +29,11 @@ class RetentionPlan(NamedTuple):
         """Where the log will start."""
         return Offset(self.deletable[-1].segment.next_offset)
 
+    @property
+    def is_done(self) -> bool:
+        """Whether all of the segments have left the log."""
+        return self.log.segments.all[0].base_offset >= self.log_start_offset
+
 
 def plan_retention(
     log: PartitionLog, *, high_watermark: Offset, wall_ms: int
@@ -35,6 +43,7 @@ def plan_retention(
     Raises:
         DamagedLogError: a segment is not sound, so its age is not known.
         OSError: an index cannot be read.
+        StorageError: the directory cannot be synced.
     """
     rules = RetentionRules(log.config.retention_ms, log.config.retention_bytes)
     segments = log.closed_segments()
@@ -55,7 +64,10 @@ def plan_retention(
         high_watermark=high_watermark,
         now_ms=wall_ms,
     )
-    return RetentionPlan(log, tuple(deletable)) if deletable else None
+    if not deletable:
+        return None
+    log.sync_names()
+    return RetentionPlan(log, tuple(deletable))
 
 
 def carry_out(plan: RetentionPlan, *, wall_ms: int) -> RemovedSegments | None:

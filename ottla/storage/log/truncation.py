@@ -12,6 +12,8 @@ harmless if those records reappear.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from ottla.model.errors import OffsetOutOfRangeError, StorageError
 from ottla.model.ids import Offset
 from ottla.storage.directory.partition_files import is_marked_deleted
@@ -64,8 +66,7 @@ def delete_records_before(state: LogState, offset: int) -> RemovedSegments:
     state.log_start_offset = offset = max(Offset(offset), state.log_start_offset)
     state.leader_epochs.truncate_to_start(Offset(offset))
     state.producer_states.delete_before(Offset(offset))
-    *closed, _ = state.segments.all
-    segments = [segment for segment in closed if segment.extent.next_offset <= offset]
+    segments = _deletable(state.segments.all, offset)
     if state.swap is not None:
         # Their files have other names at the moment. The next time will do.
         first_swapped = state.swap.old[0].base_offset
@@ -90,6 +91,17 @@ def start_at(state: LogState, offset: int, *, now_ms: int) -> RemovedSegments:
         return _begin_anew(state, offset, now_ms=now_ms)
     except OSError as error:
         raise state.failed_midway(error, "emptying") from error
+
+
+def _deletable(segments: Sequence[Segment], start_offset: int) -> list[Segment]:
+    """Return the segments before ``start_offset``, as far as a successor survives a crash."""
+    count = 0
+    for number, segment in enumerate(segments):
+        if segment.base_offset > start_offset:
+            break
+        if segment.name_synced:
+            count = number
+    return list(segments[:count])
 
 
 def _cut_end(
@@ -121,7 +133,7 @@ def _begin_anew(state: LogState, offset: int, *, now_ms: int) -> RemovedSegments
             state.file_system.remove(state.directory / name)
     removed = unlink(state.directory, state.segments.all, file_system=state.file_system)
     state.segments.replace_all(state.new_segment(offset, now_ms=now_ms))
-    state.file_system.sync_directory(state.directory)
+    state.durability.sync_names(state.segments)
     state.producer_states.clear()
     state.log_start_offset = Offset(offset)
     state.durability.after_truncation(offset)

@@ -105,6 +105,7 @@ class Segment:
         "first_written_ms",
         "indexes",
         "log",
+        "name_synced",
         "positions",
         "synced",
         "transactions",
@@ -147,6 +148,8 @@ class Segment:
         """Cached counts, by truncations of the log, whether aborted records count, and offset."""
         self.synced = False
         """Whether all of it, indexes included, was synced after it was closed."""
+        self.name_synced = False
+        """Whether its file is still in the directory after a power failure."""
         self.created_ms = created_ms
         """When it was begun, or first seen by this process if that is not known."""
         self.begun_ms = NO_TIMESTAMP_MS

@@ -42,6 +42,15 @@ async def test_segments_older_than_retention_ms_go(world: World) -> None:
     assert log.log_start_offset == log.log_end_offset == 4
 
 
+async def test_expired_active_segment_is_deleted_in_one_check(world: World) -> None:
+    await fill(world, 1, retention_ms="1000")
+
+    world.clock.passed_ms += 5_000
+    await world.maintenance.run_due()
+
+    assert world.partition("old").log.size_bytes == 0
+
+
 async def test_oldest_segments_go_until_the_log_is_small_enough(world: World) -> None:
     await fill(world, 4, retention_bytes=str(2 * len(LARGE)), retention_ms="-1")
 
