@@ -85,15 +85,15 @@ class SlowDisk(SimulatedDisk):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        self._held = False
+        self._held = self._journal_only = False
         self._permits = threading.Semaphore(0)
         self.waiting = 0
         """Syncs that wait for the test at this moment."""
 
-    def hold(self) -> None:
+    def hold(self, *, journal_only: bool = False) -> None:
         """Let every sync wait from now on."""
         self._permits = threading.Semaphore(0)
-        self._held = True
+        self._held, self._journal_only = True, journal_only
 
     def let_one_go(self) -> None:
         """Let one sync be done, which waits already or comes next."""
@@ -105,7 +105,7 @@ class SlowDisk(SimulatedDisk):
         self._permits.release(1_000)
 
     def sync(self, path: Path, node: FileNode) -> None:
-        if path.suffix == ".log":
+        if path.suffix == ".log" and not self._journal_only:
             self._wait_for_the_test()
         super().sync(path, node)
 

@@ -111,6 +111,32 @@ async def test_appends_during_a_round_share_the_next_one():
         assert world.disk.counts["overwrite"] == 2
 
 
+class Listener:
+    def __init__(self):
+        self.durable_ends = []
+
+    def flushed(self, durable_end_offset):
+        self.durable_ends.append(durable_end_offset)
+
+
+async def test_round_that_a_sync_has_overtaken_does_not_lower_the_durable_end():
+    async with running() as world:
+        await with_topic(world)
+        log, listener = world.logs.get(WEB), Listener()
+        flushes = world.flusher.attach(log, world.logs.topic_id(WEB), listener)
+        world.disk.hold(journal_only=True)
+        world.begin(("web", 0, batch()))
+        await until(lambda: world.disk.waiting)
+        world.begin(("web", 0, batch()))
+        flushes.sync()
+        await until(lambda: listener.durable_ends)
+
+        world.disk.let_go()
+        await world.flusher.barrier()
+
+        assert set(listener.durable_ends) == {3}
+
+
 async def test_large_batch_is_not_written_twice():
     async with running() as world:
         await with_topic(world)
