@@ -121,11 +121,11 @@ def install_jars(
         cache.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(prefix="fetching-", dir=cache) as temporary:
             fetched = Path(temporary, "jars")
-            _fetch(maven, jars, fetched, environment)
+            _fetch(maven, jars, fetched, environment, title=title)
             check_jars(jars, fetched)
             put_in_place(fetched, directory)
     except OSError as error:
-        raise ConnectError(f"cannot store the jars of Kafka Connect in {cache}: {error}") from error
+        raise ConnectError(f"cannot store the jars of {title} in {cache}: {error}") from error
     return InstalledJars(directory)
 
 
@@ -155,7 +155,7 @@ def _folder_of(jar: Jar, directory: Path) -> Path:
 
 
 def _fetch(
-    maven: str, jars: Sequence[Jar], directory: Path, environment: Mapping[str, str]
+    maven: str, jars: Sequence[Jar], directory: Path, environment: Mapping[str, str], *, title: str
 ) -> None:
     items = "\n".join(
         f"<artifactItem><groupId>{jar.group}</groupId><artifactId>{jar.artifact}</artifactId>"
@@ -181,8 +181,8 @@ def _fetch(
         raise ConnectError("Maven did not finish within half an hour; retry") from error
     if done.returncode:
         raise ConnectError(
-            f"Maven could not download Kafka Connect: {_complaint(done.stdout + done.stderr)}; "
-            "check the mirrors and proxies in ~/.m2/settings.xml"
+            f"Maven could not download {title}: {_complaint(done.stdout + done.stderr)}; "
+            "retry, or check the mirrors and proxies in ~/.m2/settings.xml"
         )
 
 

@@ -13,7 +13,11 @@ from ottla.connect.plugin import build_plugin, plugin_directory
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 
-@pytest.mark.parametrize("options", ["", "--limit-modules java.se,jdk.zipfs"], ids=["javac", "ecj"])
+# Maven inherits these options, and needs elliptic curves for TLS.
+WITHOUT_COMPILER = "--limit-modules java.se,jdk.zipfs,jdk.crypto.ec"
+
+
+@pytest.mark.parametrize("options", ["", WITHOUT_COMPILER], ids=["javac", "ecj"])
 def test_plugin_has_its_classes_beside_debezium(tmp_path, options):
     try:
         java = ensure_connect(os.environ, print)
