@@ -15,6 +15,8 @@ CONFIG = """
 [checks]
 # The schemas cannot say that ids are opaque, or which parameters exclude each other.
 positive_data_acceptance.enabled = false
+# The default lacks 413, the response to a list with far too many items.
+negative_data_rejection.expected-statuses = [400, 401, 403, 404, 405, 406, 409, 413, 415, 422, 429]
 
 [parameters]
 "path.topic" = "topic-0"
