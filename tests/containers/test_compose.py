@@ -44,6 +44,15 @@ def test_curl_writes_a_record_from_the_machine(plain: Compose) -> None:
     assert b'"offset":0' in printed
 
 
+def test_schema_registered_from_the_machine_is_known_at_another_broker(plain: Compose) -> None:
+    body = '{"schemaType": "PROTOBUF", "schema": "syntax = \\"proto3\\"; message Order {}"}'
+    command = ["curl", "-d", body, "-H", "content-type: application/json"]
+
+    subprocess.check_output([*command, "-f", "localhost:8081/subjects/orders-value/versions"])
+
+    assert b"Order" in subprocess.check_output(["curl", "localhost:18083/schemas/ids/1"])
+
+
 def test_second_up_leaves_everything_as_it_is(plain: Compose) -> None:
     before = plain.ids()
 
@@ -76,12 +85,3 @@ def test_broker_without_a_majority_is_unhealthy(plain: Compose) -> None:
     status, said = plain.container(0).exec_run(["ottla", "health", "--of-process", "1"])
 
     assert (status, b"cannot reach a majority" in said) == (1, True)
-
-
-def test_schema_registered_from_the_machine_is_known_at_another_broker(plain: Compose) -> None:
-    body = '{"schemaType": "PROTOBUF", "schema": "syntax = \\"proto3\\"; message Order {}"}'
-    command = ["curl", "-d", body, "-H", "content-type: application/json"]
-
-    subprocess.check_output([*command, "-f", "localhost:8081/subjects/orders-value/versions"])
-
-    assert b"Order" in subprocess.check_output(["curl", "localhost:18083/schemas/ids/1"])
