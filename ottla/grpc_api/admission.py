@@ -160,6 +160,14 @@ class Reception:
         if self._waiting is not None and not self._waiting.done():
             self._waiting.set_exception(self._no_memory())
 
+    def shed(self) -> None:
+        """Reject the call even if its message has just arrived.
+
+        Copying that would block the event loop, while the other rejected calls go on receiving.
+        """
+        self.reject()
+        self._waiting = None
+
     async def _account(self, size_bytes: int) -> None:
         if not self._claim.ask(size_bytes * GRPC_REQUEST_COPIES):
             await self._wait_in_line()
@@ -188,13 +196,15 @@ class Reception:
             raise self._no_memory()
 
     async def _wait(self, among: dict[Reception, None]) -> None:
-        self._waiting = asyncio.get_running_loop().create_future()
+        self._waiting = waiting = asyncio.get_running_loop().create_future()
         among[self] = None
         self._admission.shedding.watch()
         try:
-            await self._waiting
+            await waiting
+            if self._waiting is None:
+                raise self._no_memory()  # noqa: TRY301 -- it was shed, and is released alike
         except BaseException:
-            may_go_unretrieved(self._waiting)
+            may_go_unretrieved(waiting)
             self.release()
             raise
         finally:
@@ -307,7 +317,7 @@ class _Shedding:
     def watch(self) -> None:
         """Measure from now on, for as long as a call waits."""
         if self._timer is None:
-            self._floor_bytes = self._memory.used_bytes()
+            self._floor_bytes = self._memory.live_bytes()
             self._check_later(self._floor_bytes)
 
     def _check_later(self, used_bytes: int) -> None:
@@ -331,7 +341,7 @@ class _Shedding:
 
     def _shed_if_short(self, *, copies: int, known_bytes: int = 0) -> bool:
         """Shed unless what may be in transit fits ``copies`` more times; return whether it did."""
-        used_bytes = self._memory.used_bytes()
+        used_bytes = self._memory.live_bytes()
         if self._is_short(used_bytes, copies, known_bytes):
             self._memory.trim()
             used_bytes = self._memory.used_bytes()
@@ -344,7 +354,7 @@ class _Shedding:
         for reception in shed:
             self.reading.pop(reception, None)
             self.queued.pop(reception, None)
-            reception.reject()
+            reception.shed()
         if shed:
             self._memory.trim_later()
             limit_bytes = self._memory.budget.limit_bytes

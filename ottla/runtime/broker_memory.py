@@ -27,6 +27,7 @@ class BrokerMemory:
         queued_bytes_max: int | None = sys.maxsize,
         responses: ResponseMemory | None = None,
         used_bytes: Callable[[], int] = memory_used_bytes,
+        trim: Callable[[], None] = return_freed_memory,
     ) -> None:
         """The budget is this process's by default.
 
@@ -40,7 +41,7 @@ class BrokerMemory:
         self.responses: Final = responses or ResponseMemory(self.budget.response_bytes)
         self.used_bytes: Final = used_bytes
         """Measures the memory that counts towards the limit."""
-        self.trim: Final = return_freed_memory
+        self.trim: Final = trim
         self._trimming: asyncio.TimerHandle | None = None
 
     def has_free(self, size_bytes: int) -> bool:
@@ -54,7 +55,19 @@ class BrokerMemory:
         if self._trimming is None:
             self._trimming = asyncio.get_running_loop().call_later(_TRIM_DELAY_S, self._trim_now)
 
+    def live_bytes(self) -> int:
+        """Measure without the large buffers that were freed since :meth:`trim_later`.
+
+        New messages fill such buffers without any growth to show for it.
+        """
+        if self._trimming is not None:
+            self._trim_if_tight()
+        return self.used_bytes()
+
     def _trim_now(self) -> None:
         self._trimming = None
+        self._trim_if_tight()
+
+    def _trim_if_tight(self) -> None:
         if self.used_bytes() * _TRIMMED_FROM_SHARE > self.budget.limit_bytes:
             self.trim()

@@ -21,8 +21,17 @@ class Process:
 
     def __init__(self, **times_ms: int) -> None:
         self.used_bytes = 64 * MIB
-        self.memory = BrokerMemory(MemoryBudget(512 * MIB), used_bytes=lambda: self.used_bytes)
+        self.untrimmed_bytes = 0
+        """What the allocator holds, freed buffers included, until it is trimmed."""
+        self.memory = BrokerMemory(
+            MemoryBudget(512 * MIB),
+            used_bytes=lambda: max(self.used_bytes, self.untrimmed_bytes),
+            trim=self._trim,
+        )
         self.admission = Admission(self.memory, **{"idle_turn_ms": NEVER_MS, **times_ms})
+
+    def _trim(self) -> None:
+        self.untrimmed_bytes = 0
 
     def calls(self, count: int, *, brings_records: bool = True) -> list[Call]:
         return [Call(self.admission, brings_records=brings_records) for _ in range(count)]
@@ -137,6 +146,33 @@ async def test_streams_are_shed_if_no_new_call_explains_the_growth() -> None:
     process.used_bytes = 256 * MIB
 
     assert await stream.is_rejected()
+
+
+async def test_freed_buffers_of_one_flood_do_not_hide_the_next() -> None:
+    process = Process()
+    process.untrimmed_bytes = 240 * MIB
+    process.memory.trim_later()
+    calls = process.calls(2, brings_records=False)
+    await being_read(calls)
+
+    process.used_bytes = 240 * MIB
+
+    async with asyncio.timeout(10):
+        assert await calls[1].is_rejected()
+
+
+async def test_call_that_is_shed_as_its_message_arrives_does_not_copy_it() -> None:
+    process = Process()
+    first, oldest, second = process.calls(3, brings_records=False)
+    await being_read([])
+
+    process.used_bytes = 256 * MIB
+    first.message.set_result(LARGE)
+    second.message.set_result(LARGE)
+
+    assert await second.is_rejected()
+    assert not second.is_copied.is_set()
+    await oldest.send(b"small")
 
 
 async def test_a_broker_that_is_nearly_full_of_other_things_serves_small_requests() -> None:
