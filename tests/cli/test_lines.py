@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -76,9 +77,9 @@ def test_line_that_comes_in_many_pieces_is_whole() -> None:
     assert splitter.end() == [b"gh"]
 
 
-def as_text(*chunks: bytes) -> tuple[list[bytes], str]:
+def as_text(*chunks: bytes, **options) -> tuple[list[bytes], str]:
     """Return the lines, and what was left out of them."""
-    splitter = TextLines()
+    splitter = TextLines(**options)
     lines = [line for chunk in chunks for line in splitter.split(chunk)]
     return lines + splitter.end(), splitter.left_out
 
@@ -98,10 +99,39 @@ def test_text_of_powershell_becomes_utf_8() -> None:
 
 
 @given(st.lists(st.text("a\r\n", min_size=1, max_size=4)))
-def test_cr_lf_and_crlf_end_lines_wherever_the_chunks_end(chunks: list[str]) -> None:
-    lines, _ = as_text(*(chunk.encode() for chunk in chunks))
+def test_every_cr_ends_a_line_on_request_wherever_the_chunks_end(chunks: list[str]) -> None:
+    lines, _ = as_text(*(chunk.encode() for chunk in chunks), splits_at_cr=True)
 
     assert lines == "".join(chunks).encode().splitlines()
+
+
+@given(st.lists(st.text("a\r\n", min_size=1, max_size=4)))
+def test_cr_inside_a_line_is_data_if_the_input_has_an_lf(chunks):
+    lines, _ = as_text(*(chunk.encode() for chunk in chunks), b"\n")
+
+    assert lines == re.split(rb"\r?\n", "".join(chunks).encode() + b"\n")[:-1]
+
+
+def test_cr_ends_lines_in_input_without_lf():
+    assert as_text(b"a\rb", b"\r\rlast") == ([b"a", b"b", b"", b"last"], r"the \r of line ends")
+
+
+def test_input_without_lf_is_held_back_only_up_to_the_longest_line():
+    line = b"a" * (LINE_BYTES_MAX // 2)
+    splitter = TextLines()
+
+    assert [len(splitter.split(line + b"\r")) for _ in range(3)] == [0, 2, 1]
+
+
+async def test_stop_releases_the_lines_that_waited_for_an_lf(pipe: Pipe):
+    reader = LineReader(pipe.read_end, TextLines())
+    chunks = reader.chunks()
+    pipe.write(b"a\rb\rhalf")
+    assert await anext(chunks) == []
+
+    reader.stop()
+
+    assert [lines async for lines in chunks] == [[b"a", b"b"]]
 
 
 def test_return_is_data_in_binary_input() -> None:

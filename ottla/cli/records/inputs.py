@@ -54,6 +54,7 @@ class InputFormat:
 
     is_json: bool = False
     is_raw: bool = False
+    splits_at_cr: bool = False
     is_csv: bool | None = None
     """``None``: decided by the name of each file."""
     csv: CsvOptions = field(default_factory=CsvOptions)
@@ -160,7 +161,11 @@ class Input:
         splitter = (
             RawLines()
             if options.is_raw
-            else TextLines(options.encoding, is_always_text=self.is_csv or options.is_json)
+            else TextLines(
+                options.encoding,
+                is_always_text=self.is_csv or options.is_json,
+                splits_at_cr=self.is_csv or options.splits_at_cr,
+            )
         )
         with self._reading():
             descriptor = self._descriptor

@@ -4,8 +4,10 @@ Lines come in chunks, as many as one read returned, so that a file passes at the
 ``bytes.split``. The last line need not be terminated.
 
 :class:`RawLines` splits at ``\n`` and changes nothing. :class:`TextLines` also ends lines at
-``\r\n`` and ``\r``, and converts text with a byte order mark to UTF-8 without the mark. If the
-first line has control characters that text does not use, the input is binary and ``\r`` is data.
+``\r\n``, and converts text with a byte order mark to UTF-8 without the mark. A ``\r`` alone is
+data, as in a progress report. It ends lines only on request, or if the input has no ``\n`` at all,
+which is known at its end or after :data:`LINE_BYTES_MAX`. If the first line has control characters
+that text does not use, the input is binary and every ``\r`` is data.
 
 A separate thread reads, because a read can block. The event loop could wait for a terminal or a
 pipe, but only by making it non-blocking, which would affect the calling shell. When the input is no
@@ -81,6 +83,10 @@ class RawLines:
         self._rest.clear()
         return [rest] if rest else []
 
+    def stop(self) -> list[bytes]:
+        """Return the complete lines that were held back: none."""
+        return []
+
 
 class TextLines:
     """Splits chunks of text into lines of UTF-8.
@@ -88,7 +94,13 @@ class TextLines:
     Raises :exc:`LineTooLongError`, and :exc:`UnicodeError` for text that is not in its encoding.
     """
 
-    def __init__(self, encoding: str | None = None, *, is_always_text: bool = False) -> None:
+    def __init__(
+        self,
+        encoding: str | None = None,
+        *,
+        is_always_text: bool = False,
+        splits_at_cr: bool = False,
+    ) -> None:
         """``is_always_text``: the input cannot be binary, so zero bytes indicate UTF-16."""
         self._decoder = None if encoding is None else codecs.getincrementaldecoder(encoding)()
         self._may_be_utf16 = is_always_text and encoding is None
@@ -97,6 +109,9 @@ class TextLines:
         self._is_binary: bool | None = False if is_always_text else None
         """``None`` until the first line has ended or has shown a control character."""
         self._has_returns = False
+        self._splits_at_cr: bool | None = splits_at_cr or None
+        """``None`` until the input has shown whether it has an LF."""
+        self._undecided = bytearray()
         self._ended_with_return = False
 
     @property
@@ -119,19 +134,43 @@ class TextLines:
     def end(self) -> list[bytes]:
         """Return the remaining lines."""
         rest = b"" if self._decoder is None else self._decoder.decode(b"", final=True).encode()
-        return self._split(self._text.feed(rest) + self._text.end()) + self._lines.end()
+        text = self._text.feed(rest) + self._text.end()
+        return self._split(text, is_last=True) + self._lines.end()
 
-    def _split(self, text: bytes) -> list[bytes]:
+    def stop(self) -> list[bytes]:
+        """Return the complete lines that were held back, when the input is abandoned."""
+        return self._split(b"", is_last=True)
+
+    def _split(self, text: bytes, *, is_last: bool = False) -> list[bytes]:
         if self._is_binary is None and (first := _LINE_END_OR_CONTROL.search(text)):
             self._is_binary = first[0] not in b"\r\n"
-        if text and not self._is_binary:
+        if self._splits_at_cr is None:
+            self._undecided += text
+            if b"\n" not in text and not is_last and len(self._undecided) <= LINE_BYTES_MAX:
+                return []
+            self._splits_at_cr = b"\n" not in text
+            text, self._undecided = bytes(self._undecided), bytearray()
+        if self._is_binary:
+            return self._lines.split(text)
+        return self._split_at_any_end(text) if self._splits_at_cr else self._split_at_lf(text)
+
+    def _split_at_lf(self, text: bytes) -> list[bytes]:
+        lines = self._lines.split(text)
+        # The CR of the first line may have come with an earlier chunk.
+        if b"\r\n" in text or (lines and lines[0].endswith(b"\r")):
+            self._has_returns = True
+            return [line.removesuffix(b"\r") for line in lines]
+        return lines
+
+    def _split_at_any_end(self, text: bytes) -> list[bytes]:
+        if text:
             completes_line_end = self._ended_with_return and text.startswith(b"\n")
             self._ended_with_return = text.endswith(b"\r")
             if completes_line_end:
                 text = text[1:]
-            if b"\r" in text:
-                self._has_returns = True
-                text = text.replace(b"\r\n", b"\n").replace(b"\r", b"\n")
+        if b"\r" in text:
+            self._has_returns = True
+            text = text.replace(b"\r\n", b"\n").replace(b"\r", b"\n")
         return self._lines.split(text)
 
 
@@ -171,7 +210,7 @@ class LineReader:
                 raise chunk
             self._room.release()
             yield splitter.split(chunk)
-        if chunk is not None and (last := splitter.end()):
+        if last := splitter.stop() if chunk is None else splitter.end():
             yield last
 
     def _read_all(self) -> None:

@@ -26,6 +26,7 @@ _CONFLICTS: Final = (
     ("--csv", "--key-separator"),
     ("--csv", "--raw"),
     ("--raw", "--encoding"),
+    ("--raw", "--split-at-cr"),
     ("--key-field", "--key-separator"),
 )
 
@@ -42,8 +43,8 @@ Files named *.csv or *.tsv are read as CSV. Each row becomes a JSON object with 
 and string values. The delimiter and the header are detected from the first 100 lines, and titles
 above the header and blank rows are skipped. CSV can be UTF-8, UTF-16 or Windows-1252.
 
-Lines end with LF, CRLF or CR. Text with a byte order mark is sent as UTF-8 without the mark. For
-binary data, use --raw.
+Lines end with LF or CRLF; in CSV, and in input without any LF, also with CR. Text with a byte order
+mark is sent as UTF-8 without the mark. For binary data, use --raw.
 
 Files are checked completely before anything is sent. A missing topic is created if the broker
 allows it (auto.create.topics.enable). At the end of the input or on Ctrl-C, the command waits until
@@ -235,6 +236,13 @@ def _parse_delay(
     is_flag=True,
     help="Split only at LF and send all other bytes unchanged, including CR and a byte order mark.",
 )
+@click.option(
+    "--split-at-cr",
+    "splits_at_cr",
+    is_flag=True,
+    help="End a line at every CR. Use it for mixed line ends, or for a pipe that stays open and "
+    "ends its lines with CR.",
+)
 @schema_options
 @connection_options
 def produce(
@@ -286,6 +294,7 @@ def _check(options: InputFormat, names: Sequence[str]) -> None:
     given = {
         "--json": options.is_json,
         "--raw": options.is_raw,
+        "--split-at-cr": options.splits_at_cr,
         "--csv": options.is_csv,
         "--encoding": options.encoding,
         "--key-separator": options.key_separator,
