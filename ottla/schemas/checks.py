@@ -44,12 +44,24 @@ def identify(schema: ResolvedSchema, *, normalize: bool = False) -> Identity:
     """Check that a schema is valid, and return its text and fingerprints."""
     with requiring_libraries(), refusing_deep_recursion():
         parsed, _ = _parse(schema)
-        text = parsed.text
-        normal_form = parsed.canonical_text(normalize=True)
-        canonical = normal_form if normalize else parsed.canonical_text(normalize=False)
-    stored = replace(schema.schema, text=normal_form if normalize else text)
+        text, former = parsed.text, None
+        canonical = parsed.canonical_text(normalize=normalize)
+        normal_form = canonical if normalize else parsed.canonical_text(normalize=True)
+        if schema.schema.type == SchemaType.PROTOBUF:
+            former = parsed.former_text(normalize=normalize)
+            if normalize:
+                text, normal_form = parsed.normalized()
+                canonical = normal_form
+        elif normalize:
+            text = normal_form
+    stored = replace(schema.schema, text=text)
     check_size(stored)
-    return Identity(stored.text, _fingerprint(stored, canonical), _fingerprint(stored, normal_form))
+    return Identity(
+        text,
+        _fingerprint(stored, canonical),
+        _fingerprint(stored, normal_form),
+        former and _fingerprint(stored, former),
+    )
 
 
 def compare(

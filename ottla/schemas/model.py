@@ -90,6 +90,8 @@ class ResolvedSchema(Struct, frozen=True):
     schema: Schema
     dependencies: tuple[tuple[str, Schema], ...] = ()
     """The referenced schemas by :attr:`Reference.name`, each after those that it refers to."""
+    is_stored: bool = False
+    """Whether it is a text of this registry. Protobuf's compiler gives that the right positions."""
 
 
 class SchemaVersion(Struct, frozen=True):
@@ -103,12 +105,14 @@ class Identity(Struct, frozen=True):
     """What a registry stores of a valid schema."""
 
     text: str
-    """The submitted text; but Protobuf text for a descriptor, and the normal form if requested."""
+    """The submitted text; but Protobuf may be printed anew, and the normal form if requested."""
     fingerprint: str
     """A SHA-256 in hex of type, references and :attr:`text`, ignoring spelling such as white
     space. Schemas with equal fingerprints get one id."""
     normalized_fingerprint: str
     """The fingerprint of the normal form, which a request with ``normalize`` looks for."""
+    former_fingerprint: str | None = None
+    """The fingerprint in version 0.3.0, if it counted this Protobuf text's messages differently."""
 
 
 class Incompatibility(Struct, frozen=True):

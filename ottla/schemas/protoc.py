@@ -30,17 +30,10 @@ from ottla.schemas.errors import (
 FILE_NAME: Final = "default"
 """The name of a schema's own file, as Confluent's clients call it."""
 
-PROTOBUF_DEPTH_MAX: Final = 30
-"""The nesting of braces in a file. The compiler recurses for each level."""
-
 PROTOC_TIMEOUT_S: Final = 30
 """How long the compiler may run in a child process."""
 
 _REPORTED_ERRORS_MAX: Final = 5
-_LEXEME: Final = re.compile(
-    r"""//[^\n]*|/\*.*?(?:\*/|\Z)|"(?:[^"\\\n]|\\.)*+"?|'(?:[^'\\\n]|\\.)*+'?|\w+|\S""",
-    re.DOTALL | re.ASCII,
-)
 _PROGRAM: Final = "import sys; from grpc_tools import protoc; sys.exit(protoc.main(sys.argv))"
 _STANDARD_ERROR: Final = 2
 _STANDARD_ERROR_LOCK: Final = threading.Lock()
@@ -78,30 +71,6 @@ def run_in_child_process(arguments: Sequence[str], files: Sequence[int], errors:
         raise SchemaLimitError(
             f"compiling the schema took more than {PROTOC_TIMEOUT_S} s; simplify it"
         ) from None
-
-
-def imports_of(text: str) -> list[str]:
-    """Return the paths that a file imports, and check its nesting."""
-    paths: list[str] = []
-    depth = 0
-    is_in_import = False
-    for lexeme in _LEXEME.findall(text):
-        if lexeme.startswith(("//", "/*")):
-            continue
-        if is_in_import and lexeme[0] in "\"'":
-            paths[-1] += lexeme[1:-1]  # Adjacent strings are joined.
-        elif lexeme == "import":
-            is_in_import = True
-            paths.append("")
-        elif lexeme not in ("public", "weak", "option"):
-            is_in_import = False
-            depth = max(0, depth + (lexeme in "{<") - (lexeme in "}>"))
-            if depth > PROTOBUF_DEPTH_MAX:
-                raise SchemaLimitError(
-                    f"the schema has more than {PROTOBUF_DEPTH_MAX} levels of nesting; define "
-                    "nested messages at the top level"
-                )
-    return [path for path in paths if path]
 
 
 def compile_text(

@@ -115,8 +115,8 @@ def test_normal_form_sorts_fields_but_keeps_the_positions_of_messages():
 
     order = descriptor(protobuf(normal.text)).message_type[0]
     assert [field.number for field in order.field] == [2, 3, 9, 4, 5, 6, 7, 8]
-    assert [one.name for one in order.nested_type][::2] == ["Item", "Gift", "Last"]
-    assert checks.identify(protobuf(normal.text), normalize=True) == normal
+    assert [one.name for one in order.nested_type][:3] == ["Item", "Gift", "Last"]
+    assert checks.identify(protobuf(normal.text), normalize=True).text == normal.text
 
 
 def test_order_of_fields_counts_only_without_normalize():

@@ -19,7 +19,9 @@ from ottla.client.schemas.listing import for_each, version_numbers
 from ottla.client.schemas.registry import RegisteredSchema, SchemaRegistry
 from ottla.model.registry import IMPORT, READWRITE, Code
 from ottla.model.wording import named
-from ottla.schemas.model import CompatibilityLevel, Schema
+from ottla.schemas.errors import SchemaLimitError
+from ottla.schemas.model import CompatibilityLevel, Schema, SchemaType
+from ottla.schemas.protobuf_source import outline_of
 
 _CONTEXT: Final = ":."
 """The prefix of a subject in one of Confluent's contexts, each of which has its own ids."""
@@ -152,10 +154,19 @@ async def _read(registry: SchemaRegistry, name: str, *, exists: bool = True) -> 
             numbers = await version_numbers(registry, name)
     for number in numbers:
         versions[number] = await registry.version(name, number, deleted=True)
+        if _is_ambiguous(versions[number].schema):
+            versions[number] = await registry.version(name, number, deleted=True, serialized=True)
     deleted = frozenset(number for number, is_deleted in numbers.items() if is_deleted)
     return Subject(
         versions, deleted, await registry.compatibility(name), await _mode(registry, name)
     )
+
+
+def _is_ambiguous(schema: Schema) -> bool:
+    """Return whether only its descriptor tells how records name its messages."""
+    with suppress(SchemaLimitError):  # the target reports it
+        return schema.type is SchemaType.PROTOBUF and outline_of(schema.text).is_ambiguous
+    return False
 
 
 async def _mode(registry: SchemaRegistry, subject: str | None) -> str | None:

@@ -224,11 +224,16 @@ class SchemaRegistry(RegistryClient):
         return await self._get(list[int], _path("subjects", subject, "versions"), deleted=deleted)
 
     async def version(
-        self, subject: str, version: int | str = "latest", *, deleted: bool = False
+        self,
+        subject: str,
+        version: int | str = "latest",
+        *,
+        deleted: bool = False,
+        serialized: bool = False,
     ) -> RegisteredSchema:
-        """Return one version of a subject."""
-        path = _path("subjects", subject, "versions", version)
-        return (await self._get(_Version, path, deleted=deleted)).as_registered()
+        """Return one version of a subject; with ``serialized``, Protobuf as a descriptor."""
+        path, form = _path("subjects", subject, "versions", version), "serialized" * serialized
+        return (await self._get(_Version, path, deleted=deleted, format=form)).as_registered()
 
     async def schema(self, schema_id: int | UUID) -> Schema:
         """Return the schema with this id or GUID."""

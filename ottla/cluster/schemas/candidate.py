@@ -11,6 +11,7 @@ from typing import Final
 
 from ottla.cluster.api.schemas import RegisteredSchema
 from ottla.model.registry import Registry, SchemaContent, StoredReference, StoredVersion
+from ottla.model.replacing import replace
 from ottla.schemas.errors import InvalidSchemaError, SchemaLimitError
 from ottla.schemas.model import (
     SCHEMA_REFERENCES_MAX,
@@ -24,6 +25,7 @@ from ottla.schemas.model import (
     check_size,
     resolve,
 )
+from ottla.schemas.protobuf_source import outline_of
 
 VERBATIM_COMPARISONS_MAX: Final = 4
 """Versions of the same size that are decompressed on the event loop, in search of the same text."""
@@ -42,6 +44,10 @@ class Resolver:
     def resolved(self, schema: Schema) -> ResolvedSchema:
         """Return a schema with its references, which may be soft-deleted."""
         return resolve(schema, self._look_up)
+
+    def stored(self, schema: Schema) -> ResolvedSchema:
+        """Like :meth:`resolved`, for a schema that the registry has."""
+        return replace(self.resolved(schema), is_stored=True)
 
     def _schema_of(self, reference: Reference) -> Schema | None:
         found = self._registry.subject(reference.subject).find(reference.version, deleted=True)
@@ -76,6 +82,7 @@ class Candidate:
         self._deleted = deleted
         self._contents: dict[tuple[StoredVersion, ...], SchemaContent] = {}
         """By the versions that its references meant."""
+        self._former_fingerprints: set[bytes] = set()
 
     def reference_ids(self, registry: Registry) -> tuple[int, ...]:
         """Return the schemas that its references mean."""
@@ -95,13 +102,16 @@ class Candidate:
             for version, each in stored
             if (each.size_bytes, each.schema_type, each.references) == shape
         )
-        for version, each in islice(alike, VERBATIM_COMPARISONS_MAX):
+        is_renumbered = self._normalize and "map_entry" in self._schema.text
+        for version, each in islice(alike, 0 if is_renumbered else VERBATIM_COMPARISONS_MAX):
             if each.text == self._schema.text:
                 return version
         wanted = (await self.content(registry)).fingerprint
         for version, each in stored:
-            if wanted == each.fingerprint or (
-                self._normalize and wanted == each.normal_fingerprint
+            known = {each.fingerprint, each.normal_fingerprint if self._normalize else None}
+            # Only version 0.3.0 stored ambiguous text, which keeps its id and its positions.
+            if wanted in known or (
+                self._former_fingerprints & known and outline_of(each.text).is_ambiguous
             ):
                 return version
         return None
@@ -120,6 +130,8 @@ class Candidate:
             hashlib.sha256(each.encode() + targets).digest()
             for each in (identity.fingerprint, identity.normalized_fingerprint)
         )
+        if former := identity.former_fingerprint:
+            self._former_fingerprints.add(hashlib.sha256(former.encode() + targets).digest())
         self._contents[referenced] = content = SchemaContent(
             schema_type=self._schema.type.value,
             compressed_text=zlib.compress(identity.text.encode(), _COMPRESSION_LEVEL),
@@ -140,7 +152,7 @@ class Candidate:
         resolver = Resolver(registry)
         resolved = resolver.resolved(self._pinned(registry))
         for number, schema_id, _ in reversed(versions):
-            earlier = resolver.resolved(registered_in(registry, schema_id).schema)
+            earlier = resolver.stored(registered_in(registry, schema_id).schema)
             if found := await self._checker.compare(
                 resolved, [SchemaVersion(number, earlier)], level
             ):

@@ -156,7 +156,7 @@ class BrokerSchemaService:
         return sorted({each.schema_id for _, each in referrers if not each.is_deleted})
 
     def resolved(self, registered: RegisteredSchema) -> ResolvedSchema:
-        resolved = Resolver(self._registry).resolved(registered.schema)
+        resolved = Resolver(self._registry).stored(registered.schema)
         self._check_references(resolved.schema, *(each for _, each in resolved.dependencies))
         return resolved
 
@@ -164,7 +164,7 @@ class BrokerSchemaService:
         schema = registered.schema
         if schema.type is not SchemaType.PROTOBUF:
             return schema.text
-        return await self._checker.serialize(Resolver(self._registry).resolved(schema))
+        return await self._checker.serialize(Resolver(self._registry).stored(schema))
 
     async def compatibility(self, subject: str | None) -> Setting:
         self._rights.check_read(subject)
