@@ -31,7 +31,12 @@ from ottla.client.admin.values import CreatedTopic, NewTopic
 from ottla.config.topic_settings import RESTORE_INCOMPLETE
 from ottla.grpc_common.fields import field_start
 from ottla.model.administration import ConfigChange, ConfigOperation, ConfigResource
-from ottla.model.errors import OffsetOutOfRangeError, OttlaError, TopicAlreadyExistsError
+from ottla.model.errors import (
+    OffsetOutOfRangeError,
+    OttlaError,
+    ThrottlingQuotaExceededError,
+    TopicAlreadyExistsError,
+)
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.record.batch import RecordBatch
@@ -73,10 +78,13 @@ async def restore_topic(admin: Admin, selection: Selection, name: str, *, advanc
         )
 
     async def append(partition: TopicPartition, request: _Request) -> None:
-        call_at = leaders.session.call_at
-        await leaders.call(
-            partition, partial(call_at, method=lambda b: b.restore_serialized, request=request.body)
+        send = partial(
+            leaders.session.call_at, method=lambda b: b.restore_serialized, request=request.body
         )
+        while True:  # A quota slows the restore down for any length of time, but does not fail it.
+            with suppress(ThrottlingQuotaExceededError):
+                await leaders.call(partition, send)
+                break
         advance(request.records, request.size_bytes)
 
     is_complete = False

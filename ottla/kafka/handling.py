@@ -51,6 +51,13 @@ class Awaited(Struct):
     """See :mod:`ottla.kafka.transactions.add_offsets_to_txn`."""
 
 
+class QuotaUse(Struct):
+    """A connection's use of a producer quota."""
+
+    has_begun: bool = False
+    """Whether a request has counted, so that the connection is throttled like the others."""
+
+
 class Connection(Struct, frozen=True, kw_only=True):
     """The client, and its listener."""
 
@@ -68,6 +75,7 @@ class Connection(Struct, frozen=True, kw_only=True):
     awaited: Awaited = field(default_factory=Awaited)
     rejected_batches: RejectedBatches = field(default_factory=dict)
     """See :mod:`ottla.kafka.data.rejected_batches`."""
+    quota: QuotaUse = field(default_factory=QuotaUse)
     on_close: dict[Hashable, Callable[[], None]] = field(default_factory=dict)
     """What handlers must release when the connection is gone."""
 

@@ -565,6 +565,12 @@ class ClientByteRate(Protocol):
     def spend(self, sizes: Iterable[tuple[str, int]]) -> None:
         """Take note of bytes, each with its topic."""
 
+    async def wait_turn(self, sizes: Iterable[tuple[str, int]]) -> None:
+        """Instead of :meth:`spend`, wait until these bytes and all earlier ones are paid for.
+
+        Raises :exc:`ThrottlingQuotaExceededError` if the earlier ones take more than all windows.
+        """
+
     def wait_ms(self) -> int:
         """See :meth:`ClientRate.wait_ms`."""
 

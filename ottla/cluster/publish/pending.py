@@ -18,10 +18,7 @@ EXPIRY_DELAY_MS: Final = 20
 class PendingPublication:
     """It fails with its first chunk that fails; its unsent chunks are then withdrawn."""
 
-    def __init__(
-        self, plan: Plan, *, timeout_ms: int, left_ms: int, throttle_ms: Callable[[], int]
-    ) -> None:
-        """``throttle_ms`` returns how long the client's quotas delay the response."""
+    def __init__(self, plan: Plan, *, timeout_ms: int, left_ms: int) -> None:
         self._loop = loop = asyncio.get_running_loop()
         self.future: Final[asyncio.Future[Published]] = loop.create_future()
         self.deadline_s: Final = loop.time() + left_ms / 1000
@@ -30,7 +27,6 @@ class PendingPublication:
         """Called before any further batch is sent, unlike the callbacks of the future."""
         self._topic = plan.topic
         self._timeout_ms = timeout_ms
-        self._throttle_ms = throttle_ms
         self._positions = [(-1, NO_OFFSET)] * plan.record_count
         self._outstanding = len(plan.chunks)
         self._is_repeat = False
@@ -51,13 +47,10 @@ class PendingPublication:
             positions[index] = partition, Offset(offset)
         self._is_repeat |= is_repeat
         self._outstanding -= 1
-        if self._outstanding:
-            return
-        self._timer.cancel()
-        if wait_ms := self._throttle_ms():
-            self._timer = self._loop.call_later(wait_ms / 1000, self._respond)
-        else:
-            self._respond()
+        if not self._outstanding:
+            self.future.set_result(
+                Published(self._positions, len(self._topic.partitions), self._is_repeat)
+            )
 
     def fail(self, error: OttlaError) -> None:
         """Fail the request, unless it is complete."""
@@ -66,11 +59,6 @@ class PendingPublication:
         self.future.set_exception(error)
         if self.on_failure is not None:
             self.on_failure(self)
-
-    def _respond(self) -> None:
-        if not self.future.done():
-            count = len(self._topic.partitions)
-            self.future.set_result(Published(self._positions, count, self._is_repeat))
 
     def _expire(self) -> None:
         self.fail(

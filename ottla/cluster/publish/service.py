@@ -36,7 +36,7 @@ from ottla.cluster.publish.shared_batches import SharedBatches
 from ottla.cluster.publish.stream import BrokerPublishStream, Prepared
 from ottla.cluster.publish.targets import Targets
 from ottla.cluster.services.produce import PRODUCE_TIMEOUT_DEFAULT_MS
-from ottla.cluster.services.throttled_records import caller_names
+from ottla.cluster.services.throttled_records import caller_names, wait_to_write
 from ottla.model.errors import InvalidRequestError, OttlaError, RequestTimedOutError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import KIB
@@ -151,7 +151,19 @@ class BrokerPublishService:
         planning = self._plan(publication, deadline)
         time_rate = self._quotas.time_rate(*caller_names()) if self._quotas.has_quotas else None
         plan, batches = await (measured(planning, time_rate.spend) if time_rate else planning)
-        return _Planned(plan, batches, timeout_ms, deadline.left_ms)
+        planned = _Planned(plan, batches, timeout_ms, deadline.left_ms)
+        if self._quotas.has_quotas:
+            await self._wait_for_quota(plan)
+        return planned
+
+    async def _wait_for_quota(self, plan: Plan) -> None:
+        """This wait does not count towards the request's timeout."""
+        topic, memory_bytes = plan.topic.name, sum(map(_memory_bytes, plan.chunks))
+        self.memory.add(topic, memory_bytes)
+        try:
+            await wait_to_write(self._quotas, [(topic, plan.quota_bytes)])
+        finally:
+            self.memory.release(topic, memory_bytes)
 
     async def _plan(self, publication: Publication, deadline: Deadline) -> tuple[Plan, list[bytes]]:
         topic, settings = await self._targets.find(publication)
@@ -241,9 +253,7 @@ class BrokerPublishService:
     def _send(self, planned: _Planned, *, in_wave: bool = False) -> PendingPublication:
         plan, batches, timeout_ms, left_ms = planned
         topic = plan.topic
-        request = PendingPublication(
-            plan, timeout_ms=timeout_ms, left_ms=left_ms, throttle_ms=self._spend_quota(plan)
-        )
+        request = PendingPublication(plan, timeout_ms=timeout_ms, left_ms=left_ms)
         self.memory.add(topic.name, sum(map(_memory_bytes, plan.chunks)))
         if not batches:
             self._shared.add(plan, request, in_wave=in_wave)
@@ -279,17 +289,6 @@ class BrokerPublishService:
 
     def _release(self, topic: str, chunk: Chunk) -> None:
         self.memory.release(topic, _memory_bytes(chunk))
-
-    def _spend_quota(self, plan: Plan) -> Callable[[], int]:
-        """Charge the caller for a request; return what says how long its response must wait."""
-        if not self._quotas.has_quotas:
-            return lambda: 0
-        names = caller_names()
-        byte_rate = self._quotas.producer_rate(*names, (plan.topic.name,))
-        if byte_rate is not None:
-            byte_rate.spend(((plan.topic.name, plan.quota_bytes),))
-        rates = [rate for rate in (byte_rate, self._quotas.time_rate(*names)) if rate is not None]
-        return lambda: max((rate.wait_ms() for rate in rates), default=0)
 
 
 def _memory_bytes(chunk: Chunk) -> int:

@@ -14,6 +14,7 @@ from typing import Final
 
 from ottla.cluster.api.access import AccessService
 from ottla.cluster.api.backups import ExportedMetadata, Settled
+from ottla.cluster.api.services import QuotasService
 from ottla.cluster.coordinator.shards import CoordinatorShards
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.partitions.commit_waiters import REACHED, CommitWaiters
@@ -21,6 +22,7 @@ from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.cluster.partitions.settings import SettingsOf
 from ottla.cluster.services.produce import PRODUCE_TIMEOUT_DEFAULT_MS
+from ottla.cluster.services.throttled_records import wait_to_write
 from ottla.cluster.transactions.shard import HostedTransactions
 from ottla.config.topic_settings import RESTORE_INCOMPLETE
 from ottla.controller.recent_responses import RecentResponses
@@ -63,6 +65,7 @@ class BrokerBackupsService:
         state: Callable[[], MetadataState],
         settings_of: SettingsOf,
         access: AccessService,
+        quotas: QuotasService,
         commits: CommitWaiters,
         workers: Executor,
         clock: Clock,
@@ -73,6 +76,7 @@ class BrokerBackupsService:
         self._state = state
         self._settings_of = settings_of
         self._access = access
+        self._quotas = quotas
         self._commits = commits
         self._workers = workers
         self._clock = clock
@@ -116,8 +120,11 @@ class BrokerBackupsService:
     ) -> None:
         for operation in (Operation.WRITE, Operation.ALTER_CONFIGS):
             self._access.check(operation, Resource(ResourceType.TOPIC, topic_partition.topic))
-        partition = self._being_restored(topic_partition, topic_id)
+        self._being_restored(topic_partition, topic_id)
         _check_batches(batches)
+        size_bytes = sum(batch.header.size_bytes for batch in batches)
+        await wait_to_write(self._quotas, [(topic_partition.topic, size_bytes)])
+        partition = self._being_restored(topic_partition, topic_id)  # It may have changed.
         self._commits.check_capacity(1)
         log_end_offset = partition.log.log_end_offset
         if new := [batch for batch in batches if batch.header.next_offset > log_end_offset]:

@@ -14,6 +14,9 @@ An idle client may save up that many windows and no more. A client that exceeds 
 beyond all windows is forgiven, or one request that is large relative to its quota would block its
 client for hours. The long-term rate is kept unless single requests exceed what all windows allow.
 
+A write that has not happened yet *reserves* its time after all earlier ones, and happens when that
+time is over. Reserved time is never forgiven, so concurrent requests do not multiply the rate.
+
 Kafka measures a rate over the same windows (``quota.window.num``, ``quota.window.size.seconds``)
 and waits until it falls to the quota. This has the same result without the samples.
 
@@ -79,14 +82,32 @@ class ClientRates:
     def spend(self, quota: Quota, amount: float, now_ms: int) -> None:
         """Take note of what got through, or will at once."""
         account = self._account(quota, now_ms)
-        account.through_ms = min(
-            account.through_ms + amount * 1000 / quota.per_second,
-            now_ms + self._windows.ahead_ms,
-        )
+        paid_ms = account.through_ms + amount * 1000 / quota.per_second
+        account.through_ms = max(account.through_ms, min(paid_ms, now_ms + self._windows.ahead_ms))
 
     def wait_ms(self, quota: Quota, now_ms: int) -> int:
         """Return for how long those who share the quota should get nothing through; mostly 0."""
+        return min(self.debt_ms(quota, now_ms), self._windows.ahead_ms)
+
+    def debt_ms(self, quota: Quota, now_ms: int) -> int:
+        """Return the time until everything that was spent or reserved is paid for."""
         return max(0, math.ceil(self._account(quota, now_ms).through_ms - now_ms))
+
+    def excess_ms(self, quota: Quota, now_ms: int) -> int:
+        """Return the time until more may be reserved; mostly 0."""
+        return max(0, self.debt_ms(quota, now_ms) - self._windows.ahead_ms)
+
+    def reserve(self, quota: Quota, amount: float, now_ms: int) -> float:
+        """Queue what may get through after :meth:`debt_ms`; return the time that it takes."""
+        account = self._account(quota, now_ms)
+        saved_ms = max(0, now_ms - account.through_ms)
+        cost_ms = min(amount * 1000 / quota.per_second, saved_ms + self._windows.ahead_ms)
+        account.through_ms += cost_ms
+        return cost_ms
+
+    def refund(self, quota: Quota, cost_ms: float, now_ms: int) -> None:
+        """Return the time of a reservation that was not used."""
+        self._account(quota, now_ms).through_ms -= cost_ms
 
     def portion(self, quota: Quota) -> int:
         """Return how much may get through at a time, to be waited off afterwards; at least 1."""

@@ -17,17 +17,19 @@ it; with 7 and 8, all clients with one id, across users; otherwise the clients w
 user. A default gives each entity that it covers its own rate.
 
 A topic prefix has a rate that all clients share, in addition to their own. If several prefixes
-match, the longest applies.
+match, the longest applies. Clients that may not write to a topic cannot use up its rate.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+import asyncio
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Final
 
 from ottla.cluster.api.services import ClientByteRate, ClientRate
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.services.client_rates import ClientRates, Quota, QuotaWindows
+from ottla.model.errors import ThrottlingQuotaExceededError
 from ottla.model.image import DEFAULT_ENTITY, QuotaEntity
 from ottla.model.ip_addresses import canonical_host
 from ottla.model.limits import CLIENT_RATES_MAX, QUOTA_NAME_CHARACTERS_MAX
@@ -113,8 +115,17 @@ class _KnownQuotas:
 class BrokerQuotasService:
     """A ``QuotasService``: the quotas of the cluster, kept on this broker."""
 
-    def __init__(self, metadata: MetadataCache, *, windows: QuotaWindows, clock: Clock) -> None:
+    def __init__(
+        self,
+        metadata: MetadataCache,
+        *,
+        windows: QuotaWindows,
+        clock: Clock,
+        may_write: Callable[[str], bool] | None = None,
+    ) -> None:
+        """``may_write`` decides for the caller and a topic; ``None``: everybody may."""
         self._metadata = metadata
+        self._may_write = may_write
         self._clock = clock
         self._window_ms = windows.size_ms
         self._known = _KnownQuotas({})
@@ -135,6 +146,8 @@ class BrokerQuotasService:
     def producer_rate(
         self, user: str, client_id: str, topics: Iterable[str]
     ) -> ClientByteRate | None:
+        if self._may_write is not None:
+            topics = filter(self._may_write, topics)
         return self._byte_rate(user, client_id, topics, PRODUCER_BYTE_RATE, self._produced)
 
     def consumer_rate(
@@ -227,13 +240,37 @@ class _ByteRate:
 
     def spend(self, sizes: Iterable[tuple[str, int]]) -> None:
         now_ms = self._clock.now_ms()
-        total_bytes = 0
+        for quota, size_bytes in self._shares(sizes).items():
+            self._rates.spend(quota, size_bytes, now_ms)
+
+    async def wait_turn(self, sizes: Iterable[tuple[str, int]]) -> None:
+        rates, now_ms = self._rates, self._clock.now_ms()
+        shares = self._shares(sizes)
+        for quota in shares:
+            if excess_ms := rates.excess_ms(quota, now_ms):
+                raise ThrottlingQuotaExceededError(
+                    f"nothing was written: earlier requests are still waiting for the quota of "
+                    f"{quota.per_second:.0f} bytes per second ({PRODUCER_BYTE_RATE}); retry in "
+                    f"{excess_ms} ms, and send less at a time",
+                    wait_ms=excess_ms,
+                )
+        costs_ms = {quota: rates.reserve(quota, size, now_ms) for quota, size in shares.items()}
+        try:
+            if wait_ms := max((rates.debt_ms(quota, now_ms) for quota in shares), default=0):
+                await asyncio.sleep(wait_ms / 1000)
+        except asyncio.CancelledError:
+            for quota, cost_ms in costs_ms.items():
+                rates.refund(quota, cost_ms, self._clock.now_ms())
+            raise
+
+    def _shares(self, sizes: Iterable[tuple[str, int]]) -> dict[Quota, int]:
+        """Return the bytes that count for each quota."""
+        shares: dict[Quota, int] = {}
         for topic, size_bytes in sizes:
-            total_bytes += size_bytes
-            if (quota := self._of_topics.get(topic)) is not None:
-                self._rates.spend(quota, size_bytes, now_ms)
-        if self._of_client is not None:
-            self._rates.spend(self._of_client, total_bytes, now_ms)
+            for quota in (self._of_client, self._of_topics.get(topic)):
+                if quota is not None:
+                    shares[quota] = shares.get(quota, 0) + size_bytes
+        return shares
 
     def wait_ms(self) -> int:
         now_ms = self._clock.now_ms()

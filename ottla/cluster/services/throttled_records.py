@@ -1,14 +1,13 @@
-"""Enforces produce and fetch quotas for gRPC clients, by delaying responses.
+"""Enforces produce and fetch quotas for gRPC and HTTP clients, by delaying them.
 
 Kafka's protocol tells a client its throttle time. gRPC needs no such field: delayed
-acknowledgements and records slow the client down by themselves. So a request is served at once, and
-its response waits until the client is back within its quota.
+acknowledgements and records slow the client down by themselves. A write waits before it is
+appended, so a client gains nothing by not waiting for its response. A read waits before it is sent.
 """
 
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from typing import Final, TypeVar
 
@@ -20,7 +19,6 @@ from ottla.cluster.api.services import (
     FetchService,
     FetchSession,
     FetchStream,
-    PartitionAppended,
     PartitionFetched,
     PartitionToAppend,
     PartitionToFetch,
@@ -45,8 +43,22 @@ def caller_names() -> tuple[str, str]:
     return CALLER.get().principal.removeprefix(_USER), CLIENT_ID.get()
 
 
+async def wait_to_write(quotas: QuotasService, sizes: Sequence[tuple[str, int]]) -> None:
+    """Charge the caller for bytes, each with its topic, and wait until it may write them.
+
+    Raises :exc:`ThrottlingQuotaExceededError` if too much is waiting already.
+    """
+    if not quotas.has_quotas:
+        return
+    names = caller_names()
+    if (time_rate := quotas.time_rate(*names)) is not None and (wait_ms := time_rate.wait_ms()):
+        await asyncio.sleep(wait_ms / 1000)
+    if (rate := quotas.producer_rate(*names, (topic for topic, _ in sizes))) is not None:
+        await rate.wait_turn(sizes)
+
+
 class ThrottledProduceService:
-    """A ``ProduceService`` whose acknowledgements come at the rate of the client's quota."""
+    """A ``ProduceService`` that appends at the rate of the client's quota."""
 
     def __init__(self, inner: ProduceService, quotas: QuotasService) -> None:
         self._inner = inner
@@ -55,64 +67,33 @@ class ThrottledProduceService:
     def begin_produce(
         self, partitions: Sequence[PartitionToAppend], *, acks: int, timeout_ms: int
     ) -> PendingProduce | None:
-        if not self._quotas.has_quotas:
-            return self._inner.begin_produce(partitions, acks=acks, timeout_ms=timeout_ms)
-        began_s = time.perf_counter()
-        pending = self._inner.begin_produce(partitions, acks=acks, timeout_ms=timeout_ms)
-        return None if pending is None else self._shaped(partitions, pending, began_s)
+        if self._quotas.has_quotas:
+            return None
+        return self._inner.begin_produce(partitions, acks=acks, timeout_ms=timeout_ms)
 
     async def prepare_and_begin(
         self, partitions: Sequence[PartitionToAppend], *, acks: int, timeout_ms: int
     ) -> PendingProduce:
-        pending = await _timed(
-            self._inner.prepare_and_begin(partitions, acks=acks, timeout_ms=timeout_ms),
-            self._quotas.time_rate(*caller_names()),
-        )
-        return self._shaped(partitions, pending, time.perf_counter())
+        sizes = [
+            (each.topic_partition.topic, sum(len(batch.view) for batch in each.batches))
+            for each in partitions
+        ]
+        await wait_to_write(self._quotas, sizes)
+        begun = self._begin(partitions, acks=acks, timeout_ms=timeout_ms)
+        return await _timed(begun, self._quotas.time_rate(*caller_names()))
 
     def describe_producers(
         self, partitions: Sequence[TopicPartition]
     ) -> list[Result[Sequence[ProducerEntry]]]:
         return self._inner.describe_producers(partitions)
 
-    def _shaped(
-        self, partitions: Sequence[PartitionToAppend], pending: PendingProduce, began_s: float
+    async def _begin(
+        self, partitions: Sequence[PartitionToAppend], *, acks: int, timeout_ms: int
     ) -> PendingProduce:
-        names = caller_names()
-        rate = self._quotas.producer_rate(
-            *names, (partition.topic_partition.topic for partition in partitions)
-        )
-        if rate is not None:
-            rate.spend(
-                (
-                    partition.topic_partition.topic,
-                    sum(len(batch.view) for batch in partition.batches),
-                )
-                for partition in partitions
-            )
-        time_rate = self._quotas.time_rate(*names)
-        if time_rate is not None:
-            time_rate.spend((time.perf_counter() - began_s) * 1_000_000)
-        rates = [each for each in (rate, time_rate) if each is not None]
-        return _DelayedAppend(pending, rates) if _wait_ms(rates) else pending
-
-
-class _DelayedAppend:
-    """An append that is acknowledged when the client may send more."""
-
-    def __init__(
-        self, pending: PendingProduce, rates: Sequence[ClientRate | ClientByteRate]
-    ) -> None:
-        self._pending = pending
-        self._rates = rates
-
-    def results(self) -> list[Result[PartitionAppended]] | None:
-        return None if _wait_ms(self._rates) else self._pending.results()
-
-    async def wait(self) -> list[Result[PartitionAppended]]:
-        results = await self._pending.wait()
-        await asyncio.sleep(_wait_ms(self._rates) / 1000)
-        return results
+        pending = self._inner.begin_produce(partitions, acks=acks, timeout_ms=timeout_ms)
+        if pending is None:
+            return await self._inner.prepare_and_begin(partitions, acks=acks, timeout_ms=timeout_ms)
+        return pending
 
 
 class ThrottledFetchService:

@@ -439,12 +439,12 @@ async def test_large_requests_together_decode_a_bounded_number_of_records_per_it
 
 
 @pytest.mark.parametrize("quota", [{"producer_byte_rate": 100}, {"request_percentage": 0.0001}])
-async def test_response_waits_for_the_quota(quota):
+async def test_records_wait_for_the_quota_before_they_are_appended(quota):
     service, sent = new_service(**quota)
     (task,) = await begin(service, of(bytes(10_000)))
 
-    sent[0].commit()
     await settled()
 
+    assert not sent
     assert not task.done()
     task.cancel()

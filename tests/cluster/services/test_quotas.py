@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 
 from ottla.cluster.services.client_rates import Quota, QuotaWindows
 from ottla.cluster.services.quotas import BrokerQuotasService, quota_for
+from ottla.model.errors import ThrottlingQuotaExceededError
 from ottla.model.image import DEFAULT_ENTITY, ClusterImage, QuotaEntity
 from tests.grpc_api.fakes import FixedClock
 
@@ -185,3 +188,42 @@ def test_user_has_a_number_of_connections() -> None:
 
     assert service.connections_max("ann") == 3
     assert quotas_service({}).connections_max("ann") is None
+
+
+async def queued(service: BrokerQuotasService, size_bytes: int) -> asyncio.Task[None]:
+    task = asyncio.create_task(service.producer_rate("ann", "a", ()).wait_turn([("t", size_bytes)]))
+    await asyncio.sleep(0)
+    return task
+
+
+async def test_write_is_rejected_while_earlier_ones_wait_for_more_than_all_windows() -> None:
+    service = quotas_service({QuotaEntity("ann"): {PRODUCER: 100.0}})
+    saved_up, first, second, third = [await queued(service, size) for size in (100, 200, 200, 1)]
+
+    assert (saved_up.done(), first.done(), second.done()) == (True, False, False)
+    with pytest.raises(ThrottlingQuotaExceededError, match="retry in 2000 ms"):
+        await third
+    first.cancel()
+    second.cancel()
+
+
+async def test_write_that_is_cancelled_while_it_waits_costs_nothing() -> None:
+    service = quotas_service({QuotaEntity("ann"): {PRODUCER: 100.0}})
+    abandoned = await queued(service, 1_000)
+
+    abandoned.cancel()
+    await asyncio.wait([abandoned])
+
+    assert (await queued(service, 100)).done()
+
+
+def test_client_without_the_right_to_write_cannot_use_up_the_rate_of_a_prefix() -> None:
+    service = BrokerQuotasService(
+        Metadata({QuotaEntity(topic_prefix="shop."): {PRODUCER: 100.0}}),
+        windows=QuotaWindows(samples=2, size_ms=1_000),
+        clock=FixedClock(),
+        may_write=lambda topic: topic == "shop.public",
+    )
+
+    assert service.producer_rate("eve", "a", ["shop.orders"]) is None
+    assert service.producer_rate("eve", "a", ["shop.public"]) is not None

@@ -4,6 +4,7 @@ waiting that long.
 
 from __future__ import annotations
 
+import asyncio
 from typing import Any
 
 import pytest
@@ -201,3 +202,17 @@ async def test_throttled_reader_that_would_begin_a_session_begins_none(
 
     assert isinstance(throttled, Throttled)
     assert (throttled.response.session_id, len(kafka_server.sessions)) == (0, 0)
+
+
+async def test_throttled_producer_gains_nothing_by_reconnecting(kafka_server: DataServer) -> None:
+    set_quota(kafka_server, producer_byte_rate=len(BATCH))
+    await produced(kafka_server)
+    await produced(kafka_server)
+
+    reconnected = asyncio.create_task(produced(kafka_server))
+    await asyncio.sleep(0)
+    reconnected.cancel()
+    kafka_server.world.clock.passed_ms += 2_000
+
+    response = await produced(kafka_server)
+    assert response.responses[0].partition_responses[0].base_offset == 2
