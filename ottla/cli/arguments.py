@@ -9,7 +9,13 @@ from typing import Final, NamedTuple
 
 import click
 
+from ottla.cli.output import say
 from ottla.config.points_in_time import timestamp_of
+from ottla.config.quantities import setting_text_of
+from ottla.model.wording import duration
+
+_SHORT_RETENTION: Final = re.compile(r"[1-9][0-9]{0,7}")
+_HOUR_MS: Final = 3_600_000
 
 
 def parse_configs(texts: Sequence[str]) -> dict[str, str]:
@@ -21,6 +27,20 @@ def parse_configs(texts: Sequence[str]) -> dict[str, str]:
             raise click.BadParameter(f"{text!r} is not KEY=VALUE, e.g. retention.ms=604800000")
         configs[key.strip()] = value
     return configs
+
+
+def parse_settings(texts: Sequence[str]) -> dict[str, str]:
+    """Like :func:`parse_configs`, for Ottla's own settings: durations and sizes may have units."""
+    settings = {}
+    for key, text in parse_configs(texts).items():
+        try:
+            settings[key] = setting_text_of(key, text)
+        except ValueError as error:
+            raise click.BadParameter(str(error)) from None
+        is_short = key.endswith("retention.ms") and _SHORT_RETENTION.fullmatch(text)
+        if is_short and int(text) % _HOUR_MS:  # probably seconds, hours or days
+            say(f"note: {key}={text} is {duration(int(text))}; a unit, as in 7d, also works")
+    return settings
 
 
 def parse_broker_ids(text: str | None) -> tuple[int, ...]:
@@ -42,7 +62,7 @@ def time_option(
     if text is None:
         return None
     try:
-        return AtTime(timestamp_of(text.strip(), now_ms=_now_ms()))
+        return AtTime(timestamp_of(text, now_ms=_now_ms()))
     except ValueError as error:
         raise click.BadParameter(str(error)) from None
 

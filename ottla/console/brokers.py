@@ -11,7 +11,8 @@ from starlette.responses import Response
 
 from ottla.client.admin import consequences
 from ottla.client.admin.admin import Admin
-from ottla.console.page import Page, number_in
+from ottla.config.quantities import setting_text_of
+from ottla.console.page import Page, number_in, typed_by_user
 from ottla.model.administration import (
     ConfigChange,
     ConfigEntry,
@@ -87,7 +88,9 @@ async def change_broker(page: Page) -> Response:
     form, resource = await page.form(), _resource(page)
     key = form.get("key", "")
     operation = ConfigOperation.DELETE if form.get("reset") else ConfigOperation.SET
-    change = ConfigChange(key, form.get("value", ""), operation)
+    with typed_by_user():
+        value = "" if form.get("reset") else setting_text_of(key, form.get("value", ""))
+    change = ConfigChange(key, value, operation)
     admin = await page.admin()
     if key == consequences.DEFAULT_POLICY and not (form.get("confirmed") or form.get("reset")):
         await admin.alter_configs({resource: [change]}, validate_only=True)

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from typing import Any, Final
 from urllib.parse import parse_qsl, quote
 
@@ -13,6 +14,7 @@ from starlette.responses import HTMLResponse, RedirectResponse, Response
 
 from ottla.client.schemas.errors import SchemaRegistryAccessError
 from ottla.config.points_in_time import timestamp_of
+from ottla.config.quantities import whole_number_of
 from ottla.console.clients import Clients, Credentials, Viewer
 from ottla.console.decoding import Decoding
 from ottla.console.log_reader import LogReader
@@ -147,20 +149,27 @@ class Page:
         return RedirectResponse(address(*parts, **query), status_code=303)
 
 
+@contextmanager
+def typed_by_user() -> Iterator[None]:
+    """Turn the :exc:`ValueError` of a parser into an :exc:`InvalidRequestError`."""
+    try:
+        yield
+    except ValueError as error:
+        raise InvalidRequestError(str(error)) from None
+
+
 def number_in(name: str, given: str) -> int:
     """Parse a number that a user typed; raises :exc:`InvalidRequestError`."""
-    digits = given.replace(",", "").replace("_", "").strip()
-    if not digits.isascii() or not digits.isdecimal() or len(digits) > DIGITS_MAX:
-        raise InvalidRequestError(f"{name} is {given!r}; it must be a whole number")
-    return int(digits)
+    with suppress(ValueError):
+        if 0 <= (number := whole_number_of(given)) < 10**DIGITS_MAX:
+            return number
+    raise InvalidRequestError(f"{name} is {given!r}; it must be a whole number")
 
 
 def time_in(given: str) -> int:
     """Parse a time into milliseconds since 1970; raises :exc:`InvalidRequestError`."""
-    try:
+    with typed_by_user():
         return timestamp_of(given, now_ms=now_ms())
-    except ValueError as error:
-        raise InvalidRequestError(str(error)) from None
 
 
 def places_in(text: str, topic: str) -> dict[TopicPartition, int]:

@@ -8,7 +8,8 @@ from typing import Final, NamedTuple
 from starlette.responses import Response
 
 from ottla.client.admin.checked_access import known_users, remove_quotas, set_quotas
-from ottla.console.page import Page
+from ottla.config.quantities import quota_of
+from ottla.console.page import Page, typed_by_user
 from ottla.model import quotas
 from ottla.model.errors import InvalidRequestError
 from ottla.model.image import DEFAULT_ENTITY, QuotaEntity
@@ -74,7 +75,9 @@ async def change_quota(page: Page) -> Response:
         await remove_quotas(admin, entity, [key])
     else:
         entity = _entity({name: text.strip() for name, text in form.items()})
-        note = await set_quotas(admin, entity, {key: _value(form.get("value", ""))})
+        with typed_by_user():
+            value = quota_of(key, form.get("value", ""))
+        note = await set_quotas(admin, entity, {key: value})
     return page.go_to("quotas", done=f"{whose(entity)}: {key}", note=note or "")
 
 
@@ -99,10 +102,3 @@ def whose(entity: QuotaEntity) -> str:
 def _fields(entity: QuotaEntity, key: str) -> dict[str, str]:
     names = {kind: name or EVERY for kind, name in entity._asdict().items() if name is not None}
     return {**names, "key": key, "remove": "1"}
-
-
-def _value(text: str) -> float:
-    try:
-        return float(text.replace(",", "").replace("_", "").strip())
-    except ValueError:
-        raise InvalidRequestError(f"{text!r} is not a number") from None

@@ -12,6 +12,7 @@ from typing import Final
 from starlette.responses import Response
 
 from ottla.client.admin.logs import Logs
+from ottla.config.points_in_time import plausible_field_ms
 from ottla.console.browsing import (
     PARTITIONS_READ_MAX,
     Found,
@@ -22,7 +23,7 @@ from ottla.console.browsing import (
 from ottla.console.commands import FILTERS, consume_selection, is_offset, program_for
 from ottla.console.key_partition import partition_of
 from ottla.console.markup import Matches, matches_of
-from ottla.console.page import Page, number_in, places_in, places_text, time_in
+from ottla.console.page import Page, number_in, places_in, places_text, time_in, typed_by_user
 from ottla.console.topics import summary_of
 from ottla.model.errors import InvalidRequestError, UnknownTopicOrPartitionError
 from ottla.model.ids import TopicPartition
@@ -168,5 +169,9 @@ async def _from(logs: Logs, begin: str, bounds: Mapping[TopicPartition, range]) 
     if begin == "start":
         return {each: offsets.start for each, offsets in bounds.items()}
     if is_offset(begin):
+        end = max((offsets.stop for offsets in bounds.values()), default=0)
+        if int(begin) > end:  # it may be a date without hyphens, or seconds since 1970
+            with typed_by_user():
+                plausible_field_ms(int(begin))
         return {each: max(offsets.start, int(begin)) for each, offsets in bounds.items()}
     return await logs.offsets_at(bounds, time_in(begin))

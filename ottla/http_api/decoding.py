@@ -10,10 +10,13 @@ import msgspec
 from msgspec import UNSET, Raw, Struct
 
 from ottla.cluster.api.publish import PUBLISH_RECORDS_MAX, RecordToPublish
-from ottla.http_api.messages import ITEMS_DECODED, Batch, NewRecord, RecordQuery
+from ottla.config.points_in_time import plausible_field_ms
+from ottla.http_api.messages import ITEMS_DECODED, Batch, NewHeader, NewRecord, RecordQuery
 from ottla.model.errors import InvalidRequestError, MessageTooLargeError
+from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.model.limits import MIB
 from ottla.record.builder import Headers
+from ottla.record.filters import is_same_json
 
 T = TypeVar("T", bound=Struct)
 
@@ -24,6 +27,10 @@ REPEATED_BYTES_MAX: Final = 4 * MIB
 """The query's key and headers, times the lines of NDJSON: a small request must stay small."""
 
 _BYTES_PARAMETERS: Final = ("key", "header")
+_FIELDS_OF_COPIES: Final = (
+    "topic", "partition", "ack_id", "delivery_count",
+    "key_schema_id", "key_decoded", "value_schema_id", "value_decoded",
+)  # fmt: skip
 _ANY_JSON: Final = msgspec.json.Decoder(Raw)
 
 
@@ -115,19 +122,65 @@ def batch_records(body: bytes) -> Iterator[RecordToPublish]:
     """Yield the records of a JSON batch."""
     for index, record in enumerate(decode_body(body, Batch).records):
         headers = [
-            (header.name, _one_form(index, "header value", header.value, header.value_base64))
+            (
+                _header_name(index, header),
+                _one_form(index, "header value", header.value, header.value_base64),
+            )
             for header in record.headers
         ]
         key = _one_form(index, "key", record.key, record.key_base64)
         value = _one_form(
-            index, "value", _json_value(record), record.value_text, record.value_base64
+            index, "value", _json_value(index, record), record.value_text, record.value_base64
         )
-        yield RecordToPublish(key, value, headers, record.timestamp_ms)
+        timestamp_ms = record.timestamp_ms
+        if record.offset is None:
+            _check_is_new(index, record)
+        elif timestamp_ms == NO_TIMESTAMP_MS:
+            timestamp_ms = None
+        yield RecordToPublish(key, value, headers, timestamp_ms)
 
 
-def _json_value(record: NewRecord) -> bytes | None:
+def checked_timestamp(timestamp_ms: int, name: str = "timestamp_ms") -> int:
+    """Return a timestamp unless it looks like a date, or like a time in another unit."""
+    try:
+        return plausible_field_ms(timestamp_ms)
+    except ValueError as error:
+        raise InvalidRequestError(f"{name} is not valid: {error}") from None
+
+
+def _check_is_new(index: int, record: NewRecord) -> None:
+    """Check a record that is not a copy. A copy keeps any timestamp."""
+    for name in _FIELDS_OF_COPIES:
+        if getattr(record, name) not in (None, UNSET):
+            raise InvalidRequestError(
+                f"record {index} has the field {name!r}, which only a copy with an offset may "
+                "have; remove it, and choose the topic and partition in the URL"
+            )
+    if record.timestamp_ms is not None:
+        if record.timestamp_ms < 0:
+            raise InvalidRequestError(f"record {index} has a negative timestamp_ms; omit it")
+        checked_timestamp(record.timestamp_ms, f"the timestamp_ms of record {index}")
+
+
+def _header_name(index: int, header: NewHeader) -> str:
+    name = header.key if header.name is None else header.name
+    if name is None or header.key not in (None, name):
+        raise InvalidRequestError(f"record {index} has a header without a single name; specify one")
+    return name
+
+
+def _json_value(index: int, record: NewRecord) -> str | bytes | None:
     value = bytes(record.value or b"null")
-    return None if value == b"null" else value
+    if value == b"null":
+        return None
+    if record.topic is not None and value.startswith(b'"'):
+        try:
+            return msgspec.json.decode(value, type=str)
+        except (msgspec.DecodeError, ValueError) as error:
+            raise InvalidRequestError(f"record {index} has an invalid value: {error}") from None
+    exact = record.value_base64 if record.value_text is None else record.value_text.encode()
+    may_have_both = record.offset is not None or value.startswith(b'"')  # as a poll returns them
+    return None if may_have_both and exact is not None and is_same_json(value, exact) else value
 
 
 def _one_form(index: int, field: str, *forms: str | bytes | None) -> bytes | None:
@@ -152,5 +205,5 @@ def _shared_fields(query: RecordQuery) -> tuple[bytes | None, Headers, int | Non
     return (
         None if query.key is UNSET else query.key.encode("latin-1"),
         headers,
-        None if query.timestamp_ms is UNSET else query.timestamp_ms,
+        None if query.timestamp_ms is UNSET else checked_timestamp(query.timestamp_ms),
     )

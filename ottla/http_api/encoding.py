@@ -84,7 +84,8 @@ def _set_value(received: ReceivedRecord, value: bytes | None, form: Format) -> N
         line = value.translate(_LINE_BREAKS_TO_SPACES).strip()
         if line != b"null":  # that stands for a null value
             received.value = Raw(line)
-            if line == value:
+            # For 'ottla produce --json', a string alone would be text without its quotes.
+            if line == value and not line.startswith(b'"'):
                 return
     text, received.value_base64 = _text_or_bytes(value, form)
     if text is None:

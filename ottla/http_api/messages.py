@@ -32,6 +32,9 @@ def _described(description: str) -> Meta:
     return Meta(description=description)
 
 
+_IGNORED: Final = _described("Only in a copy, which has an `offset`; it is ignored.")
+
+
 class PublishQuery(Struct, kw_only=True, forbid_unknown_fields=True):
     """Applies to all records of a request."""
 
@@ -116,7 +119,8 @@ class _Counted(Struct, forbid_unknown_fields=True, gc=False):
 class NewHeader(_Counted):
     """A header. It has at most one form of the value; none means null."""
 
-    name: str
+    name: str | None = None
+    key: Annotated[str | None, _described("Instead of `name`, as `ottla consume` writes.")] = None
     value: str | None = None
     value_base64: bytes | None = None
 
@@ -130,7 +134,18 @@ class NewRecord(_Counted):
     value_text: str | None = None
     value_base64: bytes | None = None
     headers: tuple[NewHeader, ...] = ()
-    timestamp_ms: Int64 | None = None
+    timestamp_ms: Annotated[int, Meta(ge=-1, le=2**63 - 1)] | None = None
+    topic: Annotated[
+        str | None, _described("As `ottla consume --json` writes; a string `value` is then text.")
+    ] = None
+    offset: Annotated[Int64 | None, _described("Marks a copy of a record that was read.")] = None
+    partition: Annotated[Int32 | None, _IGNORED] = None
+    ack_id: Annotated[str | None, _IGNORED] = None
+    delivery_count: Annotated[int | None, _IGNORED] = None
+    key_schema_id: Annotated[int | str | None, _IGNORED] = None
+    key_decoded: Annotated[Raw, _IGNORED] = UNSET  # type: ignore[assignment]
+    value_schema_id: Annotated[int | str | None, _IGNORED] = None
+    value_decoded: Annotated[Raw, _IGNORED] = UNSET  # type: ignore[assignment]
 
 
 class Batch(Struct, forbid_unknown_fields=True):

@@ -29,7 +29,7 @@ from ottla.http import events
 from ottla.http.api import Session
 from ottla.http.cross_site import CrossSiteGuard
 from ottla.http.request import SMALL_BODY_BYTES, Request
-from ottla.http_api.decoding import decode_body, decode_query
+from ottla.http_api.decoding import checked_timestamp, decode_body, decode_query
 from ottla.http_api.encoding import poll_response, record_events, subscribed_event
 from ottla.http_api.messages import (
     AcknowledgeRequest,
@@ -178,7 +178,7 @@ def _start_of(query: SubscribeQuery) -> Start | FromTime | FromOffsets:
     if query.start is not UNSET:
         starts.append(Start(query.start))
     if query.timestamp_ms is not UNSET:
-        starts.append(FromTime(query.timestamp_ms))
+        starts.append(FromTime(checked_timestamp(query.timestamp_ms)))
     if query.offsets.strip():
         pairs = (pair.split(":") for pair in query.offsets.split(","))
         starts.append(FromOffsets({int(partition): int(offset) for partition, offset in pairs}))

@@ -13,11 +13,15 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Iterable, Sequence
+from datetime import datetime
+from decimal import Decimal
 from functools import lru_cache
 from typing import Final, Protocol
 
+import msgspec
 from msgspec import Struct
 
+from ottla.config.points_in_time import iso_moment_of
 from ottla.model.errors import InvalidRecordError
 from ottla.record.varint import encode, read_varint, read_varlong
 
@@ -25,6 +29,8 @@ Spellings = tuple[bytes, ...]
 """The bytes that a text may be: as it is, or as encoders of JSON escape it."""
 
 _NEVER_ESCAPED: Final = re.compile("[A-Za-z0-9 _.:-]+")
+_NUMBER: Final = re.compile(r"-?(0|[1-9][0-9]{0,399})(\.[0-9]{1,400})?([eE][-+]?[0-9]{1,3})?")
+_MOMENT_CHARACTERS_MAX: Final = 40
 _BINARY: Final = "0x"
 _SIGNS_OF_SCHEMAS: Final = (b"\0\0\0", b"\0\0\1", b"_schema_id")
 _WORDS: Final = {True: "true", False: "false", None: "null"}
@@ -54,7 +60,7 @@ class RecordFilter(Struct, frozen=True):
     """``name=value``, or a name that is there."""
     field: str = ""
     """``path=value`` such as ``customer.id=17``, or a path that is there. A list on the way is
-    searched, unless the path has a number there."""
+    searched, unless the path has a number there. Numbers are compared by value."""
 
     ignore_case: bool = False
     """Whether ``text`` matches in any letter case. The other conditions are always exact."""
@@ -84,7 +90,10 @@ class RecordFilter(Struct, frozen=True):
             and (not self.key or record.key in _keys(self.key) or _is_key(key_json, self.key))
             and (not self.text or any(map(self._has_text, _parts(record, key_json, value_json))))
             and (not self.header or _has_header(record, self.header))
-            and (not self.field or _has_field(value_json or record.value, self.field))
+            and (
+                not self.field
+                or _has_field(value_json or record.value, self.field, is_decoded=bool(value_json))
+            )
         )
 
     def _has_text(self, data: bytes | None) -> bool:
@@ -118,7 +127,12 @@ def _is_key(key_json: bytes | None, text: str) -> bool:
     """Return whether a decoded key is this JSON, or this string."""
     if key_json is None:
         return False
-    return key_json == text.encode() or (key_json[:1] == b'"' and json.loads(key_json) == text)
+    if key_json == text.encode():
+        return True
+    try:
+        return _equals(_parse(key_json), text, is_decoded=True)
+    except ValueError:
+        return False
 
 
 def _keys(text: str) -> Spellings:
@@ -177,9 +191,19 @@ def _pattern(wanted: str) -> re.Pattern[bytes] | None:
     if name.isdecimal() or not _NEVER_ESCAPED.fullmatch(name):
         return None
     pattern = rf'{re.escape(name)}"\s*:'
-    if equals and _NEVER_ESCAPED.fullmatch(value):
+    if equals and _NUMBER.fullmatch(value):
+        pattern += rf'\s*"?(?:{re.escape(value)}|{_equal_numbers(value)})"?\s*[,}}]'
+    elif equals and _NEVER_ESCAPED.fullmatch(value):
         pattern += rf'\s*"?{re.escape(value)}"?\s*[,}}]'
     return re.compile(pattern.encode())
+
+
+def _equal_numbers(number: str) -> str:
+    """Return a pattern for the other spellings of a number; any with an exponent may be one."""
+    whole, _, fraction = f"{Decimal(number).copy_abs():f}".partition(".")
+    fraction = fraction.rstrip("0")
+    decimals = rf"\.{fraction}0*" if fraction else r"(?:\.0+)?"
+    return rf"-?(?:{whole}{decimals}|[0-9.]+[eE][-+]?[0-9]+)"
 
 
 def _has(data: bytes | None, spellings: Spellings) -> bool:
@@ -203,20 +227,52 @@ def _has_header(record: Content, wanted: str) -> bool:
     )
 
 
-def _has_field(value: bytes | None, wanted: str) -> bool:
+def _has_field(value: bytes | None, wanted: str, *, is_decoded: bool) -> bool:
     if value is None or value.lstrip()[:1] not in {b"{", b"["}:
         return False
-    pattern = _pattern(wanted)
+    path, equals, text = wanted.partition("=")
+    pattern = _pattern(path if is_decoded and _moment(text) else wanted)
     if pattern is not None and pattern.search(value) is None:
         return False
-    path, equals, text = wanted.partition("=")
     try:
-        # Numbers stay as they are written, so that 1 is found as 1, and 1.50 as 1.50.
-        parsed = json.loads(value, parse_int=str, parse_float=str)
-    except (ValueError, RecursionError):
+        found = _at(_parse(value), path.split("."))
+    except ValueError:
         return False
-    found = _at(parsed, path.split("."))
-    return any(not equals or _as_text(each) == text for each in found)
+    return any(not equals or _equals(each, text, is_decoded=is_decoded) for each in found)
+
+
+class _Number(str):
+    """A JSON number as it is written."""
+
+    __slots__ = ()
+
+
+def _parse(value: bytes) -> object:
+    try:
+        return json.loads(value, parse_int=_Number, parse_float=_Number)
+    except RecursionError:
+        raise ValueError("nested too deeply") from None
+
+
+def _equals(found: object, text: str, *, is_decoded: bool) -> bool:
+    """Return whether a JSON value is what the user typed.
+
+    The decoder chooses how to spell decimals and timestamps, which it writes as strings. Any other
+    string is text: ``007`` is not ``7``.
+    """
+    if _as_text(found) == text:
+        return True
+    if not isinstance(found, str):
+        return False
+    may_be_number = isinstance(found, _Number) or (is_decoded and not found.isdigit())
+    if may_be_number and _NUMBER.fullmatch(found) and _NUMBER.fullmatch(text):
+        return Decimal(found) == Decimal(text)
+    return is_decoded and _moment(text) is not None and _moment(text) == _moment(found)
+
+
+@lru_cache(maxsize=64)
+def _moment(text: str) -> datetime | None:
+    return iso_moment_of(text) if len(text) <= _MOMENT_CHARACTERS_MAX and ":" in text else None
 
 
 def field_texts(value: bytes, path: str) -> list[str | None]:
@@ -224,11 +280,17 @@ def field_texts(value: bytes, path: str) -> list[str | None]:
 
     Numbers keep their spelling. Raises :exc:`ValueError` if ``value`` is not JSON.
     """
+    return [
+        None if each is None else _as_text(each) for each in _at(_parse(value), path.split("."))
+    ]
+
+
+def is_same_json(one: bytes, other: bytes) -> bool:
+    """Return whether two JSON texts differ only in the white space between their tokens."""
     try:
-        parsed = json.loads(value, parse_int=str, parse_float=str)
-    except RecursionError:
-        raise ValueError("nested too deeply") from None
-    return [None if each is None else _as_text(each) for each in _at(parsed, path.split("."))]
+        return msgspec.json.format(one, indent=-1) == msgspec.json.format(other, indent=-1)
+    except (msgspec.DecodeError, RecursionError):
+        return False
 
 
 def _at(parsed: object, path: Sequence[str]) -> Iterable[object]:

@@ -8,11 +8,12 @@ headers except the key are text.
 
 from __future__ import annotations
 
-from datetime import UTC, datetime, timedelta
+from datetime import datetime
 from typing import Final
 
 from msgspec import Struct
 
+from ottla.config.points_in_time import EPOCH, MILLISECOND, iso_moment_of, plausible_ms
 from ottla.model.errors import InvalidRecordError, InvalidTopicError
 from ottla.model.topic_names import INTERNAL_TOPICS, check_topic_name
 from ottla.record.builder import Headers
@@ -39,10 +40,8 @@ ID_BYTES_MAX: Final = 1_000
 """The length of a schedule's id."""
 
 _REQUEST_HEADERS: Final = (TOPIC, NOT_BEFORE, DELAY, KEY, PARTITION, TOMBSTONE)
-_PROBABLY_SECONDS: Final = range(10**9, 10**11)
 _DIGITS_MAX: Final = 20
 _TEXT_BYTES_SHOWN: Final = 60
-_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 class Cancellation(Struct, frozen=True, gc=False):
@@ -90,7 +89,7 @@ def parse_request(
 
 def milliseconds_of(moment: datetime) -> int:
     """Return milliseconds since 1970, rounded up, of a time that has a time zone."""
-    return max(0, -((_EPOCH - moment) // timedelta(milliseconds=1)))
+    return max(0, -((EPOCH - moment) // MILLISECOND))
 
 
 def _separate(headers: Headers) -> tuple[dict[str, bytes | None], Headers]:
@@ -146,16 +145,11 @@ def _due_ms(ours: dict[str, bytes | None], wall_ms: int) -> int:
 def _time_ms(value: bytes) -> int:
     if value.isdigit():
         time_ms = _number(NOT_BEFORE, value)
-        if time_ms in _PROBABLY_SECONDS:
-            raise InvalidRecordError(
-                f"{NOT_BEFORE} is {time_ms}, which as milliseconds is before 1974; if you meant "
-                f"seconds, write {time_ms}000"
-            )
-        return time_ms
-    try:
-        moment = datetime.fromisoformat(value.decode())
-    except ValueError:
-        moment = None
+        try:
+            return plausible_ms(time_ms)
+        except ValueError as error:
+            raise InvalidRecordError(f"{NOT_BEFORE} is not valid: {error}") from None
+    moment = iso_moment_of(value.decode(errors="replace"))
     if moment is None or moment.tzinfo is None:
         raise InvalidRecordError(
             f"{NOT_BEFORE} is {_shown(value)}; specify milliseconds since 1970, or a time with its "

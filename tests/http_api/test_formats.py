@@ -7,6 +7,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from ottla.cli.records.record_json import decode_record, encode_record
 from ottla.cluster.api.publish import PUBLISH_RECORDS_MAX, RecordToPublish
 from ottla.cluster.api.subscribe import DeliveredRecords, Delivery
 from ottla.http_api.decoding import batch_records, decode_query, line_records, single_record
@@ -182,6 +183,8 @@ def test_batch_has_every_form_of_a_value():
         b"",
         b'{"value": 1, "value_text": "1"}',
         b'{"vaule": 1}',
+        b'{"value": 1, "partition": 1}',
+        b'{"headers": [{"name": "a", "key": "b"}]}',
         b'{"key": "\xff"}',
         b'{"key_base64": "!"}',
         b'{"value": ' + b"[" * 100_000,
@@ -196,3 +199,34 @@ def test_invalid_batch_is_rejected(records):
 def test_decoding_a_batch_stops_at_the_limit():
     with pytest.raises(InvalidRequestError, match="records and headers"):
         next(batch_records(b'{"records": [' + b"{}," * (BATCH_ITEMS_MAX + 1) + b"never read"))
+
+
+@pytest.mark.parametrize("form", ["auto", "text", "base64"])
+def test_polled_records_are_copied_exactly_by_a_batch_and_by_the_command_line(form):
+    for value in AWKWARD:
+        headers = (("h", value),)
+        body = poll_response(delivery(record(value, value, headers)), form)
+        line = body[body.index(b"[") + 1 : body.rindex(b'],"position"')]
+
+        (posted,) = batch_records(b'{"records": [%b]}' % line)
+
+        assert posted == RecordToPublish(value, value, list(headers), 5)
+        assert decode_record(line) == (value, value, headers, 0, 5)
+
+
+def test_output_of_the_command_line_is_copied_exactly_by_a_batch():
+    for value in AWKWARD:
+        place = {"topic": "web", "partition": 1, "offset": 2, "timestamp_ms": 1_767_225_600}
+        line = encode_record(**place, key=value, value=value, headers=(("h", value),))
+
+        (posted,) = batch_records(b'{"records": [%b]}' % line.encode())
+
+        assert posted == RecordToPublish(value, value, [("h", value)], 1_767_225_600)
+
+
+@pytest.mark.parametrize("number", [1_767_225_600, 20260131, 1_767_225_600_000_000])
+def test_timestamp_in_another_unit_is_rejected(number):
+    with pytest.raises(InvalidRequestError, match="timestamp_ms"):
+        list(single_record(b"", RecordQuery(timestamp_ms=number), is_json=False))
+    with pytest.raises(InvalidRequestError, match="timestamp_ms"):
+        list(batch_records(b'{"records": [{"timestamp_ms": %d}]}' % number))

@@ -163,7 +163,7 @@ def ten(shell: Shell) -> str:
         (["--partition", "0", "--offset", "10"], ""),
         (["--offset", "-2"], "89"),
         (["--offset", "-99"], "0123456789"),
-        (["--from-timestamp", "1000004"], "456789"),
+        (["--from-timestamp", "1970-01-01T00:16:40.004Z"], "456789"),
         (["--from-timestamp", "1970-01-01T00:16:40.008Z"], "89"),
         (["--from-timestamp", "2030-01-01"], ""),
         (["--from-timestamp", "1h"], ""),
@@ -554,7 +554,7 @@ def test_topic_is_emptied_of_what_is_older_than_a_time(shell: Shell) -> None:
     shell.output("topic", "create", "aged", "--config", "retention.ms=-1")  # these are of 1970
     shell.output("produce", "aged", "--json", stdin=lines)
 
-    shell.output("topic", "empty", "aged", "--before", "3", "--yes")
+    shell.output("topic", "empty", "aged", "--before", "1970-01-01T00:00:00.003Z", "--yes")
 
     assert shell.output("consume", "aged", "--from-beginning") == b"3\n"
 

@@ -103,3 +103,33 @@ def test_end_time_is_inclusive() -> None:
     wanted = RecordFilter(until_ms=5)
 
     assert [wanted.matches(BINARY._replace(timestamp_ms=at)) for at in (5, 6)] == [True, False]
+
+
+@pytest.mark.parametrize(
+    ("stored", "typed", "in_plain", "in_decoded"),
+    [
+        ("1250.0", "1250", True, True),
+        ("1250", "1250.00", True, True),
+        ("1.25e3", "1250", True, True),
+        ("0.00001", "1e-5", True, True),
+        ("-0.0", "0", True, True),
+        ("12.5", "125", False, False),
+        ("-7", "7", False, False),
+        ("9007199254740993", "9007199254740992", False, False),
+        ('"22.900000000"', "22.90", False, True),
+        ('"0E-9"', "0", False, True),
+        ('"007"', "7", False, False),
+        ('"2026-01-31T12:00:00Z"', "2026-01-31T13:00:00.000+01:00", False, True),
+        ('"2026-01-31T12:00:00Z"', "2026-01-31T12:00:01Z", False, False),
+    ],
+)
+def test_field_is_compared_by_value_unless_it_is_text(stored, typed, in_plain, in_decoded):
+    wanted, value = RecordFilter(field=f"n={typed}"), b'{"n": %b}' % stored.encode()
+    plain = RECORD._replace(value=value)
+
+    assert (wanted.matches(plain) and wanted.may_be_in(payload_of(plain))) == in_plain
+    assert wanted.matches(BINARY, value_json=value) == in_decoded
+
+
+def test_decoded_key_is_compared_by_value():
+    assert RecordFilter(key="1250").matches(BINARY, key_json=b"1250.0")

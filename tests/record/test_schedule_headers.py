@@ -57,7 +57,10 @@ def test_a_null_value_cancels_unless_it_is_marked_for_delivery():
         (["topic=jobs", "not.before=tomorrow"], "milliseconds since 1970"),
         (["topic=jobs", "not.before=2027-01-15T08:00:05"], "with its zone"),
         (["topic=jobs", "not.before=1800000005"], "write 1800000005000"),
-        (["topic=jobs", "not.before=1800000005000000"], "at most 366 days"),
+        (["topic=jobs", "not.before=1800000005000000"], "microseconds, write 1800000005000"),
+        (["topic=jobs", "not.before=1900000005000"], "at most 366 days"),
+        (["topic=jobs", "not.before=20270115"], "looks like the date 2027-01-15"),
+        (["topic=jobs", "not.before=3600"], "is 1970-01-01T00:00:03.600Z"),
         (["topic=jobs", "not.before=9999-12-31T23:59:59-23:00"], "at most 366 days"),
     ],
 )

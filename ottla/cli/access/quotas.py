@@ -11,6 +11,7 @@ import click
 from ottla.cli.access.commands import force_option
 from ottla.cli.connection import Connection, connection_options
 from ottla.cli.options import json_option
+from ottla.config.quantities import quota_of
 from ottla.model.image import DEFAULT_ENTITY, QuotaEntity
 from ottla.model.quotas import ALL_KEYS
 
@@ -59,10 +60,10 @@ def _owner_options(function: Callable[..., R]) -> Callable[..., R]:
 def _value(text: str) -> tuple[str, float]:
     key, _, number = text.partition("=")
     try:
-        return key, float(number)
-    except ValueError:
+        return key, quota_of(key, number)
+    except ValueError as error:
         raise click.UsageError(
-            f"{text!r} is not a quota; write it as {ALL_KEYS[0]}=1000000"
+            f"{text!r} is not a quota such as {ALL_KEYS[0]}=1MB: {error}"
         ) from None
 
 

@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 import click
 
-from ottla.cli.arguments import AtTime, parse_broker_ids, parse_configs, time_option
+from ottla.cli.arguments import AtTime, parse_broker_ids, parse_settings, time_option
 from ottla.cli.connection import Connection, connection_options
 
 R = TypeVar("R")
@@ -117,7 +117,7 @@ def prune(directory: Path, *, keep: int | None, keep_since: AtTime | None, dry_r
     "configs",
     metavar="KEY=VALUE",
     multiple=True,
-    callback=lambda _c, _p, texts: parse_configs(texts),
+    callback=lambda _c, _p, texts: parse_settings(texts),
     help="Change a setting of the restored topics, e.g. retention.ms=-1; can be repeated.",
 )
 @click.option("--topic", metavar="NAME", help="Restore only this topic, into a running cluster.")

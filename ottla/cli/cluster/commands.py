@@ -11,7 +11,7 @@ from typing import Final
 
 import click
 
-from ottla.cli.arguments import parse_broker_ids, parse_configs
+from ottla.cli.arguments import parse_broker_ids, parse_settings
 from ottla.cli.cluster.voter_commands import voters
 from ottla.cli.connection import Connection, connection_options
 from ottla.model.moves import AT_ONCE_DEFAULT
@@ -340,7 +340,7 @@ def set_configs(
     """Change settings. If one is rejected, none is changed."""
     from ottla.cli.cluster import admin as cluster_admin  # noqa: PLC0415 -- brings gRPC along
 
-    cluster_admin.set_configs(connection, broker_id, parse_configs(texts), yes=yes)
+    cluster_admin.set_configs(connection, broker_id, parse_settings(texts), yes=yes)
 
 
 @config.command(name="unset")

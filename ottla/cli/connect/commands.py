@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TextIO
@@ -14,8 +15,10 @@ import click
 from ottla.cli.arguments import parse_configs
 from ottla.cli.options import json_option
 from ottla.config.addresses import PORT_MAX
+from ottla.config.quantities import size_bytes_of
 from ottla.connect.worker import HEAP_DEFAULT
 from ottla.connect.worker_client import PORT_DEFAULT, URL_DEFAULT
+from ottla.model.limits import KIB, MIB
 
 KAFKA_DEFAULT = "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"
 """The Kafka ports of the brokers that ``ottla up`` starts: one that lives is enough."""
@@ -29,6 +32,19 @@ _worker_option = click.option(
     f"{URL_DEFAULT}]",
 )
 _name_argument = click.argument("name")
+
+
+def _parse_heap(context: click.Context, parameter: click.Parameter, text: str) -> str:
+    del context, parameter
+    if re.fullmatch(r"[0-9]+[kmgt]", text, re.IGNORECASE):
+        return text  # Java's own units
+    try:
+        size_bytes = size_bytes_of(text)
+    except ValueError as error:
+        raise click.BadParameter(str(error)) from None
+    if size_bytes < MIB:
+        raise click.BadParameter(f"{size_bytes} bytes is too small; add a unit, as in 512MiB")
+    return f"{size_bytes // KIB}k"
 
 
 @click.group
@@ -73,7 +89,8 @@ def connect() -> None:
     metavar="SIZE",
     default=HEAP_DEFAULT,
     show_default=True,
-    help="Maximum Java heap size (-Xmx).",
+    callback=_parse_heap,
+    help="Maximum Java heap size (-Xmx), e.g. 2g or 512MiB.",
 )
 @click.option(
     "--set",

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 import click
 
-from ottla.cli.arguments import AtTime, Beginning, End, parse_configs
+from ottla.cli.arguments import AtTime, Beginning, End, parse_settings
 from ottla.cli.connection import Connection, connection_options
 from ottla.cli.options import (
     json_option,
@@ -21,7 +21,7 @@ _config_option = click.option(
     "configs",
     metavar="KEY=VALUE",
     multiple=True,
-    callback=lambda _context, _parameter, texts: parse_configs(texts),
+    callback=lambda _context, _parameter, texts: parse_settings(texts),
     help="Setting of the queue's group or topic, e.g. share.delivery.count.limit=3; can be "
     "repeated.",
 )

@@ -13,7 +13,7 @@ from ottla.cli.connection import Connection, connection_options
 from ottla.cli.records.csv_layout import CsvOptions
 from ottla.cli.records.inputs import STANDARD_INPUT, InputFormat
 from ottla.cli.records.schema_choice import SchemaChoice, schema_options
-from ottla.config.points_in_time import duration_ms_of
+from ottla.config.quantities import duration_ms_of
 from ottla.record.builder import Headers
 
 COMPRESSIONS: Final = ("none", "gzip", "snappy", "lz4", "zstd")

@@ -14,6 +14,9 @@ and ``value_decoded``.
 On input only ``value`` or ``value_base64`` is required. ``topic`` and ``offset`` are ignored, and
 so is a decoded form, unless it is to be encoded by a schema.
 
+The records of the HTTP API are accepted too: ``value_text`` is the text, a ``value`` that is not a
+string is JSON as it is written, and a header may have a ``name``.
+
 Users often pass ``--json`` for lines that are JSON values rather than records, so the errors
 explain how to send those unchanged.
 """
@@ -29,8 +32,10 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import msgspec
 
+from ottla.config.points_in_time import plausible_field_ms
 from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.record.builder import Headers
+from ottla.record.filters import is_same_json
 
 if TYPE_CHECKING:
     from ottla.client.schemas.decoder import DecodedRecord
@@ -41,8 +46,9 @@ PARTITION_MAX: Final = 2**31 - 1
 _FIELDS: Final = frozenset({
     "topic", "partition", "offset", "timestamp_ms", "key", "key_base64", "value", "value_base64",
     "headers", "key_schema_id", "key_decoded", "value_schema_id", "value_decoded",
+    "value_text", "ack_id", "delivery_count",
 })  # fmt: skip
-_HEADER_FIELDS: Final = frozenset({"key", "value", "value_base64"})
+_HEADER_FIELDS: Final = frozenset({"key", "name", "value", "value_base64"})
 _TEXTS: Final = dict[str, msgspec.Raw]
 _AS_IT_IS: Final = "omit --json to send each line as a value"
 
@@ -105,12 +111,15 @@ def decode_record(line: bytes, with_schemas: Collection[str] = ()) -> InputRecor
     """
     if not line.strip():
         return None
+    line = line.removeprefix(codecs.BOM_UTF8)  # concatenated files each have a mark
     document = _document(line)
+    if "records" in document and document.keys() <= {"records", "position", "ack_id"}:
+        raise ValueError("is a whole response; pass its records through jq -c '.records[]'")
     _check_fields(document, _FIELDS)
+    _convert_http_value(line, document)
     for name in with_schemas:
         if f"{name}_decoded" in document:
-            texts = msgspec.json.decode(line.removeprefix(codecs.BOM_UTF8), type=_TEXTS)
-            document[name] = bytes(texts[f"{name}_decoded"]).decode()
+            document[name] = _as_written(line, f"{name}_decoded")
             document.pop(f"{name}_base64", None)
     if "value" not in document and "value_base64" not in document:
         raise ValueError(f'has no "value"; add one (null for a tombstone), or {_AS_IT_IS}')
@@ -122,16 +131,50 @@ def decode_record(line: bytes, with_schemas: Collection[str] = ()) -> InputRecor
         key=_take(document, "key"),
         headers=tuple(map(_take_header, headers)),
         partition=_take_number(document, "partition", minimum=0, maximum=PARTITION_MAX),
-        timestamp_ms=_take_number(
-            document, "timestamp_ms", minimum=NO_TIMESTAMP_MS, maximum=TIMESTAMP_MS_MAX
-        ),
+        timestamp_ms=_take_timestamp(document),
     )
+
+
+def _as_written(line: bytes, name: str) -> str:
+    try:
+        return bytes(msgspec.json.decode(line, type=_TEXTS)[name]).decode()
+    except (msgspec.DecodeError, RecursionError) as error:
+        raise ValueError(f"is not valid JSON: {error}") from None
+
+
+def _convert_http_value(line: bytes, document: dict[str, object]) -> None:
+    """Replace the forms that a value has in the HTTP API by ``value`` or ``value_base64``."""
+    text, value = _take_text(document, "value_text"), document.get("value")
+    if text is None and "value_base64" not in document:
+        if value is not None and not isinstance(value, str):
+            document["value"] = _as_written(line, "value")
+        return
+    if text is not None and "value_base64" in document:
+        raise ValueError('has both "value_text" and "value_base64"; remove one')
+    if "value" in document:
+        exact = _take_base64(document, "value_base64") if text is None else text
+        if not is_same_json(_as_written(line, "value").encode(), exact):
+            other = "value_base64" if text is None else "value_text"
+            raise ValueError(f'has both "value" and "{other}"; remove one')
+        del document["value"]
+    if text is not None:
+        document["value"] = document["value_text"]
+
+
+def _take_timestamp(document: Mapping[str, object]) -> int | None:
+    number = _take_number(
+        document, "timestamp_ms", minimum=NO_TIMESTAMP_MS, maximum=TIMESTAMP_MS_MAX
+    )
+    try:
+        # A copy of a stored record keeps any timestamp.
+        return number if number is None or "offset" in document else plausible_field_ms(number)
+    except ValueError as error:
+        raise ValueError(f'has an implausible "timestamp_ms": {error}') from None
 
 
 def _document(line: bytes) -> dict[str, object]:
     try:
-        # Files that were put together have a mark in the middle.
-        text = line.removeprefix(codecs.BOM_UTF8).decode()
+        text = line.decode()
     except UnicodeDecodeError as error:
         raise ValueError(
             f"is not valid UTF-8 at byte {error.start + 1}; specify its encoding, such as "
@@ -178,11 +221,19 @@ def _take(document: Mapping[str, object], name: str) -> bytes | None:
     if name in document and encoded_name in document:
         raise ValueError(f'has both "{name}" and "{encoded_name}"; remove one')
     if encoded_name in document:
-        encoded = document[encoded_name]
-        try:
-            return base64.b64decode(encoded if isinstance(encoded, str) else "?", validate=True)
-        except (binascii.Error, ValueError):
-            raise ValueError(f'has a "{encoded_name}" that is not base64') from None
+        return _take_base64(document, encoded_name)
+    return _take_text(document, name)
+
+
+def _take_base64(document: Mapping[str, object], name: str) -> bytes:
+    encoded = document[name]
+    try:
+        return base64.b64decode(encoded if isinstance(encoded, str) else "?", validate=True)
+    except (binascii.Error, ValueError):
+        raise ValueError(f'has a "{name}" that is not base64') from None
+
+
+def _take_text(document: Mapping[str, object], name: str) -> bytes | None:
     content = document.get(name)
     if content is None:
         return None
@@ -198,9 +249,9 @@ def _take(document: Mapping[str, object], name: str) -> bytes | None:
 
 def _take_header(document: Mapping[str, object]) -> tuple[str, bytes | None]:
     _check_fields(document, _HEADER_FIELDS)
-    name = document.get("key")
-    if not isinstance(name, str):
-        raise ValueError('has a header without a "key"')  # noqa: TRY004
+    name = document.get("key", document.get("name"))
+    if not isinstance(name, str) or document.get("name", name) != name:
+        raise ValueError('has a header without a "key", or with a "name" that differs')
     return name, _take(document, "value")
 
 

@@ -14,6 +14,7 @@ import click
 
 from ottla.cli.failure import CommandError
 from ottla.config.broker_config import BadConfigurationError, BrokerConfig
+from ottla.config.quantities import setting_text_of
 from ottla.config.sources import Found, load_broker_config
 
 R = TypeVar("R")
@@ -38,7 +39,10 @@ def _parse_settings(
         key, equals, value = text.partition("=")
         if not equals:
             raise click.BadParameter(f"{text!r} is not KEY=VALUE")
-        found.append(Found(key.strip(), value, "--set"))
+        try:
+            found.append(Found(key.strip(), setting_text_of(key.strip(), value), "--set"))
+        except ValueError as error:
+            raise click.BadParameter(str(error)) from None
     return found
 
 

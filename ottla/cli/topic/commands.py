@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 import click
 
-from ottla.cli.arguments import AtTime, parse_broker_ids, parse_configs, time_option
+from ottla.cli.arguments import AtTime, parse_broker_ids, parse_settings, time_option
 from ottla.cli.connection import Connection, connection_options
 from ottla.cli.options import json_option, replication_factor_option, yes_option
 
@@ -15,7 +15,7 @@ def _parse_configs(
     context: click.Context, parameter: click.Parameter, texts: Sequence[str]
 ) -> dict[str, str]:
     del context, parameter
-    return parse_configs(texts)
+    return parse_settings(texts)
 
 
 def _broker_ids(
