@@ -80,6 +80,7 @@ class HttpApis:
         publishing = Publishing(
             lambda: _wired(self._served()[0].publish),
             body_bytes_max=min(limits.request_bytes_max, memory.budget.grpc_message_bytes),
+            memory=memory,
         )
         subscribing = Subscribing(
             lambda: _wired(self._served()[0].subscribe), guard=self._guard, memory=memory.responses

@@ -23,6 +23,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any, Final
 
 from ottla.grpc_api.pending_read import PendingRead
+from ottla.grpc_api.request_shape import parsed_bytes, shape_of
 from ottla.model.errors import (
     InvalidRequestError,
     MessageTooLargeError,
@@ -81,6 +82,7 @@ class Admission:
     ) -> None:
         self.memory: Final = memory
         self.wait_max_ms: Final = wait_max_ms
+        self.unchecked_bytes: Final = memory.budget.grpc_unchecked_bytes
         self.turns: Final = _ReceiveSlots(memory, idle_turn_ms)
         self.shedding: Final = _Shedding(memory, self.turns)
 
@@ -143,6 +145,13 @@ class Reception:
             self.release()
             raise
         return pending.take()
+
+    async def check(self, message: bytes, method: str) -> None:
+        """Raise unless a request can be parsed within the broker's memory."""
+        memory = self._admission.memory
+        items_bytes = await parsed_bytes(message, shape_of(method), memory.budget)
+        if items_bytes > MIB and not memory.has_free(len(message) + items_bytes):
+            raise self._no_memory()
 
     def release(self) -> None:
         """Free the turn and the memory: the request was served, or the call has ended."""

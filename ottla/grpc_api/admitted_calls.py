@@ -12,14 +12,16 @@ from __future__ import annotations
 import inspect
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import grpc
+from google.protobuf.message import DecodeError
 
 from ottla.grpc_api.admission import Admission, Reception
 from ottla.grpc_common.errors import Context, abort
 from ottla.grpc_common.streams import next_request
 from ottla.model.errors import InvalidRequestError, OttlaError
+from ottla.runtime.futures import drop_tracebacks
 
 if TYPE_CHECKING:
     Handler = grpc.RpcMethodHandler[Any, Any]
@@ -28,6 +30,7 @@ else:
     ServerInterceptor = grpc.aio.ServerInterceptor
 
 _BRING_RECORDS: Final = (
+    "/ottla.v1.Backups/RestoreBatches",
     "/ottla.v1.Log/Produce",
     "/ottla.v1.Log/ProduceStream",
     "/ottla.v1.PubSub/Publish",
@@ -35,18 +38,22 @@ _BRING_RECORDS: Final = (
 )
 
 
+class _Parser(NamedTuple):
+    method: str
+    unchecked_bytes: int
+    deserialize: Callable[[bytes], object]
+
+
 class AdmittedContext:
-    """The context of a call with a stream of requests, each of which is admitted."""
+    """The context of a call, each of whose requests is admitted."""
 
-    __slots__ = ("_context", "_deserialize", "reception", "write")
+    __slots__ = ("_context", "_parser", "reception", "write")
 
-    def __init__(
-        self, context: Context, reception: Reception, deserialize: Callable[[bytes], object]
-    ) -> None:
+    def __init__(self, context: Context, reception: Reception, parser: _Parser) -> None:
         self.reception: Final = reception
         self.write: Final = context.write
         self._context = context
-        self._deserialize = deserialize
+        self._parser = parser
 
     def __getattr__(self, name: str) -> object:
         return getattr(self._context, name)
@@ -54,7 +61,15 @@ class AdmittedContext:
     async def read(self) -> object:
         """Return the next request, or gRPC's mark for the end of the stream."""
         message = await self.reception.receive(self._context.read)
-        return self._deserialize(message) if isinstance(message, bytes) else message
+        if not isinstance(message, bytes):
+            return message
+        method, unchecked_bytes, deserialize = self._parser
+        if len(message) > unchecked_bytes:
+            await self.reception.check(message, method)
+        try:
+            return deserialize(message)
+        except DecodeError as error:
+            raise InvalidRequestError(f"the request is not valid protobuf: {error}") from None
 
 
 class AdmittedCalls(ServerInterceptor):
@@ -78,11 +93,14 @@ class AdmittedCalls(ServerInterceptor):
             return handler
         wrapped = self._wrapped.get(method)
         if wrapped is None or wrapped[0] is not handler:
-            admitting = self._wrap(handler, brings_records=method in _BRING_RECORDS)
+            admitting = self._wrap(handler, method)
             wrapped = self._wrapped[method] = handler, admitting
         return wrapped[1]
 
-    def _wrap(self, handler: Handler, *, brings_records: bool) -> Handler:
+    def _wrap(self, handler: Handler, method: str) -> Handler:
+        assert handler.request_deserializer is not None, method
+        parser = _Parser(method, self._admission.unchecked_bytes, handler.request_deserializer)
+        brings_records = method in _BRING_RECORDS
         serve = _serve_stream if handler.request_streaming else _serve_one
         make = (
             grpc.stream_stream_rpc_method_handler
@@ -94,13 +112,13 @@ class AdmittedCalls(ServerInterceptor):
             reception = self._admission.reception(brings_records=brings_records)
             try:
                 try:
-                    return await serve(handler, context, reception)
+                    return await serve(
+                        handler, context, AdmittedContext(context, reception, parser)
+                    )
                 except OttlaError as error:
                     await abort(context, error)
             except grpc.aio.AbortError as ended:
-                # gRPC keeps this exception with the call. Its traceback would close a cycle, and
-                # keep the call's messages in memory until the next full garbage collection.
-                ended.__context__ = ended.__traceback__ = None
+                drop_tracebacks(ended)  # gRPC keeps this exception with the call.
                 raise
             finally:
                 reception.release()
@@ -109,21 +127,17 @@ class AdmittedCalls(ServerInterceptor):
         return make(admitted, response_serializer=partial(_serialized, handler))
 
 
-async def _serve_one(handler: Any, context: Context, reception: Reception) -> object:  # noqa: ANN401
-    message = await reception.receive(context.read)
-    if not isinstance(message, bytes):
+async def _serve_one(handler: Any, context: Context, admitted: Any) -> object:  # noqa: ANN401
+    if (request := await next_request(admitted)) is None:
         raise InvalidRequestError("the call ended without a request; send exactly one")
-    request = handler.request_deserializer(message)
-    del message  # It may be large.
     if not handler.response_streaming:
         return await handler.unary_unary(request, context)
-    reception.release()
+    admitted.reception.release()
     outcome = handler.unary_stream(request, context)
     return await (_write_all(outcome, context) if inspect.isasyncgen(outcome) else outcome)
 
 
-async def _serve_stream(handler: Any, context: Context, reception: Reception) -> object:  # noqa: ANN401
-    admitted: Any = AdmittedContext(context, reception, handler.request_deserializer)
+async def _serve_stream(handler: Any, context: Context, admitted: Any) -> object:  # noqa: ANN401
     method = handler.stream_stream or handler.stream_unary
     outcome = method(_requests(admitted), admitted)
     return await (_write_all(outcome, context) if inspect.isasyncgen(outcome) else outcome)

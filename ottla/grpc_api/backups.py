@@ -11,6 +11,7 @@ from ottla.cluster.api.backups import BackupsService
 from ottla.grpc_api.calls import Calls
 from ottla.grpc_common.fields import take_field
 from ottla.model.ids import TopicPartition
+from ottla.model.limits import BATCHES_PER_REQUEST_MAX
 from ottla.record.batch import split_batches
 from ottla.v1 import backups_pb2, backups_pb2_grpc
 
@@ -81,6 +82,6 @@ class BackupsServicer(backups_pb2_grpc.BackupsServicer):
             await self._backups.restore_batches(
                 TopicPartition(request.topic, request.partition),
                 request.topic_id,
-                split_batches(request.batches),
+                split_batches(request.batches, count_max=BATCHES_PER_REQUEST_MAX),
             )
             return backups_pb2.RestoreBatchesResponse()

@@ -17,8 +17,15 @@ from ottla.grpc_api import structured
 from ottla.grpc_api.structured import ANSWER_BYTES_MAX
 from ottla.grpc_common.errors import to_message
 from ottla.grpc_common.fields import field_start
-from ottla.model.errors import InvalidRecordError, OttlaError, RefusedBatchError, Result
+from ottla.model.errors import (
+    InvalidRecordError,
+    InvalidRequestError,
+    OttlaError,
+    RefusedBatchError,
+    Result,
+)
 from ottla.model.ids import NO_OFFSET, NO_TIMESTAMP_MS, LeaderEpoch, Offset, TopicPartition
+from ottla.model.limits import BATCHES_PER_REQUEST_MAX
 from ottla.record.batch import RecordBatch, split_batches
 from ottla.runtime.files import Buffer
 from ottla.v1 import log_pb2, types_pb2
@@ -38,15 +45,17 @@ def to_append(
     *,
     wall_ms: int,
     transaction: WritingTransaction | None = None,
+    batches_max: int = BATCHES_PER_REQUEST_MAX,
 ) -> PartitionToAppend:
     """Take one partition of a produce request; ``batches`` is its field, read once.
 
     Reading a bytes field copies it, so a caller that needs its size as well has read it already.
+    Raises :exc:`InvalidRequestError` if it has more than ``batches_max``.
     """
     topic_partition = TopicPartition(records.topic, records.partition)
     try:
         if not records.records:
-            sent = split_batches(batches)
+            sent = split_batches(batches, count_max=batches_max)
             return PartitionToAppend(topic_partition, sent, None, transaction)
         if batches:
             raise InvalidRecordError(
@@ -59,8 +68,10 @@ def to_append(
             )
         built = RecordBatch.at(structured.build(records, wall_ms=wall_ms))
         return PartitionToAppend(topic_partition, (built,))
+    except InvalidRequestError:
+        raise
     except OttlaError as error:
-        return PartitionToAppend(topic_partition, (), error)
+        return PartitionToAppend(topic_partition, (), error.with_traceback(None))
 
 
 def add_appended(

@@ -35,7 +35,12 @@ from ottla.grpc_api.structured import in_background
 from ottla.grpc_common.streams import next_request
 from ottla.model.errors import RequestTimedOutError, ThrottlingQuotaExceededError
 from ottla.model.ids import TopicPartition
-from ottla.model.limits import KAFKA_FRAME_BYTES_PER_S_MIN, KAFKA_FRAME_TIME_MIN_MS, MIB
+from ottla.model.limits import (
+    BATCHES_PER_REQUEST_MAX,
+    KAFKA_FRAME_BYTES_PER_S_MIN,
+    KAFKA_FRAME_TIME_MIN_MS,
+    MIB,
+)
 from ottla.runtime.clock import Clock
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.memory import memory_limit_bytes
@@ -102,16 +107,18 @@ def _to_append(
 ) -> tuple[list[PartitionToAppend], int]:
     """Translate the partitions; also return the bytes of those that came as batches."""
     parts: list[PartitionToAppend] = []
-    size_bytes = 0
+    size_bytes, batches_max = 0, BATCHES_PER_REQUEST_MAX
     transaction = None
     if request.transactional_id:
         transaction = WritingTransaction(request.transactional_id, adds_partitions=True)
     for requested in request.partitions:
         batches = requested.batches
         size_bytes += len(batches)
-        parts.append(
-            convert.to_append(requested, batches, wall_ms=wall_ms, transaction=transaction)
+        part = convert.to_append(
+            requested, batches, wall_ms=wall_ms, transaction=transaction, batches_max=batches_max
         )
+        batches_max -= len(part.batches)
+        parts.append(part)
     return parts, size_bytes
 
 

@@ -22,6 +22,7 @@ from ottla.http.cross_site import CLIENT_ID_HEADER, CrossSiteGuard
 from ottla.http.errors import HttpRequestError, body_of, headers_of, is_transient, status_of
 from ottla.http.request import Request
 from ottla.model.errors import OttlaError
+from ottla.runtime.futures import drop_tracebacks
 from ottla.runtime.request_memory import RequestMemory
 
 
@@ -77,7 +78,7 @@ class Api:
         self._paths = [
             (
                 re.compile(re.sub(r"\\{\w+\\}", "([^/]+)", re.escape(path)).encode()),
-                {route.method: route for route in routes if route.path == path},
+                _by_method([route for route in routes if route.path == path]),
             )
             for path in dict.fromkeys(route.path for route in routes)
         ]
@@ -91,6 +92,7 @@ class Api:
             request.release_body()
             if not request.has_responded:
                 await self.report(request, error)
+            drop_tracebacks(error)
         finally:
             request.release_body()
 
@@ -142,3 +144,11 @@ class Api:
                     raise HttpRequestError(400, "the path is not valid UTF-8") from None
         known = ", ".join(dict.fromkeys(route.path for route in self.routes))
         raise HttpRequestError(404, f"there is no such path; use one of {known}")
+
+
+def _by_method(routes: Sequence[Route]) -> dict[str, Route]:
+    """HEAD is a GET without its body, unless that would take records and discard them."""
+    found = {route.method: route for route in routes}
+    if "GET" in found and not found["GET"].stays_open:
+        found["HEAD"] = found["GET"]
+    return found

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import re
 from typing import Final
 
 import h11
@@ -33,6 +34,7 @@ HTTP_CHUNKS_PER_TURN_MAX: Final = 64
 """Chunks of a body that are parsed before other tasks run; a chunk may have a single byte."""
 
 _READ_BYTES: Final = 64 * KIB
+_ABSOLUTE_TARGET: Final = re.compile(rb"https?://([^/?#@]+)(?:/|(?=\?)|\Z)(.*)", re.IGNORECASE)
 
 
 class Connection:
@@ -46,6 +48,8 @@ class Connection:
         self._writer = writer
         self._http = h11.Connection(h11.SERVER, max_incomplete_event_size=HTTP_REQUEST_BYTES_MAX)
         self._omits_body = False
+        self._is_ambiguous = False
+        """Whether a proxy may disagree about where the request ends (RFC 9112, section 6.1)."""
         self._head = b""
         """The head of the response, which is sent together with the start of its body."""
 
@@ -79,7 +83,9 @@ class Connection:
         if not isinstance(event, h11.Request):
             return None
         self._omits_body = event.method == b"HEAD"
-        return event
+        names = {name for name, _ in event.headers}
+        self._is_ambiguous = names >= {b"content-length", b"transfer-encoding"}
+        return event if event.target.startswith(b"/") else _in_origin_form(event)
 
     async def read_body(self) -> tuple[bytes, bool]:
         """Return the next part of the body, and whether more follows."""
@@ -106,7 +112,7 @@ class Connection:
         """Begin the response. It closes the connection if the request has not fully arrived."""
         with contextlib.suppress(h11.RemoteProtocolError):
             self._buffered_body()
-        if self._http.their_state is not h11.DONE:
+        if self._http.their_state is not h11.DONE or self._is_ambiguous:
             headers = [*headers, (b"Connection", b"close")]
         self._head = self._http.send(h11.Response(status_code=status, headers=headers))
 
@@ -170,3 +176,16 @@ class Connection:
             raise ConnectionResetError("the client has disconnected")
         if data:
             self._writer.write(data)
+
+
+def _in_origin_form(request: h11.Request) -> h11.Request:
+    """Move the host of an absolute target to ``Host`` (RFC 9112, section 3.2.2)."""
+    if (match := _ABSOLUTE_TARGET.fullmatch(request.target)) is None:
+        return request
+    others = [(name, value) for name, value in request.headers if name != b"host"]
+    return h11.Request(
+        method=request.method,
+        target=b"/" + match[2],
+        headers=[(b"host", match[1]), *others],
+        http_version=request.http_version,
+    )

@@ -108,10 +108,10 @@ def _referring_origin(headers: Mapping[str, str]) -> str:
 
 
 def name_of(host: str) -> str:
-    """Return the value of a ``Host`` header in lower case, without its port."""
+    """Return the value of a ``Host`` header in lower case, without its port or final dot."""
     if host.startswith("["):
         return host[1:].partition("]")[0].lower()
-    return host.rpartition(":")[0].lower() if ":" in host else host.lower()
+    return (host.rpartition(":")[0] if ":" in host else host).lower().removesuffix(".")
 
 
 def is_known(name: str, names: Collection[str]) -> bool:

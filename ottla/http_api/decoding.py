@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 from collections.abc import Iterator
 from typing import Final, TypeVar
 from urllib.parse import parse_qsl
@@ -75,7 +76,9 @@ def why_not_json(data: bytes) -> str | None:
     try:
         _ANY_JSON.decode(data)
         if not data.isascii():
-            data.decode()
+            decoder = codecs.getincrementaldecoder("utf-8")()
+            for start in range(0, len(data), MIB):  # As text, it could take four times its size.
+                decoder.decode(data[start : start + MIB])
     except (msgspec.DecodeError, ValueError, RecursionError) as error:
         return str(error)
     return None

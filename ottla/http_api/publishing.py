@@ -14,6 +14,9 @@ from ottla.http.errors import JSON, HttpRequestError
 from ottla.http.request import Request
 from ottla.http_api.decoding import batch_records, decode_query, line_records, single_record
 from ottla.http_api.messages import PublishedRecord, PublishQuery, PublishResponse, RecordQuery
+from ottla.model.errors import MessageTooLargeError, ThrottlingQuotaExceededError
+from ottla.model.limits import ORDINARY_REQUEST_BYTES
+from ottla.runtime.broker_memory import BrokerMemory
 
 NDJSON: Final = "application/x-ndjson"
 
@@ -24,10 +27,13 @@ _FORMS: Final = ("application/x-www-form-urlencoded", "multipart/form-data")
 class Publishing:
     """The routes that write."""
 
-    def __init__(self, service: Callable[[], PublishService], *, body_bytes_max: int) -> None:
+    def __init__(
+        self, service: Callable[[], PublishService], *, body_bytes_max: int, memory: BrokerMemory
+    ) -> None:
         """``service`` is called only for requests that have been admitted."""
         self._service = service
         self._body_bytes_max = body_bytes_max
+        self._memory = memory
 
     async def publish(self, request: Request, _session: Session, topic: str) -> None:
         """Append the body as one record, or each line of NDJSON as one."""
@@ -44,6 +50,7 @@ class Publishing:
                 400, "the request has no body; for an empty value, specify a content type"
             )
         if kind in _LINES:
+            self._check_memory(body, copies=1)
             records = line_records(body, query)
         else:
             records = single_record(body, query, is_json=kind == JSON or kind.endswith("+json"))
@@ -53,7 +60,23 @@ class Publishing:
         """Append records that each have their own key and headers."""
         query = decode_query(request.raw_query, PublishQuery)
         body = await request.read_json(self._body_bytes_max)
+        budget = self._memory.budget
+        if len(body) > budget.text_bytes and (not body.isascii() or b"\\u" in body):
+            raise MessageTooLargeError(
+                f"the batch has {len(body)} bytes, but a broker with {budget.limit_bytes} bytes of "
+                f"memory accepts at most {budget.text_bytes} unless they are ASCII; send less at a "
+                "time, or use value_base64"
+            )
+        self._check_memory(body, copies=2)
         await self._append(request, topic, batch_records(body), query)
+
+    def _check_memory(self, body: bytes, *, copies: int) -> None:
+        """Reject a large body if the copies that decoding makes would exceed the limit."""
+        if len(body) > ORDINARY_REQUEST_BYTES and not self._memory.has_free(copies * len(body)):
+            raise ThrottlingQuotaExceededError(
+                f"the broker has no memory to decode {len(body)} bytes within its limit of "
+                f"{self._memory.budget.limit_bytes}; send less at a time, or raise the limit"
+            )
 
     async def _append(
         self, request: Request, topic: str, records: Iterable[RecordToPublish], query: PublishQuery

@@ -77,6 +77,9 @@ when it has the memory. Smaller ones are the common case, and cheap.
 RESTORED_OFFSETS_PER_REQUEST_MAX: Final = 2**30
 """Offsets that one request restores. They share a segment, whose relative offsets have 31 bits."""
 
+BATCHES_PER_REQUEST_MAX: Final = 100_000
+"""Batches in one gRPC request: ten for each partition. Each takes some 400 bytes as objects."""
+
 PARTITIONS_PER_REQUEST_MAX: Final = 10_000
 """Partitions in one request. Keeps a request's work on the event loop to tens of milliseconds."""
 

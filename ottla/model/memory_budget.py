@@ -25,6 +25,9 @@ GRPC_STREAM_WINDOW_BYTES_MIN: Final = 64 * KIB
 GRPC_STREAM_WINDOW_BYTES_PROBED: Final = 4 * MIB
 """The smallest flow control window that gRPC grants each call when it sizes windows itself."""
 
+GRPC_ITEM_BYTES: Final = 128
+"""What a record, a header or another item of a list takes once protobuf has parsed it."""
+
 _KEPT_BYTES_MAX: Final = 64 * MIB
 """Enough for the messages of a few busy streams."""
 
@@ -76,6 +79,21 @@ class MemoryBudget(Struct, frozen=True):
     def grpc_message_bytes(self) -> int:
         """The largest gRPC request. It is in memory up to four times; 512 MiB admit any batch."""
         return min(REQUEST_BYTES_MAX, self.limit_bytes // 5)
+
+    @property
+    def grpc_items(self) -> int:
+        """The items in all lists of one gRPC request; 512 MiB admit the records of any batch."""
+        return self.limit_bytes // 4 // GRPC_ITEM_BYTES
+
+    @property
+    def grpc_unchecked_bytes(self) -> int:
+        """A gRPC request up to this size is parsed without counting its items first."""
+        return min(2 * MIB, self.limit_bytes // 2048)
+
+    @property
+    def text_bytes(self) -> int:
+        """The text in one request. With a single emoji, Python stores four bytes per character."""
+        return self.limit_bytes // 16
 
     @property
     def grpc_reads(self) -> int:

@@ -30,9 +30,9 @@ from typing import Final
 import msgspec
 from msgspec.structs import astuple
 
-from ottla.model.errors import CorruptMessageError, UnsupportedCompressionError
+from ottla.model.errors import CorruptMessageError, InvalidRequestError, UnsupportedCompressionError
 from ottla.model.ids import NO_TIMESTAMP_MS
-from ottla.model.limits import SEQUENCE_MAX
+from ottla.model.limits import BATCHES_PER_REQUEST_MAX, SEQUENCE_MAX
 from ottla.model.replacing import replace
 from ottla.record.checksum import crc32c
 from ottla.record.compression import Buffer, Codec
@@ -228,16 +228,24 @@ def read_header(buffer: Buffer, position: int = 0) -> BatchHeader:
     return header
 
 
-def split_batches(buffer: Buffer, *, check: bool = False) -> list[RecordBatch]:
+def split_batches(
+    buffer: Buffer, *, check: bool = False, count_max: int | None = None
+) -> list[RecordBatch]:
     """Take ``buffer`` apart into the batches that it holds, without copying.
 
     Raises:
         CorruptMessageError: something in it is not a whole batch; the message says at which byte.
             With ``check``, also if a batch does not match its checksum.
+        InvalidRequestError: it has more than the ``count_max`` batches that a request has left.
     """
     view = memoryview(buffer)
-    position, size_bytes, batches = 0, view.nbytes, []
+    position, size_bytes = 0, view.nbytes
+    batches: list[RecordBatch] = []
     while position < size_bytes:
+        if count_max is not None and len(batches) >= count_max:
+            raise InvalidRequestError(
+                f"the request has more than {BATCHES_PER_REQUEST_MAX} batches; send fewer at a time"
+            )
         end = size_bytes + 1
         if position + HEADER_BYTES <= size_bytes:
             header = BatchHeader(*HEADER.unpack_from(view, position))

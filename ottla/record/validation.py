@@ -237,6 +237,12 @@ def _summary(blamed: dict[int, str]) -> str:
     return f"record {index}{others} of the batch: {reason}"
 
 
+def check_batch_size(size_bytes: int, rules: AppendRules) -> None:
+    """Raise as :func:`check_client_batch` does for the size of a batch, before it is built."""
+    if size_bytes > min(rules.max_message_bytes, rules.copied_bytes_max, rules.segment_bytes):
+        raise _too_large(size_bytes, rules)
+
+
 def _too_large(size_bytes: int, rules: AppendRules) -> OttlaError:
     if size_bytes > rules.max_message_bytes:
         return MessageTooLargeError(

@@ -19,6 +19,19 @@ def may_go_unretrieved(future: F) -> F:
     return future
 
 
+def drop_tracebacks(error: BaseException) -> None:
+    """Free the frames of an error that has been reported, and of its causes.
+
+    A frame that refers to the failed task or future closes a cycle, which keeps the request in
+    memory until the next full garbage collection.
+    """
+    pending = [error]
+    while pending:
+        error = pending.pop()
+        pending += {error.__cause__, error.__context__} - {None}  # type: ignore[arg-type]
+        error.__traceback__ = error.__cause__ = error.__context__ = None
+
+
 def _retrieve(future: asyncio.Future[Any]) -> None:
     if not future.cancelled():
         future.exception()

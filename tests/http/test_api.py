@@ -49,13 +49,17 @@ class Port:
         self.loaded += 1
         routes = [
             Route("POST", "/v1/echo/{name}", "Echo", self._echo),
-            Route("GET", "/v1/wait", "Wait", self._wait),
+            Route("GET", "/v1/wait", "Wait", self._wait, stays_open=True),
+            Route("GET", "/v1/host", "Host", self._host),
         ]
         guard = CrossSiteGuard(hosts=["broker.example:8092"], allowed_origins={APP})
         return Api(routes, guard=guard, login=self, memory=self.memory)
 
     async def _echo(self, request, session, name):
         await request.respond(200, name.encode() + await request.read_body(BODY_BYTES_MAX))
+
+    async def _host(self, request, session):
+        await request.respond(200, request.headers["host"].encode())
 
     async def _wait(self, request, session):
         await request.read_body(0)
@@ -191,6 +195,31 @@ async def test_event_source_is_kept_reconnecting_only_after_a_transient_error(
 async def test_other_method_is_405_and_names_the_allowed_ones(port):
     reply = await request(port.number, "PUT", "/v1/wait")
     assert (reply.status, reply.headers["allow"]) == (405, "GET, OPTIONS")
+
+
+async def test_head_has_the_headers_of_get_unless_it_would_take_records(port):
+    async with connected(port.number) as client:
+        got = await client.request("GET", "/v1/host")
+        assert await client.request("HEAD", "/v1/host") == got._replace(body=b"")
+        assert (await client.request("HEAD", "/v1/wait")).status == 405
+
+
+@pytest.mark.parametrize(("name", "status"), [("broker.example", 200), ("other.example", 403)])
+async def test_host_of_an_absolute_target_replaces_the_header(port, name, status):
+    reply = await request(port.number, "GET", f"HTTP://{name}/v1/host?a=1", host="localhost")
+    assert reply.status == status
+    assert name.encode() in reply.body
+
+
+async def test_known_host_may_have_a_final_dot(port):
+    assert (await echo(port, host="broker.example.:8092")).status == 200
+
+
+async def test_connection_closes_after_a_request_with_both_length_headers(port):
+    async with connected(port.number) as client:
+        both = head("Content-Length: 11", "Transfer-Encoding: chunked")
+        client.writer.write(both + b"1\r\nx\r\n0\r\n\r\n" + head("Content-Length: 0"))
+        assert (await client.reader.read()).count(b"HTTP/1.1 200") == 1
 
 
 async def test_probes_are_served_while_the_port_is_full(port):

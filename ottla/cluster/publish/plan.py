@@ -26,7 +26,7 @@ from ottla.model.limits import KIB, PRODUCE_TIMEOUT_MAX_MS
 from ottla.model.publishers import NUMBER_MAX, epoch_and_sequence
 from ottla.record.batch import HEADER_BYTES, RecordBatch
 from ottla.record.builder import BatchBuilder, size_upper_bound
-from ottla.record.validation import RecordCheck, check_client_batch, checked_records
+from ottla.record.validation import RecordCheck, check_batch_size, checked_records
 
 PUBLISHER_NAME_BYTES_MAX: Final = 255
 
@@ -96,7 +96,8 @@ class Plan:
         size_bytes = size_upper_bound(record.key, record.value, record.headers) - HEADER_BYTES
         units = 1 + len(record.headers) + size_bytes // KIB
         if size_bytes > self._topic_bytes_max:
-            self.check_size(build([record], self.wall_ms))
+            fill(builder := BatchBuilder(), [record], self.wall_ms)  # This copies nothing.
+            self.check_size(builder.size_bytes)
         chunk = self._open.get(partition)
         if chunk is None or not (
             self._is_numbered
@@ -141,10 +142,10 @@ class Plan:
             _, _, allowed = str(error).partition(reason)
             raise type(error)(f"record {index}: {reason}{allowed}") from None
 
-    def check_size(self, batch: bytes) -> None:
+    def check_size(self, batch_bytes: int) -> None:
         """Reject a batch that is too large, unless the leader will compress it first."""
-        if self.settings.codec is None and len(batch) > self._topic_bytes_max:
-            check_client_batch(RecordBatch.at(batch), self.settings.rules)
+        if self.settings.codec is None and batch_bytes > self._topic_bytes_max:
+            check_batch_size(batch_bytes, self.settings.rules)
 
 
 def check_fields(publication: Publication) -> None:

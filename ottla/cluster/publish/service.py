@@ -245,8 +245,8 @@ class BrokerPublishService:
                 if plan.record_count > FIRST_SLICE_UNITS:
                     await self._pacer.take(min(chunk.units, SLICE_UNITS))
                 fill(builder, records[start : start + step], plan.wall_ms)
+            plan.check_size(builder.size_bytes)
             batches.append(builder.build())
-            plan.check_size(batches[-1])
             records.clear()
         return batches
 
