@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from itertools import groupby
 
-from ottla.cluster.api.transactions import TransactionsService
+from ottla.cluster.api.transactions import Outcome, TransactionsService
 from ottla.kafka.handling import Api, RequestContext
 from ottla.kafka.transactions.common import code_for, identity, partitions_of
-from ottla.model.errors import OttlaError
+from ottla.model.errors import OperationNotAttemptedError, OttlaError, TopicAuthorizationError
 from ottla.model.ids import TopicPartition
+from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.add_partitions_to_txn import (
     AddPartitionsToTxnPartitionResult,
@@ -21,7 +23,8 @@ from ottla.wire.messages.add_partitions_to_txn import (
 class AddPartitionsToTxnHandler:
     """Later versions are for brokers among themselves, which have calls of their own.
 
-    If one partition does not exist, none is added.
+    If one partition does not exist or is internal, none is added. Only ``AddOffsetsToTxn`` and the
+    brokers themselves add partitions of ``__consumer_offsets``.
     """
 
     api = Api(ApiKey.ADD_PARTITIONS_TO_TXN, 0, 3)
@@ -37,7 +40,7 @@ class AddPartitionsToTxnHandler:
         named = [TopicPartition(one.name, number) for one in topics for number in one.partitions]
         try:
             partitions = partitions_of((one.name, one.partitions) for one in topics)
-            outcomes = await self._transactions.add_partitions(
+            outcomes = _internal_refusals(partitions) or await self._transactions.add_partitions(
                 request.v3_and_below_transactional_id,
                 identity(request.v3_and_below_producer_id, request.v3_and_below_producer_epoch),
                 partitions,
@@ -62,3 +65,12 @@ class AddPartitionsToTxnHandler:
                 for name, partitions in groupby(named, lambda one: one.topic)
             ]
         )
+
+
+def _internal_refusals(partitions: Collection[TopicPartition]) -> list[Outcome]:
+    """Return each partition's error if one of them is internal; otherwise nothing."""
+    if INTERNAL_TOPICS.isdisjoint(one.topic for one in partitions):
+        return []
+    internal = TopicAuthorizationError("clients cannot add an internal topic to a transaction")
+    others = OperationNotAttemptedError("another partition in the request was rejected")
+    return [internal if one.topic in INTERNAL_TOPICS else others for one in partitions]
