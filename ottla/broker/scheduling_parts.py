@@ -7,6 +7,7 @@ from typing import Final
 
 from ottla.broker.control_wiring import ControlParts
 from ottla.cluster.access.authorizer import Authorizer
+from ottla.cluster.access.dead_letters import record_refusal
 from ottla.cluster.api.forwarding import Forwarder
 from ottla.cluster.coordinator.coordinator_topic import (
     CoordinatorTopic,
@@ -24,6 +25,7 @@ from ottla.model.acls import Operation
 from ottla.model.errors import OttlaError
 from ottla.model.limits import MIB
 from ottla.model.topic_names import SCHEDULED_RECORDS
+from ottla.record.builder import Headers
 from ottla.runtime.logging import Event, Severity
 
 TOPIC_CREATED: Final = Event("scheduled.topic_created")
@@ -77,9 +79,11 @@ def schedule_intake(
 ) -> Intake:
     """Make the intake, which checks each record's target with ``authorizer``."""
 
-    def write_denial(topic: str) -> OttlaError | None:
-        if authorizer is None or authorizer.may_write(topic):
+    def write_denial(topic: str, headers: Headers) -> OttlaError | None:
+        if authorizer is None:
             return None
+        if authorizer.may_write(topic):
+            return record_refusal(authorizer, topic, headers)
         return authorizer.refusal_of_topic(Operation.WRITE, topic)
 
     return Intake(

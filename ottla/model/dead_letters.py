@@ -5,6 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+TOPIC_PREFIX: Final = "dlq."
+"""The name of every dead-letter topic of a share group starts with this."""
+
+TOPIC_SETTING: Final = "errors.deadletterqueue.topic.name"
+COPY_SETTING: Final = "errors.deadletterqueue.copy.record.enable"
+
+AUTHOR_KEYS: Final = {key: f"{key}.author" for key in (TOPIC_SETTING, COPY_SETTING)}
+"""For each of these group settings, a hidden one with the user who set it, as ``HOST;PRINCIPAL``.
+It is absent for a super user."""
+
 HEADER_PREFIX: Final = "__dlq.errors."
 
 TOPIC: Final = HEADER_PREFIX + "topic"
@@ -18,3 +28,15 @@ MESSAGE: Final = HEADER_PREFIX + "message"
 def own_headers(headers: Iterable[tuple[str, bytes | None]]) -> list[tuple[str, bytes | None]]:
     """Return the headers of the original record."""
     return [header for header in headers if not header[0].startswith(HEADER_PREFIX)]
+
+
+def resend_target(headers: Iterable[tuple[str, bytes | None]]) -> str | None:
+    """Return the topic that a record with these headers may be resent to, if any.
+
+    Brokers check the writer's right to that topic. A consumer needs no such right to put aside a
+    record that it cannot decode, so its copy, which has a group but no attempts, is never resent.
+    """
+    stated = dict(headers)
+    if TOPIC not in stated or (GROUP in stated and DELIVERY_COUNT not in stated):
+        return None
+    return (stated[TOPIC] or b"").decode(errors="replace")

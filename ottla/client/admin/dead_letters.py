@@ -6,8 +6,8 @@ one repeats nothing. All runs on a topic use one transactional id, which fences 
 read the state only after they have acquired it. A run ends at the letters that existed when it
 began, even if the resent records fail again at once.
 
-Anyone who may write to a dead-letter topic can choose a letter's headers, so a letter is resent
-only to a topic that its group reads.
+A letter's headers name the topic that it is resent to. Brokers accept such a letter only from a
+client that may write to that topic (:func:`ottla.model.dead_letters.resend_target`).
 """
 
 from __future__ import annotations
@@ -44,6 +44,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import MIB, REQUEST_BYTES_MAX
+from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.record.records import Record
 
 if TYPE_CHECKING:
@@ -88,6 +89,8 @@ class DeadLetter:
     value: bytes | None
     headers: tuple[tuple[str, bytes | None], ...]
     """The original record's own headers."""
+    is_resendable: bool = True
+    """False if it names no topic, or if a consumer wrote it instead of a broker."""
 
     @property
     def has_record(self) -> bool:
@@ -265,6 +268,10 @@ class _Run:
 
     async def _complete(self, letter: DeadLetter, topics: Collection[str]) -> DeadLetter | str:
         """Return the letter with its record, or why it cannot be resent."""
+        if letter.topic and not letter.is_resendable:
+            return f"a consumer wrote it, not a broker; produce its record to {letter.topic!r}"
+        if letter.topic in INTERNAL_TOPICS:
+            return f"its topic {letter.topic} is internal"
         if letter.topic not in topics:
             return (
                 f"its topic {letter.topic!r} does not exist, or group {self._topic.group} does "
@@ -337,6 +344,7 @@ def _letter(partition: int, record: Record, stated: Mapping[str, str]) -> DeadLe
         key=record.key,
         value=record.value,
         headers=tuple(names.own_headers(record.headers)),
+        is_resendable=names.resend_target(record.headers) is not None,
     )
 
 

@@ -17,6 +17,7 @@ from ottla.cluster.access.authorizer import (
     merged,
     record,
 )
+from ottla.cluster.access.dead_letters import settings_refusal
 from ottla.cluster.api.access import CALLER, Caller
 from ottla.cluster.api.admin import (
     AdministrationService,
@@ -31,7 +32,6 @@ from ottla.cluster.api.services import (
     TopicsService,
 )
 from ottla.cluster.services.topics import why_unknown
-from ottla.config.share_settings import DEAD_LETTER_TOPIC
 from ottla.controller.requests import (
     CreatedTopic,
     NewPartitions,
@@ -45,7 +45,6 @@ from ottla.model.administration import (
     BrokerDescription,
     ChangeKind,
     ConfigChange,
-    ConfigOperation,
     ConfigResource,
     ConfigResourceType,
     PlannedMove,
@@ -165,8 +164,12 @@ def visible(
 class AuthorizedConfigsService:
     """A ``ConfigsService`` for settings that the caller may read or change."""
 
-    def __init__(self, inner: ConfigsService, authorizer: Authorizer) -> None:
+    def __init__(
+        self, inner: ConfigsService, authorizer: Authorizer, cluster: ClusterService
+    ) -> None:
+        """``cluster`` does not apply the caller's rights."""
         self._inner = inner
+        self._cluster = cluster
         self._authorizer = authorizer
 
     def describe_configs(
@@ -192,25 +195,18 @@ class AuthorizedConfigsService:
             )
         ]
         altered = await self._inner.alter_configs(
-            allowed(refusals, resources), validate_only=validate_only, replaces=replaces
+            allowed(refusals, resources),
+            validate_only=validate_only,
+            replaces=replaces,
         )
         return merged(refusals, altered)
 
     def _dead_letter_refusal(
         self, resource: ConfigResource, changes: Sequence[ConfigChange]
     ) -> OttlaError | None:
-        """Brokers write dead letters with their own rights, so naming the topic requires WRITE."""
         if resource.type is not ConfigResourceType.GROUP:
             return None
-        topics = (
-            change.value.strip()
-            for change in changes
-            if change.key == DEAD_LETTER_TOPIC and change.operation is not ConfigOperation.DELETE
-        )
-        refusals = (
-            self._authorizer.refusal_of_topic(Operation.WRITE, topic) for topic in topics if topic
-        )
-        return next(filter(None, refusals), None)
+        return settings_refusal(self._authorizer, self._cluster.image, resource.name, changes)
 
     def _refusals(
         self, operation: Operation, resources: Sequence[tuple[ConfigResource, Sequence[V]]]

@@ -17,6 +17,7 @@ from ottla.cluster.access.coordination import (
     AuthorizedMarkersService,
     AuthorizedTransactionsService,
 )
+from ottla.cluster.access.dead_letters import batches_refusal, record_refusal
 from ottla.cluster.access.delivery import AuthorizedDeliveryService
 from ottla.cluster.access.records import (
     AuthorizedFetchService,
@@ -44,6 +45,8 @@ from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
 from ottla.model.replacing import replace
 from ottla.model.unmatchable import unsupported_rule_problem
 from ottla.model.users import ScramMechanism
+from ottla.record.batch import RecordBatch
+from ottla.record.builder import Headers
 from ottla.security.access import Verdict
 
 Answer = TypeVar("Answer")
@@ -72,6 +75,15 @@ class BrokerAccessService:
     def check(self, operation: Operation, resource: Resource) -> None:
         if self._authorizer is not None:
             self._authorizer.check(operation, resource)
+
+    def check_record(self, topic: str, headers: Headers) -> None:
+        if self._authorizer and (refusal := record_refusal(self._authorizer, topic, headers)):
+            raise refusal
+
+    async def check_batches(self, topic: str, batches: Sequence[RecordBatch]) -> None:
+        authorizer = self._authorizer
+        if authorizer and (refusal := await batches_refusal(authorizer, topic, batches)):
+            raise refusal
 
     def whole_image(self, operation: Operation) -> ClusterImage:
         self.check(operation, CLUSTER)
@@ -147,7 +159,7 @@ def authorized(services: Services, authorizer: Authorizer, *, auto_create_topics
         offsets=AuthorizedOffsetsService(services.offsets, authorizer),
         producer_ids=AuthorizedProducerIdsService(services.producer_ids, authorizer),
         topics=AuthorizedTopicsService(services.topics, authorizer, cluster),
-        configs=AuthorizedConfigsService(services.configs, authorizer),
+        configs=AuthorizedConfigsService(services.configs, authorizer, cluster),
         cluster=AuthorizedClusterService(
             cluster, authorizer, auto_create_topics=auto_create_topics
         ),

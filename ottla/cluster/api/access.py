@@ -14,6 +14,8 @@ from ottla.controller.requests import AclResult, CredentialChange
 from ottla.model.acls import Acl, AclFilter, Operation, Resource
 from ottla.model.image import ClusterImage
 from ottla.model.users import ScramMechanism
+from ottla.record.batch import RecordBatch
+from ottla.record.builder import Headers
 from ottla.security.access import Verdict
 from ottla.security.identity import ANONYMOUS
 
@@ -48,6 +50,12 @@ class AccessService(Protocol):
 
     def check(self, operation: Operation, resource: Resource) -> None:
         """Raise the authorization error of the resource's type unless the caller may do it."""
+
+    def check_record(self, topic: str, headers: Headers) -> None:
+        """Raise if the record is a dead letter for a topic that the caller may not write to."""
+
+    async def check_batches(self, topic: str, batches: Sequence[RecordBatch]) -> None:
+        """Like :meth:`check_record`, for all records of some batches."""
 
     def whole_image(self, operation: Operation) -> ClusterImage:
         """Return the cluster with all topics, to a caller who may do this with the cluster."""

@@ -37,6 +37,7 @@ from ottla.cluster.publish.stream import BrokerPublishStream, Prepared
 from ottla.cluster.publish.targets import Targets
 from ottla.cluster.services.produce import PRODUCE_TIMEOUT_DEFAULT_MS
 from ottla.cluster.services.throttled_records import caller_names, wait_to_write
+from ottla.model import dead_letters
 from ottla.model.errors import InvalidRequestError, OttlaError, RequestTimedOutError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import KIB
@@ -200,7 +201,10 @@ class BrokerPublishService:
     ) -> bool:
         """Add records for about ``units`` of work; return whether they were the last."""
         count = publication.partition_count or len(plan.topic.partitions)
+        has_dead_letters = plan.topic.name.startswith(dead_letters.TOPIC_PREFIX)
         for record in records:
+            if has_dead_letters:
+                self._targets.check_record(plan.topic.name, record)
             key, partition = record.key, publication.partition
             if partition is not None:
                 pass

@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Final
 
 from ottla.cluster.api.access import AccessService
-from ottla.cluster.api.publish import Publication
+from ottla.cluster.api.publish import Publication, RecordToPublish
 from ottla.cluster.api.services import ClusterService
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.partitions.settings import PartitionSettings
@@ -64,6 +64,10 @@ class Targets:
         if name not in self._settings:
             self._settings[name] = self._settings_of(topic.configs, image)
         return topic, self._settings[name]
+
+    def check_record(self, topic: str, record: RecordToPublish) -> None:
+        """Raise if the record's headers need a right that the caller lacks."""
+        self._access.check_record(topic, record.headers)
 
     async def _wait_for_partitions(self, name: str, needed: int) -> None:
         check_topic_name(name)

@@ -38,6 +38,7 @@ from ottla.model.ids import NO_TIMESTAMP_MS, Offset
 from ottla.model.limits import KIB, MIB
 from ottla.model.topic_names import SCHEDULED_RECORDS
 from ottla.record.batch import CODEC_MASK, BatchHeader, RecordBatch
+from ottla.record.builder import Headers
 from ottla.record.records import Record, iterate_records
 from ottla.record.schedule_headers import parse_request
 from ottla.record.validation import check_client_batch
@@ -84,9 +85,9 @@ class Intake:
         catch_up: MetadataCatchUp,
         *,
         pending_max: int,
-        write_denial: Callable[[str], OttlaError | None],
+        write_denial: Callable[[str, Headers], OttlaError | None],
     ) -> None:
-        """``write_denial`` returns why the current caller may not write to a topic."""
+        """``write_denial`` returns why the current caller may not write such a record."""
         self._scheduler = scheduler
         self._metadata = metadata
         self._catch_up = catch_up
@@ -179,7 +180,7 @@ class Intake:
     def _checked(self, record: Record, new_id: bytes) -> Stored:
         wall_ms = self._clock.wall_ms()
         parsed = parse_request(record.key, record.value, record.headers, wall_ms=wall_ms)
-        if (denial := self._write_denial(parsed.topic)) is not None:
+        if (denial := self._write_denial(parsed.topic, record.headers)) is not None:
             raise denial  # first: a caller without access learns nothing about the target
         return to_store(parsed, self._target, new_id)
 

@@ -122,6 +122,7 @@ class BrokerBackupsService:
             self._access.check(operation, Resource(ResourceType.TOPIC, topic_partition.topic))
         self._being_restored(topic_partition, topic_id)
         _check_batches(batches)
+        await self._access.check_batches(topic_partition.topic, batches)
         size_bytes = sum(batch.header.size_bytes for batch in batches)
         await wait_to_write(self._quotas, [(topic_partition.topic, size_bytes)])
         partition = self._being_restored(topic_partition, topic_id)  # It may have changed.
