@@ -120,7 +120,7 @@ class NewHeader(_Counted):
     """A header. It has at most one form of the value; none means null."""
 
     name: str | None = None
-    key: Annotated[str | None, _described("Instead of `name`, as `ottla consume` writes.")] = None
+    key: Annotated[str | None, _described("Instead of `name`, as on the command line.")] = None
     value: str | None = None
     value_base64: bytes | None = None
 
@@ -136,7 +136,7 @@ class NewRecord(_Counted):
     headers: tuple[NewHeader, ...] = ()
     timestamp_ms: Annotated[int, Meta(ge=-1, le=2**63 - 1)] | None = None
     topic: Annotated[
-        str | None, _described("As `ottla consume --json` writes; a string `value` is then text.")
+        str | None, _described("In a copy from the command line, whose `value` is text.")
     ] = None
     offset: Annotated[Int64 | None, _described("Marks a copy of a record that was read.")] = None
     partition: Annotated[Int32 | None, _IGNORED] = None

@@ -134,6 +134,57 @@ def test_topic_is_altered_until_it_accepts_a_file(user, address, tmp_path):
     assert "acknowledged: 1 record" in user.run(*produce)
 
 
+def test_retention_is_lifted_for_old_records(user, address, tmp_path):
+    file = tmp_path / "old.csv"
+    file.write_text("id,at\n1,2020-01-31T12:00:00Z\n")
+    produce = ("produce", "old", file, "--timestamp-field", "at")
+
+    user.follow("cli/records/input_topic.py", "topic alter --config", user.run(*produce))
+
+    assert "Warning" not in user.run(*produce)
+    assert "1580472000000" in user.run("consume", "old", "--from-beginning", "--format", "%T")
+
+
+def test_file_larger_than_the_retention_is_pointed_out(user, address, tmp_path):
+    file = tmp_path / "large.log"
+    file.write_text("a line\n" * 20_000)
+    user.run("topic", "create", "tiny", "--config", "retention.bytes=100kB")
+
+    printed = user.run("produce", "tiny", file)
+
+    user.run("topic", "delete", "tiny")
+    assert "keeps 100.0 kB per partition" in printed
+
+
+def test_file_with_a_future_timestamp_is_rejected_whole(user, address, tmp_path):
+    file = tmp_path / "future.csv"
+    file.write_text(f"id,at\n1,{time.time():.0f}\n2,{time.time() + 86_400:.0f}\n")
+    options = ("--timestamp-field", "at", "--time-format", "s")
+
+    printed = user.run("produce", "future", file, *options, status=1)
+
+    assert "line 3 has a timestamp" in printed
+    assert "nothing was sent" in printed
+
+
+@pytest.mark.parametrize("options", [(), ("--max", "1")])
+def test_aborted_transaction_is_pointed_out(user, address, options):
+    topic = f"aborted{len(options)}"
+    consume = ("consume", topic, "--from-beginning", *options)
+    with Producer(address, transactional_id=topic) as producer:
+        with producer.transaction():
+            producer.send(topic, b"kept")
+        assert user.run(*consume) == "kept\n"
+        producer.begin_transaction()
+        producer.send_and_wait(topic, b"aborted")
+        producer.abort_transaction()
+        with producer.transaction():  # waits for the marker
+            producer.send(topic, b"last")
+
+    assert "--committed skips them" in user.run(*consume)
+    assert "aborted" not in user.run(*consume, "--committed")
+
+
 def test_segments_are_shortened_to_fit_the_retention(user, address):
     user.run("topic", "create", "short", "--config", "retention.ms=3600000")
     user.run("topic", "create", "small", "--config", "retention.bytes=10000000")

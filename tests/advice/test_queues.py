@@ -2,6 +2,7 @@
 
 import json
 import time
+from dataclasses import dataclass
 from uuid import uuid4
 
 import pytest
@@ -53,6 +54,25 @@ def test_new_queue_is_listed_with_its_waiting_records(user, broker):
     assert (row["waiting"], row["dead"], row["oldest_seconds"] // 60) == (1, 0, 60)
     advice = user.finding(f"Queue {name} has 1 waiting record")
     assert "waiting\t1" in user.follow("health/client_checks.py", "queue describe", advice)
+
+
+@dataclass
+class Invoice:
+    order: int
+
+
+def test_dead_letter_with_a_schema_is_decoded(user, broker):
+    def fail(invoice: Invoice, job):
+        job.reject("no address")
+
+    queue = broker.queue()
+    with Producer(broker.grpc, value_schema="avro") as producer:
+        producer.send(queue.name, Invoice(4711))
+    queue.run(fail)
+
+    assert '{"order":4711}' in user.run("queue", "dead-letters", queue.name)
+    assert document(user, "dead-letters", queue.name)[0]["value_decoded"] == {"order": 4711}
+    assert "value_decoded" not in document(user, "dead-letters", queue.name, "--raw")[0]
 
 
 def test_dead_letters_are_listed_resent_and_discarded(user, queue):

@@ -1,9 +1,15 @@
 """``ottla produce`` reads files as people save them, and stops where one is ambiguous."""
 
+import csv
+import io
 import json
+import os
+from contextlib import suppress
 
 import pytest
 from click.testing import CliRunner
+from hypothesis import given
+from hypothesis import strategies as st
 
 from ottla.cli.failure import CommandError
 from ottla.cli.records.csv_layout import CsvOptions
@@ -27,6 +33,8 @@ def read(tmp_path):
         path.write_bytes(content.encode() if isinstance(content, str) else content)
         source = Input(str(path), InputFormat(**options))
         parser = source.parser()
+        if parser.are_values:
+            return [(None, line) async for lines in source.lines(parser) for line in lines]
         records = [each async for lines in source.lines(parser) for each in parser.records(lines)]
         return [(each.key, each.value) for each in records + parser.end()]
 
@@ -46,6 +54,7 @@ SPELLINGS = {
     "cr": TABLE.replace("\n", "\r"),
     "title": "Customers, 2026\n\n" + SEMICOLONS,
     "padded title": "Customers;;\nExported:;2026-01-31;\n;;\n" + SEMICOLONS,
+    "title next to the header": "Customers\n" + SEMICOLONS,
     "comment": "# one, two\n" + TABLE,
     "declared delimiter": "sep=:\n" + SEMICOLONS.replace(";", ":"),
     "utf-8 with mark": TABLE.encode("utf-8-sig"),
@@ -80,6 +89,126 @@ def test_last_row_that_looks_like_a_total_is_pointed_out():
     assert "line 3 looks like a total" in parser.description
 
 
+def parse_all(name, pieces, **options):
+    parser = InputFormat(**options).parser(name)
+    records = [record for piece in pieces for record in parser.records([piece])]
+    return [json.loads(each.value) for each in records + parser.end()], parser.description
+
+
+CELL_ROWS = st.lists(st.lists(st.text('x", \t\n', max_size=4), min_size=2, max_size=2), max_size=3)
+
+
+@given(CELL_ROWS, st.booleans())
+def test_tsv_with_or_without_quoting_is_read_as_written_or_rejected(cells, is_quoted):
+    table = [["a", "b"], *([f"r{first}", second] for first, second in cells)]
+    if is_quoted:
+        csv.writer(file := io.StringIO(), delimiter="\t", lineterminator="\n").writerows(table)
+        lines = file.getvalue().encode().splitlines()
+    else:
+        table = [[" ".join(cell.split()) for cell in row] for row in table]
+        lines = ["\t".join(row).encode() for row in table]
+    expected = [{"a": first, "b": second} for first, second in table[1:]]
+    specified = CsvOptions(delimiter="\t", header_line=1, has_quotes=is_quoted)
+
+    assert parse_all("a.tsv", lines, csv=specified)[0] == expected
+    if is_quoted or b'""' not in b"".join(lines):  # a doubled quote counts as proof of quoting
+        with suppress(BadLineError):
+            assert parse_all("a.tsv", lines, csv=CsvOptions(delimiter="\t"))[0] == expected
+
+
+def test_quotes_that_join_possible_rows_of_csv_are_pointed_out():
+    _, description = parse_all("a.csv", [b"id,text", b'1,"Best', b'2,12"'])
+
+    assert "the quotes in line 2 joined lines" in description
+
+
+JSON_VALUES = st.recursive(
+    st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False) | st.text(max_size=4),
+    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text(max_size=2), inner),
+    max_leaves=4,
+)
+
+
+@given(st.lists(JSON_VALUES, max_size=4), st.sampled_from([None, 2, "\t"]), st.integers(1, 9))
+def test_array_gives_its_elements_however_it_arrives(elements, indent, size):
+    text = json.dumps(elements, indent=indent, ensure_ascii=False).encode()
+    pieces = [text[start : start + size] for start in range(0, len(text), size)]
+
+    assert parse_all("a.json", pieces)[0] == elements
+    with pytest.raises(BadLineError, match=r"complete|not valid"):
+        parse_all("a.json", [text[: -min(size, len(text) - 1)]])
+
+
+@pytest.mark.parametrize(
+    ("name", "content"),
+    [
+        ("a.json", '[\r\n  {\r\n    "n": 1.50\r\n  },\r\n  {"n": "é"}\r\n]\r\n'.encode("utf-16")),
+        ("a.JSON", '{\n  "n": 1.50\n}\n{\n  "n": "é"\n}'),
+        ("a.json", '{"n": 1.50}\n{"n": "é"}\n'),
+        ("a.ndjson", '\ufeff{"n": 1.50}\r\n \r\n\ufeff{"n": "é"}\r\n\x1a'),
+    ],
+)
+async def test_json_values_keep_their_spelling(read, name, content):
+    assert await read(content, name) == [(None, b'{"n": 1.50}'), (None, '{"n": "é"}'.encode())]
+
+
+async def test_array_of_whole_records_is_read(read):
+    assert await read('[\n{"key": "k",\n"value": "v"}]', "a.json", is_json=True) == [(b"k", b"v")]
+
+
+def test_list_inside_the_only_object_is_pointed_out():
+    assert "'rows' was not split" in parse_all("a.json", [b'{"rows": [{}, {}]}'])[1]
+
+
+@pytest.mark.parametrize(
+    ("name", "content", "line", "problem"),
+    [
+        ("a.jsonl", '{"a": 1}\n\n{"a": 2, "b', 3, "incomplete"),
+        ("a.jsonl", '# export\n{"a": 1}', 1, "not valid JSON"),
+        ("a.jsonl", b'{"a": "\xe9"}', 1, "--encoding"),
+        ("a.json", b'[\n"\xe9"]', 2, "--encoding"),
+        ("a.json", "[\n1,\n2,\n]", 4, "not valid JSON"),
+        ("a.json", "[\n1\n2]", 3, "comma"),
+        ("a.json", "[1]\n[2]\n", 2, "--input-format jsonl"),
+        ("a.json", "2026-01-31 started\n", 1, "not valid JSON"),
+        ("a.txt", '[\n  {"a": 1}\n]\n', 1, "--input-format json"),
+        ("a.xml", '<?xml version="1.0"?>\n<a>\n</a>\n', 1, "XML"),
+        ("a.yaml", "a: 1\n", 1, "YAML"),
+    ],
+)
+async def test_file_that_is_not_made_of_records_is_only_sent_on_request(
+    read, name, content, line, problem
+):
+    with pytest.raises(BadLineError, match=problem) as rejected:
+        await read(content, name)
+
+    assert rejected.value.line == line
+    lines = (content.encode() if isinstance(content, str) else content).splitlines()
+    assert [value for _, value in await read(content, name, syntax="lines")] == lines
+
+
+@pytest.mark.parametrize("content", ["[1] a\n[2] b\n", "{main} a\n", "<a>1</a>\n<a>2</a>\n"])
+async def test_log_that_only_resembles_a_document_is_sent(read, capsys, content):
+    assert len(await read(content, "a.log")) == content.count("\n")
+    assert not capsys.readouterr().err
+
+
+async def test_indented_json_in_a_pipe_is_sent_as_lines_with_a_warning(capsys):
+    reading, writing = os.pipe()
+    os.write(writing, b"[\n1\n]\n")
+    os.close(writing)
+    source = Input(f"/dev/fd/{reading}", InputFormat())
+    os.close(reading)
+
+    assert [lines async for lines in source.lines(source.parser())] == [[b"[", b"1", b"]"]]
+    assert "--input-format json" in capsys.readouterr().err
+
+
+async def test_log_in_utf_16_without_a_mark_is_rejected(read):
+    with pytest.raises(CommandError, match="--encoding utf-16-le"):
+        await read("a line of a log\n".encode("utf-16-le"), "a.log")
+
+
 async def test_unnamed_index_column_is_kept(read):
     assert rows(await read(",a,b\n0,x,y\n1,x,z\n"))[0] == {"column 1": "0", "a": "x", "b": "y"}
 
@@ -99,6 +228,12 @@ def test_row_whose_lines_arrive_separately_is_one_record():
         ("1,x\n2,y\n", 1, "--columns", {"csv": CsvOptions(columns=("id", "name"))}),
         ("land,2025\nx,1\n", 1, "--header-line", {"csv": CsvOptions(header_line=1)}),
         ("a,,c\nx,y,z\nu,v,w\n", 1, "--header-line", {"csv": CsvOptions(header_line=1)}),
+        ("tags\nred;big\nblue;small\n", 1, "--delimiter ','", {"csv": CsvOptions(delimiter=",")}),
+        ("People\nid;name\na;b\n", 1, "--header-line 2", {"csv": CsvOptions(header_line=2)}),
+        ('a\tb\n1\t"x\n2\ty"\n', 2, "--no-quotes", {"csv": CsvOptions(has_quotes=False)}),
+        ('a\tb\n1\t"x"\n', 2, "--quotes", {"csv": CsvOptions(has_quotes=True)}),
+        ('a\tb\n1\t"x" y\n', 2, "--no-quotes", {"csv": CsvOptions(has_quotes=False)}),
+        ('{"a": 1, "b": 2}\n', 1, "--input-format json", {"syntax": "json"}),
         ("a,a\nx,y\n", 1, "--columns", {"csv": CsvOptions(header_line=1, columns=("a", "b"))}),
         ("a,b\nx,Москва\n".encode("cp1251"), 2, "--encoding", {"encoding": "cp1251"}),
         ("a,b\nx,ü\n".encode() + b"y,\xfc\n", 3, "--encoding", {"encoding": "latin-1"}),
@@ -148,7 +283,7 @@ async def test_key_comes_from_a_field_of_a_json_line(read):
 @pytest.mark.parametrize("line", ["text", "{}", '{"id": null}', '{"id": {}}', '{"id": ""}'])
 async def test_json_line_without_a_usable_key_is_rejected(read, line):
     with pytest.raises(BadLineError, match="--key-field"):
-        await read(line, "a.jsonl", key_field="id")
+        await read(line, "a.txt", key_field="id")
 
 
 @pytest.mark.parametrize(
@@ -192,6 +327,15 @@ def test_file_that_cannot_be_read_is_named(tmp_path, name):
         "--empty-as-tombstone",
         "a.csv --delete-keys",
         "- -",
+        "--input-format json --csv",
+        "--input-format json --raw",
+        "--input-format jsonl --null x",
+        "--timestamp-field at --delay 1s",
+        "--timestamp-field at --time-format %H:%M",
+        "--timestamp-field at --time-format %Y%m%d%I",
+        "--timestamp-field at --time-zone Atlantis",
+        "--time-zone UTC",
+        "--decimal-separator ,",
     ],
 )
 def test_options_that_make_no_sense_are_rejected(options):

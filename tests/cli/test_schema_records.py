@@ -141,6 +141,12 @@ def test_produce_encodes_keys_and_values(ottla):
     assert ottla.consume("--format", "%k%v") == KEY + ANN + b"\n"
 
 
+def test_produce_converts_the_cells_of_csv(ottla):
+    ottla.produce(b"name;age\nann;30\n", "--schema", "--csv")
+
+    assert ottla.consume("--format", "%v") == ANN + b"\n"
+
+
 def test_produce_names_the_line_and_the_field_and_sends_nothing(ottla):
     with pytest.raises(CommandError, match=r"line 2 .* web-value: field age: .*nothing was sent"):
         ottla.produce(ANN_JSON + b'\n{"name": "bob", "age": "old"}\n', "--schema")

@@ -15,6 +15,7 @@ from ottla.cli.options import (
     to_timestamp_option,
     yes_option,
 )
+from ottla.cli.schema_registry import schema_registry_option
 
 _config_option = click.option(
     "--config",
@@ -127,19 +128,36 @@ def alter(name: str, *, configs: Mapping[str, str], connection: Connection) -> N
     metavar="N",
     help="List at most this many.",
 )
+@click.option("--raw", "is_raw", is_flag=True, help="Do not decode records that have a schema.")
+@schema_registry_option
 @json_option
 @connection_options
 def dead_letters(
-    name: str, ids: Sequence[str], *, limit: int, as_json: bool, connection: Connection
+    name: str,
+    ids: Sequence[str],
+    *,
+    limit: int,
+    is_raw: bool,
+    schema_registry: str | None,
+    as_json: bool,
+    connection: Connection,
 ) -> None:
     """List dead letters with their cause, attempts and record, oldest first.
 
     An ID is from the first column, or is a range such as 3-9. The table shortens long causes and
-    values; --json has them whole.
+    values; --json has them whole. Records with a schema are decoded.
     """
     from ottla.cli.queue import letters  # noqa: PLC0415 -- brings gRPC along
 
-    letters.list_(connection, name, ids or None, limit=limit, as_json=as_json)
+    letters.list_(
+        connection,
+        name,
+        ids or None,
+        limit=limit,
+        as_json=as_json,
+        is_raw=is_raw,
+        registry_url=schema_registry,
+    )
 
 
 @queue.command

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import time
 from collections.abc import Sequence
 from dataclasses import asdict
@@ -12,12 +13,14 @@ from ottla.cli.confirmation import confirm, warn
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, print_table, printable, say
+from ottla.cli.records.decoding import Decoding
 from ottla.cli.records.record_json import encode_fields
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.dead_letters import DeadLetter, Resolution, pending_letters
 from ottla.client.admin.offset_sets import OffsetSet
 from ottla.client.admin.queue_readers import resend_warnings
 from ottla.client.admin.queue_state import letters_of
+from ottla.client.schemas.decoder import NOT_DECODED, Decoded, DecodedRecord, has_frames
 from ottla.model.wording import counted, duration
 
 CELL_CHARACTERS_MAX: Final = 200
@@ -25,20 +28,31 @@ REASONS_SHOWN: Final = 10
 
 
 def list_(
-    connection: Connection, name: str, ids: Sequence[str] | None, *, limit: int, as_json: bool
+    connection: Connection,
+    name: str,
+    ids: Sequence[str] | None,
+    *,
+    limit: int,
+    as_json: bool,
+    is_raw: bool,
+    registry_url: str | None,
 ) -> None:
     """List dead letters."""
 
-    async def call(admin: Admin) -> tuple[list[DeadLetter], OffsetSet]:
-        return await admin.dead_letters(name, ids, limit=limit), await _pending(admin, name, ids)
+    async def call(admin: Admin) -> tuple[list[tuple[DeadLetter, DecodedRecord]], OffsetSet]:
+        found = await admin.dead_letters(name, ids, limit=limit)
+        decoded = [NOT_DECODED] * len(found)
+        if not is_raw and has_frames(found):
+            decoding = Decoding(connection, registry_url)
+            decoded = await decoding.decode_list(found, lambda each: f"dead letter {each.id}")
+        return list(zip(found, decoded, strict=True)), await _pending(admin, name, ids)
 
     letters, pending = with_admin(connection, call)
     if as_json:
-        print_json([_as_document(each) for each in letters])
+        print_json([_as_document(*each) for each in letters])
     elif letters:
-        print_table(
-            ("id", "age", "attempts", "cause", "from", "key", "value"), list(map(_row, letters))
-        )
+        columns = ("id", "age", "attempts", "cause", "from", "key", "value")
+        print_table(columns, [_row(*each) for each in letters])
     else:
         say(f"queue {name} has no {'such ' if ids else ''}dead letters")
     if letters and pending.count > len(letters):
@@ -92,11 +106,11 @@ def _report(name: str, verb: str, done: Resolution, *, as_json: bool) -> None:
         raise CommandError("\n".join([*lines, f"kept {total} that could not be resent"]))
 
 
-def _row(letter: DeadLetter) -> tuple[object, ...]:
+def _row(letter: DeadLetter, decoded: DecodedRecord) -> tuple[object, ...]:
     source = f"{letter.topic}-{letter.partition} at {letter.offset}" if letter.topic else "-"
     key, value = (
         "-" if part is None else part[: 4 * CELL_CHARACTERS_MAX + 1].decode(errors="replace")
-        for part in (letter.key, letter.value)
+        for part in (_json_of(decoded.key) or letter.key, _json_of(decoded.value) or letter.value)
     )
     return (
         letter.id,
@@ -106,10 +120,19 @@ def _row(letter: DeadLetter) -> tuple[object, ...]:
     )
 
 
+def _json_of(part: Decoded | None) -> bytes | None:
+    return None if part is None else part.json
+
+
 def _shortened(text: str) -> str:
     return text if len(text) <= CELL_CHARACTERS_MAX else f"{text[:CELL_CHARACTERS_MAX]}…"
 
 
-def _as_document(letter: DeadLetter) -> dict[str, object]:
+def _as_document(letter: DeadLetter, decoded: DecodedRecord) -> dict[str, object]:
     document = {key: value for key, value in asdict(letter).items() if key not in ("key", "value")}
-    return document | encode_fields(letter.key, letter.value, letter.headers)
+    document |= encode_fields(letter.key, letter.value, letter.headers)
+    for name, part in (("key", decoded.key), ("value", decoded.value)):
+        if part is not None and part.json is not None:
+            schema_id = part.schema_id if isinstance(part.schema_id, int) else str(part.schema_id)
+            document |= {f"{name}_schema_id": schema_id, f"{name}_decoded": json.loads(part.json)}
+    return document

@@ -102,7 +102,7 @@ def _parse_format(
     metavar="PATH=VALUE",
     default="",
     help="Print only records whose JSON or decoded value has this field, e.g. customer.id=17; "
-    "PATH alone matches any value.",
+    "numbers are compared by value, and PATH alone matches any value.",
 )
 @click.option("--ignore-case", is_flag=True, help="Match --containing in any letter case.")
 @click.option(

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import select
 import sys
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, field
 from typing import Final, Literal, assert_never
@@ -85,6 +85,7 @@ class _Reader:
         self._ends: dict[TopicPartition, int] = {}
         """End offsets of the partitions that are still being read; empty when following."""
         self._printed = PrintedRecords(_is_reader_gone)
+        self._looks_for_aborts = not reading.committed
 
     async def run(self, connection: Connection) -> int:
         reading, wanted = self._reading, self._reading.wanted
@@ -198,6 +199,16 @@ class _Reader:
                 raise BrokenPipeError
             for partition in taken or tuple(self._ends):
                 await self._stop_at_end(consumer, partition)
+            self._note_aborts(consumer, taken or consumer.assignment())
+        self._note_aborts(consumer, consumer.assignment())
+
+    def _note_aborts(self, consumer: Consumer, partitions: Iterable[TopicPartition]) -> None:
+        if self._looks_for_aborts and consumer._has_abort_marker(partitions):  # noqa: SLF001
+            self._looks_for_aborts = False
+            say(
+                f"Note: topic {self._reading.topic} has an aborted transaction, and the output may "
+                "include its records; --committed skips them."
+            )
 
     async def _pieces(
         self, partition: TopicPartition, fetched: list[ConsumerRecord]

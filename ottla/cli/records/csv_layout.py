@@ -13,7 +13,7 @@ import re
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Final, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from ottla.cli.records.line_records import BadLineError
 
@@ -21,6 +21,9 @@ DELIMITERS: Final = (",", ";", "\t", "|")
 
 _DECLARATION: Final = re.compile(r'"?sep=(.)"?[,;\t ]*', re.IGNORECASE)
 """Excel's first line for naming the delimiter."""
+
+_PLAIN_QUOTE: Final = "\ud800"
+"""Stands for a quote that is data while the layout is detected. No decoded text contains it."""
 
 _NUMBER_OR_DATE: Final = re.compile(r"[-+(]?[$€£]?\d[\d.,:/TZ+\- ]*[%)$€£]?")
 
@@ -33,6 +36,13 @@ class CsvOptions:
     header_line: int | None = None
     columns: tuple[str, ...] = ()
     """Without ``header_line``, the input has no header; with it, these replace its names."""
+    has_quotes: bool | None = None
+    """False: a quote is an ordinary character, as in the TSV that databases write."""
+
+    @property
+    def quoting(self) -> Literal[0, 3]:
+        """For the ``csv`` module."""
+        return csv.QUOTE_NONE if self.has_quotes is False else csv.QUOTE_MINIMAL
 
 
 class Layout(NamedTuple):
@@ -69,6 +79,8 @@ def detect_layout(lines: Sequence[str], options: CsvOptions) -> Layout | None:
     """Return the layout, or ``None`` if all lines are blank; raises :exc:`BadLineError`."""
     declared = _DECLARATION.fullmatch(lines[0].rstrip("\n")) if lines else None
     skipped = options.header_line - 1 if options.header_line else int(declared is not None)
+    if options.has_quotes is False:
+        lines = [line.replace('"', _PLAIN_QUOTE) for line in lines]
     delimiter = options.delimiter or (declared[1] if declared else _delimiter(lines, skipped))
     rows = _rows(lines, skipped, delimiter)
     if options.header_line and (not rows or rows[0].line != options.header_line):
@@ -80,6 +92,8 @@ def detect_layout(lines: Sequence[str], options: CsvOptions) -> Layout | None:
             delimiter, options.columns, (), 0, skipped, _is_padded(lines, rows[0], delimiter)
         )
     header = rows[0] if options.header_line else _header(rows)
+    if not options.header_line:
+        _check_title(lines, rows, header)
     columns = options.columns or header.cells
     repeated = [name for name, count in Counter(columns).items() if name and count > 1]
     if repeated:
@@ -109,7 +123,11 @@ def _rows(lines: Sequence[str], skipped: int, delimiter: str) -> list[_Row]:
     rows, line = [], skipped + 1
     try:
         for cells in reader:
-            row = _Row(line, skipped + reader.line_num, [cell.strip() for cell in cells])
+            row = _Row(
+                line,
+                skipped + reader.line_num,
+                [cell.strip().replace(_PLAIN_QUOTE, '"') for cell in cells],
+            )
             line = row.last_line + 1
             if row.filled:
                 rows.append(row)
@@ -177,6 +195,26 @@ def _header(rows: Sequence[_Row]) -> _Row:
             "the header with --header-line, or name the columns with --columns if there is none",
         )
     return header
+
+
+def _check_title(lines: Sequence[str], rows: Sequence[_Row], header: _Row) -> None:
+    """Raise unless the row above the header is clearly a title, and not the real header."""
+    index = rows.index(header)
+    if index == 0:
+        return
+    title, data = rows[index - 1], rows[index + 1 :]
+    is_set_apart = title.last_line + 1 < header.line or len(title.cells) >= len(header.cells)
+    names_numbers = any(
+        any(cells) and all(map(_NUMBER_OR_DATE.fullmatch, filter(None, cells)))
+        for cells in zip(*(row.cells for row in data), strict=False)
+    )
+    if not (is_set_apart or names_numbers or _is_preamble(title)):
+        unused = next((each for each in DELIMITERS if each not in "".join(lines)), "^")
+        raise BadLineError(
+            rows[0].line,
+            f"could be a title or the header; specify --header-line {header.line} for a title, "
+            f"or --delimiter {shown(unused)} if the file has only one column",
+        )
 
 
 def _is_preamble(row: _Row) -> bool:

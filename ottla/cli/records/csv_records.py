@@ -1,19 +1,23 @@
 """Turns the rows of a CSV file into records whose values are JSON objects.
 
-Every field becomes a JSON string. Types are not inferred: ``007`` and ``1.234`` mean different
-things in different files. Lines arrive in chunks, so a row with a quoted line break waits until its
-closing quote has arrived. Nothing is returned until the layout is detected.
+Without a schema, every field becomes a JSON string. Types are not inferred: ``007`` and ``1.234``
+mean different things in different files. Lines arrive in chunks, so a row with a quoted line break
+waits until its closing quote has arrived. Nothing is returned until the layout is detected.
+
+Spreadsheets quote the fields of TSV, but databases do not. Where the two readings of a row differ,
+another row must show which is right, or the user must specify it.
 """
 
 from __future__ import annotations
 
 import csv
-import json
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from ottla.cli.records.cells import CellFormat, Cells
+from ottla.cli.records.column_types import ColumnTypes
 from ottla.cli.records.csv_layout import CsvOptions, Layout, detect_layout, shown
-from ottla.cli.records.line_records import BadLineError, LineRecords
+from ottla.cli.records.line_records import BadLineError, LineRecords, timestamp_in
 from ottla.cli.records.record_json import InputRecord
 from ottla.model.limits import MIB
 from ottla.model.wording import counted
@@ -28,6 +32,9 @@ _END_OF_FILE: Final = "\x1a"
 """Ctrl-Z, with which some Windows programs end a file."""
 
 _TOTALS: Final = frozenset({"total", "totals", "grand total", "sum", "summe", "gesamt"})
+
+_ALWAYS_QUOTED: Final = ",;"
+"""Delimiters that are too common in text for a format without quotes."""
 
 _FOREIGN_LETTERS: Final = 4
 """Western European text has fewer consecutive non-ASCII letters; Cyrillic or Chinese has more."""
@@ -73,17 +80,33 @@ class CsvRecords(LineRecords):
     """Reads one CSV input."""
 
     def __init__(
-        self, options: CsvOptions, *, key_field: str | None, empty_is_tombstone: bool, deletes: bool
+        self,
+        options: CsvOptions,
+        spelling: CellFormat,
+        types: ColumnTypes,
+        *,
+        key_field: str | None,
+        timestamp_field: str | None,
+        empty_is_tombstone: bool,
+        deletes: bool,
     ) -> None:
         super().__init__(None)
         csv.field_size_limit(ROW_CHARACTERS_MAX)
         self._options = options
+        self._spelling = spelling
+        self._types = types
         self._key_field = key_field
+        self._timestamp_field = timestamp_field
         self._empty_is_tombstone = empty_is_tombstone
         self._deletes = deletes
         self._decoder = _Decoder()
         self._layout: Layout | None = None
         self._key_index: int | None = None
+        self._timestamp_index: int | None = None
+        self._is_quoting_known = options.has_quotes is not None
+        self._doubtful_line = 0
+        """The first line whose quotes could be data."""
+        self._repeated_headers = 0
         self._total_line = 0
         """The line of the latest row, if that looks like a spreadsheet's total."""
         self._pending: list[str] = []
@@ -106,13 +129,27 @@ class CsvRecords(LineRecords):
         if layout is None:
             return ""
         header = f"header in line {layout.header_line}" if layout.header_line else "no header"
-        total = f". Warning: line {self._total_line:,} looks like a total, and was sent too"
-        return (
-            f"CSV{' in Windows-1252' * bool(self._decoder.is_windows)}, delimiter "
-            f"{shown(layout.delimiter)}, {header}, columns "
-            f"{', '.join(filter(None, layout.columns))}"
-            f"{total if self._total_line else ''}"
-        )
+        sentences = [
+            (
+                f"CSV{' in Windows-1252' * bool(self._decoder.is_windows)}, delimiter "
+                f"{shown(layout.delimiter)}, {header}, columns "
+                f"{', '.join(filter(None, layout.columns))}"
+            )
+        ]
+        if self._repeated_headers:
+            sentences.append(
+                f"Skipped {counted(self._repeated_headers, 'row')} equal to the header"
+            )
+        if self._doubtful_line:
+            sentences.append(
+                f"Warning: the quotes in line {self._doubtful_line:,} joined lines that could each "
+                "be a row; --no-quotes reads them that way"
+            )
+        if self._total_line:
+            sentences.append(
+                f"Warning: line {self._total_line:,} looks like a total, and was sent too"
+            )
+        return ". ".join(sentences)
 
     def records(self, lines: Sequence[bytes]) -> list[InputRecord]:
         """See :class:`LineRecords`."""
@@ -140,11 +177,26 @@ class CsvRecords(LineRecords):
         layout = self._layout
         if layout is None:
             return []
+        rows = list(self._rows(layout, is_end=is_end))
+        if self._doubtful_line and layout.delimiter not in _ALWAYS_QUOTED:
+            raise BadLineError(
+                self._doubtful_line,
+                "has quotes that could enclose a field or be part of its text; specify --quotes "
+                "(as spreadsheets write) or --no-quotes (as databases write)",
+            )
+        converter = Cells(self._spelling, self._types, delimiter=layout.delimiter)
         records = []
-        for number, cells in self._rows(layout, is_end=is_end):
+        for number, cells in rows:
             stripped = [cell.strip() for cell in cells]
-            if any(stripped) and stripped != layout.header:
-                record = self._record(layout, stripped if layout.is_padded else cells, number)
+            if stripped and stripped == layout.header:
+                self._repeated_headers += 1
+            elif any(stripped):
+                try:
+                    record = self._record(
+                        layout, converter, stripped if layout.is_padded else cells
+                    )
+                except ValueError as error:
+                    raise BadLineError(number, str(error)) from None
                 records.append(self._finished(record, number))
                 self._total_line = number if _looks_like_a_total(stripped) else 0
         return records
@@ -159,9 +211,14 @@ class CsvRecords(LineRecords):
                 )
             return
         self._layout = layout
+        header = self._pending[layout.header_line - 1] if layout.header_line else ""
+        if _has_quoted_field(header.split(layout.delimiter)):
+            self._is_quoting_known = True
         del self._pending[: layout.lines_before_data]
         if self._key_field is not None:
-            self._key_index = _column(layout, self._key_field)
+            self._key_index = _column(layout, self._key_field, "--key-field")
+        if self._timestamp_field is not None:
+            self._timestamp_index = _column(layout, self._timestamp_field, "--timestamp-field")
 
     def _rows(self, layout: Layout, *, is_end: bool) -> Iterator[tuple[int, list[str]]]:
         """Yield the complete rows with their line numbers, and keep the rest pending."""
@@ -170,10 +227,14 @@ class CsvRecords(LineRecords):
             self._pending,
             delimiter=layout.delimiter,
             skipinitialspace=layout.is_padded,
+            quoting=self._options.quoting,
             strict=True,
         )
         try:
             for cells in reader:
+                if not self._is_quoting_known and '"' in self._pending[used]:
+                    lines = self._pending[used : reader.line_num]
+                    self._weigh_quotes(layout, lines, cells, first + used)
                 yield first + used, cells
                 used = reader.line_num
         except csv.Error:
@@ -183,45 +244,69 @@ class CsvRecords(LineRecords):
                 raise BadLineError(
                     first + used,
                     "has a quoted field that does not end properly; close it with a quote before "
-                    'the next delimiter, and write a quote inside it as ""',
+                    'the next delimiter and write a quote inside it as "", or specify --no-quotes',
                 ) from None
         del self._pending[:used]
 
-    def _record(self, layout: Layout, cells: Sequence[str], number: int) -> InputRecord:
+    def _weigh_quotes(
+        self, layout: Layout, lines: Sequence[str], cells: Sequence[str], number: int
+    ) -> None:
+        """Note whether a row proves that fields are quoted, or could be read without quoting."""
+        plain = [line.removesuffix("\n").split(layout.delimiter) for line in lines]
+        if not _has_quoted_field(plain[0]) or plain == [cells]:
+            return
+        has_doubled_quote = any('"' in cell and cell not in plain[0] for cell in cells)
+        fits_plainly = all(len(row) == len(layout.columns) for row in plain)
+        if not fits_plainly or (has_doubled_quote and len(lines) == 1):
+            self._is_quoting_known, self._doubtful_line = True, 0
+        elif len(lines) > 1 or layout.delimiter not in _ALWAYS_QUOTED:
+            self._doubtful_line = self._doubtful_line or number
+
+    def _record(self, layout: Layout, converter: Cells, cells: Sequence[str]) -> InputRecord:
+        """Raise a :exc:`ValueError` whose message continues the words "line N"."""
         columns = layout.columns
         if any(columns[len(cells) :]) or any(cell.strip() for cell in cells[len(columns) :]):
-            raise BadLineError(
-                number,
+            raise ValueError(
                 f"has {counted(len(cells), 'field')} instead of {len(columns)}, with the delimiter "
                 f"{shown(layout.delimiter)}; correct or remove the line, quote fields that contain "
-                "the delimiter, or specify --delimiter",
+                "the delimiter, or specify --delimiter"
+                + " or --no-quotes"
+                * any(layout.delimiter in cell for cell in cells)
             )
+        key = timestamp_ms = None
+        is_tombstone = self._deletes
+        if self._key_index is not None:
+            key = cells[self._key_index].strip()
+            if not key or key in self._spelling.nulls:
+                raise ValueError(
+                    f"has no key: its field {columns[self._key_index]!r} is empty; fill it in, or "
+                    "remove the line"
+                )
+            if self._empty_is_tombstone:
+                needed = {self._key_index, self._timestamp_index}
+                others = (cell for index, cell in enumerate(cells) if index not in needed)
+                is_tombstone = is_tombstone or not any(map(str.strip, others))
+        index = self._timestamp_index
+        if index is not None and (cells[index].strip() or not is_tombstone):
+            timestamp_ms = timestamp_in(columns[index], cells[index], self._spelling.times)
         fields = {
             name or f"column {index}": cell
             for index, (name, cell) in enumerate(zip(columns, cells, strict=False), start=1)
             if name or cell
         }
-        value = json.dumps(fields, ensure_ascii=False).encode()
-        if self._key_index is None:
-            return InputRecord(value, None, (), None, None)
-        key = cells[self._key_index].strip()
-        if not key:
-            raise BadLineError(
-                number,
-                f"has no key: its field {columns[self._key_index]!r} is empty; fill it in, or "
-                "remove the line",
-            )
-        is_tombstone = self._deletes or (
-            self._empty_is_tombstone and sum(bool(cell.strip()) for cell in cells) == 1
-        )
-        return InputRecord(None if is_tombstone else value, key.encode(), (), None, None)
+        value = None if is_tombstone else converter.as_json(fields)
+        return InputRecord(value, None if key is None else key.encode(), (), None, timestamp_ms)
+
+
+def _has_quoted_field(cells: Sequence[str]) -> bool:
+    return any(cell.lstrip(" ").startswith('"') for cell in cells)
 
 
 def _looks_like_a_total(cells: Sequence[str]) -> bool:
     return cells[0].rstrip(":").casefold() in _TOTALS
 
 
-def _column(layout: Layout, name: str) -> int:
+def _column(layout: Layout, name: str, option: str) -> int:
     """Return the index of a column; letter case matters only between names that need it."""
     columns = list(layout.columns)
     if name in columns:
@@ -231,6 +316,6 @@ def _column(layout: Layout, name: str) -> int:
         raise BadLineError(
             max(1, layout.header_line),
             f"has no column {name!r}; specify one of {', '.join(filter(None, columns))} with "
-            "--key-field",
+            f"{option}",
         )
     return similar[0]

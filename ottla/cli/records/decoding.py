@@ -1,4 +1,4 @@
-"""Decodes the records of ``ottla consume``, and reports once why some are printed as bytes.
+"""Decodes the records that a command prints, and reports once why some are printed as bytes.
 
 The cluster's own registry is optional, so its failure is only a warning: a script that reads binary
 records keeps working where the registry's port is closed. A registry that the user named must work.
@@ -7,8 +7,8 @@ records keeps working where the registry's port is closed. A registry that the u
 from __future__ import annotations
 
 import sys
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Callable, Sequence
+from typing import Final, TypeVar
 
 from ottla.cli.connection import Connection
 from ottla.cli.output import printable, say
@@ -16,6 +16,9 @@ from ottla.cli.schema_registry import REQUEST_TIMEOUT_MS, open_registry
 from ottla.client.consumer.record import ConsumerRecord
 from ottla.client.schemas.decoder import Decoded, DecodedRecord, RecordDecoder
 from ottla.client.schemas.errors import NoSchemaRegistryError
+from ottla.record.filters import Content
+
+T = TypeVar("T", bound=Content)
 
 OPTIONAL_TIMEOUT_MS: Final = 4_000
 """How long records wait for a registry that the user did not ask for."""
@@ -32,14 +35,20 @@ class Decoding:
 
     async def decode(self, records: Sequence[ConsumerRecord]) -> dict[int, DecodedRecord]:
         """Return the decoded form of one partition's records, by offset."""
-        decoded = {}
-        results = [each async for each in self._decoder.decode_each(records)]
-        for record, parts in zip(records, results, strict=True):
-            decoded[record.offset] = parts
+        decoded = await self.decode_list(
+            records, lambda record: f"{record.topic_partition} at offset {record.offset}"
+        )
+        return {record.offset: parts for record, parts in zip(records, decoded, strict=True)}
+
+    async def decode_list(
+        self, records: Sequence[T], name_of: Callable[[T], str]
+    ) -> list[DecodedRecord]:
+        """Return the decoded form of each record; ``name_of`` identifies one in a warning."""
+        decoded = [each async for each in self._decoder.decode_each(records)]
+        for record, parts in zip(records, decoded, strict=True):
             for name, part in (("key", parts.key), ("value", parts.value)):
                 if part is not None and part.json is None:
-                    place = f"The {name} of {record.topic_partition} at offset {record.offset}"
-                    self._report(place, part)
+                    self._report(f"The {name} of {name_of(record)}", part)
         return decoded
 
     def _report(self, place: str, part: Decoded) -> None:

@@ -1,19 +1,22 @@
-"""Checks records against the topic's partitions and size limit before they are sent."""
+"""Checks records against the topic's partitions, limits and retention before they are sent."""
 
 from __future__ import annotations
 
 import contextlib
+import time
 from typing import Final
 
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
+from ottla.cli.output import say
 from ottla.cli.records.line_records import BadLineError, LineRecords
 from ottla.client.admin.admin import Admin
 from ottla.client.settings import REQUEST_RECORDS_BYTES_MAX
+from ottla.config.topic_settings import TOPIC_SETTINGS, split_list
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import OttlaError, UnknownTopicOrPartitionError
 from ottla.model.limits import KIB, MIB
-from ottla.model.wording import counted
+from ottla.model.wording import as_size, counted, duration
 from ottla.record.batch import HEADER_BYTES
 
 SMALL_BYTES: Final = 64 * KIB
@@ -23,6 +26,16 @@ RECORD_BYTES_MAX: Final = REQUEST_RECORDS_BYTES_MAX - KIB
 """Key and value of one record: the request limit, less the overhead."""
 
 SIZE_SETTING: Final = "max.message.bytes"
+
+_SETTINGS: Final = (
+    SIZE_SETTING,
+    "cleanup.policy",
+    "retention.ms",
+    "retention.bytes",
+    "message.timestamp.type",
+    "message.timestamp.before.max.ms",
+    "message.timestamp.after.max.ms",
+)
 
 
 def request_bytes(lines: LineRecords) -> int:
@@ -46,14 +59,22 @@ class InputTopic:
     """The topic that lines are sent to."""
 
     def __init__(
-        self, connection: Connection, name: str, *, partitions: int, is_compressed: bool
+        self,
+        connection: Connection,
+        name: str,
+        *,
+        partitions: int,
+        is_compressed: bool,
+        keeps_timestamps: bool,
     ) -> None:
         """``is_compressed``: the size of records is not known."""
         self._connection = connection
         self._name = name
         self._partitions = partitions
         self._is_compressed = is_compressed
-        self._size_bytes_max: int | None = None
+        self._keeps_timestamps = keeps_timestamps
+        self._settings: dict[str, str] | None = None
+        self._has_warned_of_age = False
 
     def check_partition(self, partition: int) -> None:
         """Raise :exc:`CommandError` unless there is one of this number."""
@@ -69,6 +90,7 @@ class InputTopic:
                 f"cannot be sent: {self._without(partition)}; add partitions with 'ottla "
                 f"topic alter {self._name} --partitions {partition + 1}', or omit the field",
             )
+        await self._check_timestamps(lines)
         size_bytes, number = lines.size_bytes
         if size_bytes > RECORD_BYTES_MAX:
             raise BadLineError(
@@ -78,25 +100,76 @@ class InputTopic:
             )
         if size_bytes <= SMALL_BYTES or self._is_compressed:
             return
-        if self._size_bytes_max is None:
-            self._size_bytes_max = await self._ask_size()
-        if size_bytes + HEADER_BYTES > self._size_bytes_max:
+        size_bytes_max = int((await self._ask_settings()).get(SIZE_SETTING, 1 << 31))
+        if size_bytes + HEADER_BYTES > size_bytes_max:
             raise BadLineError(
                 number,
                 f"has a record of {size_bytes:,} bytes, but topic {self._name!r} accepts "
-                f"{self._size_bytes_max:,}; raise the limit with 'ottla topic alter {self._name} "
+                f"{size_bytes_max:,}; raise the limit with 'ottla topic alter {self._name} "
                 f"--config {SIZE_SETTING}={size_bytes + SMALL_BYTES}'",
+            )
+
+    async def warn_of_size(self, total_bytes: int, *, is_one_partition: bool) -> None:
+        """Warn if the topic does not keep as many bytes as the files have."""
+        if total_bytes <= SMALL_BYTES or self._is_compressed:
+            return
+        limit_bytes = _retention(await self._ask_settings(), "retention.bytes")
+        if 0 <= limit_bytes * (1 if is_one_partition else self._partitions) < total_bytes:
+            say(
+                f"Warning: the records have {as_size(total_bytes)}, but topic {self._name} keeps "
+                f"{as_size(limit_bytes)} per partition (retention.bytes), so the brokers may "
+                "delete the first of them within minutes; raise that setting to keep them."
+            )
+
+    async def _check_timestamps(self, lines: LineRecords) -> None:
+        oldest, newest = lines.oldest_ms, lines.newest_ms
+        if oldest is None or newest is None or not self._keeps_timestamps:
+            return
+        settings, now_ms = await self._ask_settings(), time.time_ns() // 1_000_000
+        if settings.get("message.timestamp.type") == "LogAppendTime":
+            return
+        age_ms = now_ms - oldest.amount
+        for side, line, distance_ms in (
+            ("before", oldest.line, age_ms),
+            ("after", newest.line, newest.amount - now_ms),
+        ):
+            key = f"message.timestamp.{side}.max.ms"
+            if key in settings and distance_ms > int(settings[key]):
+                raise BadLineError(
+                    line,
+                    f"has a timestamp {duration(distance_ms)} {side} the current time, but topic "
+                    f"{self._name!r} accepts {duration(int(settings[key]))}; correct the "
+                    f"timestamp or its time zone, or raise {key}",
+                )
+        retention_ms = _retention(settings, "retention.ms")
+        if 0 <= retention_ms < age_ms and not self._has_warned_of_age:
+            self._has_warned_of_age = True
+            keeps = "keeps" if settings else "by default keeps"
+            say(
+                f"Warning: the record in line {oldest.line:,} is {duration(age_ms)} old, but topic "
+                f"{self._name} {keeps} records for {duration(retention_ms)} (retention.ms), so the "
+                "brokers may delete such records within minutes. To keep them, run 'ottla topic "
+                f"alter {self._name} --config retention.ms=-1' now."
             )
 
     def _without(self, partition: int) -> str:
         have = counted(self._partitions, "partition")
         return f"topic {self._name!r} has no partition {partition}: it has {have}, numbered from 0"
 
-    async def _ask_size(self) -> int:
-        resource = ConfigResource.topic(self._name)
-        # If no broker responds, the producer reports that.
-        with contextlib.suppress(OttlaError):
-            async with Admin(self._connection.servers, **self._connection.options()) as admin:
-                found = await admin.describe_configs([resource], keys=[SIZE_SETTING])
-                return int(found[resource][0].value)
-        return 1 << 31
+    async def _ask_settings(self) -> dict[str, str]:
+        """Return none if the user may not read them. The producer reports other failures."""
+        if self._settings is None:
+            self._settings, resource = {}, ConfigResource.topic(self._name)
+            with contextlib.suppress(OttlaError):
+                async with Admin(self._connection.servers, **self._connection.options()) as admin:
+                    found = await admin.describe_configs([resource], keys=_SETTINGS)
+                    self._settings = {each.key: each.value for each in found[resource]}
+        return self._settings
+
+
+def _retention(settings: dict[str, str], key: str) -> int:
+    """Return a limit of retention; -1 if there is none."""
+    policy, limit = (
+        settings.get(each, TOPIC_SETTINGS[each].default) for each in ("cleanup.policy", key)
+    )
+    return int(limit) if "delete" in split_list(policy) else -1

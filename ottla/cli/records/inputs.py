@@ -5,16 +5,21 @@ from __future__ import annotations
 import os
 import stat
 import sys
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import PurePath
-from typing import Final
+from typing import Final, Literal
 
 from ottla.cli.failure import CommandError
+from ottla.cli.output import say
+from ottla.cli.records import file_kinds
+from ottla.cli.records.cells import CellFormat
+from ottla.cli.records.column_types import ColumnTypes
 from ottla.cli.records.csv_layout import CsvOptions
 from ottla.cli.records.csv_records import CsvRecords
+from ottla.cli.records.json_records import JsonValues, checking_json
 from ottla.cli.records.line_records import (
     BadLineError,
     Encode,
@@ -25,6 +30,7 @@ from ottla.cli.records.line_records import (
     parse_key,
     parse_value,
     with_key_from,
+    with_timestamp_from,
 )
 from ottla.cli.records.lines import (
     LINE_BYTES_MAX,
@@ -32,20 +38,21 @@ from ottla.cli.records.lines import (
     LineTooLongError,
     RawLines,
     TextLines,
+    TextPieces,
 )
 from ottla.cli.records.record_json import decode_record
 
 STANDARD_INPUT: Final = "-"
 
-_CSV_SUFFIXES: Final = frozenset({".csv", ".tsv"})
+Syntax = Literal["lines", "csv", "json", "jsonl"]
 
-_NOT_TEXT: Final = {
-    b"\x1f\x8b": "is compressed with gzip; decompress it first",
-    b"\x28\xb5\x2f\xfd": "is compressed with zstd; decompress it first",
-    b"PK\x03\x04": "is a spreadsheet or a ZIP archive; save it as CSV, or unpack it first",
-    b"\xd0\xcf\x11\xe0": "is an Excel workbook; save it as CSV first",
+_SYNTAX_OF_SUFFIX: Final[dict[str, Syntax]] = {
+    ".csv": "csv",
+    ".tsv": "csv",
+    ".json": "json",
+    ".jsonl": "jsonl",
+    ".ndjson": "jsonl",
 }
-_SIGNATURE_BYTES: Final = 4
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -55,12 +62,14 @@ class InputFormat:
     is_json: bool = False
     is_raw: bool = False
     splits_at_cr: bool = False
-    is_csv: bool | None = None
+    syntax: Syntax | None = None
     """``None``: decided by the name of each file."""
     csv: CsvOptions = field(default_factory=CsvOptions)
+    cells: CellFormat = field(default_factory=CellFormat)
     encoding: str | None = None
     key_separator: bytes | None = None
     key_field: str | None = None
+    timestamp_field: str | None = None
     empty_is_tombstone: bool = False
     deletes: bool = False
     with_schemas: tuple[str, ...] = ()
@@ -71,20 +80,35 @@ class InputFormat:
         """Whether records can have keys."""
         return bool(self.is_json or self.key_separator or self.key_field or self.deletes)
 
-    def reads_csv(self, name: str) -> bool:
-        """Return whether the input of this name is read as CSV."""
-        if self.is_csv is not None:
-            return self.is_csv
-        is_lines = self.is_json or self.is_raw or self.key_separator is not None
-        return not is_lines and PurePath(name).suffix.lower() in _CSV_SUFFIXES
+    @property
+    def parses_json(self) -> bool:
+        """Whether a line that is not JSON would be rejected anyway."""
+        return bool(self.is_json or self.key_field or self.timestamp_field or self.with_schemas)
 
-    def parser(self, name: str) -> LineRecords:
+    def syntax_of(self, name: str) -> Syntax:
+        """Return how the input of this name is read."""
+        if self.syntax is not None:
+            return self.syntax
+        syntax = _SYNTAX_OF_SUFFIX.get(PurePath(name).suffix.lower(), "lines")
+        if self.is_raw or self.key_separator is not None or (self.is_json and syntax != "json"):
+            return "lines"
+        return syntax
+
+    def parser(self, name: str, types: ColumnTypes | None = None) -> LineRecords:
         """Return a new parser for one pass over the input of this name."""
-        if not self.reads_csv(name):
-            return LineRecords(self._line_parser())
+        syntax, parse = self.syntax_of(name), self._line_parser()
+        if syntax == "lines":
+            return LineRecords(parse)
+        if syntax == "jsonl":
+            return LineRecords(checking_json(parse or parse_value))
+        if syntax == "json":
+            return JsonValues(parse or parse_value)
         return CsvRecords(
             self.csv,
+            self.cells,
+            types or {},
             key_field=self.key_field,
+            timestamp_field=self.timestamp_field,
             empty_is_tombstone=self.empty_is_tombstone,
             deletes=self.deletes,
         )
@@ -95,6 +119,10 @@ class InputFormat:
             parse = partial(decode_record, with_schemas=self.with_schemas)
         if self.key_field is not None:
             parse = with_key_from(self.key_field, parse or parse_value)
+        if self.timestamp_field is not None:
+            parse = with_timestamp_from(
+                self.timestamp_field, self.cells.times, parse or parse_value
+            )
         if self.deletes:
             return parse_key if parse is None else as_tombstones(parse)
         return parse or (parse_value if self.with_schemas else None)
@@ -108,7 +136,8 @@ class Input:
         self.name = "standard input" if name == STANDARD_INPUT else name
         self._path = name
         self._format = input_format
-        self.is_csv = input_format.reads_csv(name)
+        self.syntax = input_format.syntax_of(name)
+        self._is_start_checked = input_format.syntax is not None or input_format.is_raw
         self._descriptor: int | None = None
         """Stays open, unless this is a named regular file: there may be thousands of those."""
         self._start = 0
@@ -121,15 +150,12 @@ class Input:
             head = b""
             if self.is_regular or stat.S_ISDIR(mode):
                 self._start = os.lseek(descriptor, 0, os.SEEK_CUR)
-                head = os.pread(descriptor, _SIGNATURE_BYTES, self._start)
+                head = os.pread(descriptor, file_kinds.SIGNATURE_BYTES, self._start)
         if self.is_regular and not self.is_standard:
             os.close(descriptor)
         else:
             self._descriptor = descriptor
-        if not input_format.is_raw and (self.is_csv or not self.is_standard):
-            for signature, problem in _NOT_TEXT.items():
-                if head.startswith(signature):
-                    raise CommandError(f"{self.name} {problem}")
+        self._check_head(head)
 
     @property
     def is_standard(self) -> bool:
@@ -141,9 +167,9 @@ class Input:
         """The bytes that the last pass removed from the text, in words; empty if none."""
         return "" if self._reader is None else self._reader.left_out
 
-    def parser(self, encode: Encode | None = None) -> LineRecords:
+    def parser(self, encode: Encode | None = None, types: ColumnTypes | None = None) -> LineRecords:
         """Return a new parser for one pass."""
-        parser = self._format.parser(self._path)
+        parser = self._format.parser(self._path, types)
         parser.encode = encode
         return parser
 
@@ -158,24 +184,18 @@ class Input:
         Raises :exc:`CommandError`, or :exc:`BadLineError` with the line number from ``parser``.
         """
         options = self._format
-        splitter = (
-            RawLines()
-            if options.is_raw
-            else TextLines(
-                options.encoding,
-                is_always_text=self.is_csv or options.is_json,
-                splits_at_cr=self.is_csv or options.splits_at_cr,
-            )
-        )
         with self._reading():
             descriptor = self._descriptor
             if descriptor is None:
                 descriptor = os.open(self._path, os.O_RDONLY)
             elif self.is_regular:
                 os.lseek(descriptor, self._start, os.SEEK_SET)
-            self._reader = LineReader(descriptor, splitter, closes=self._descriptor is None)
+            self._reader = LineReader(descriptor, self._splitter(), closes=self._descriptor is None)
             try:
                 async for lines in self._reader.chunks():
+                    if lines and not self._is_start_checked:
+                        self._is_start_checked = True
+                        self._check_start(lines[: file_kinds.SAMPLE_LINES])
                     yield lines
             except LineTooLongError:
                 raise BadLineError(
@@ -190,6 +210,42 @@ class Input:
                     f"or a later line is not valid {expected}; specify the right --encoding, or "
                     "send the bytes unchanged with --raw",
                 ) from None
+
+    def _check_head(self, head: bytes) -> None:
+        """Reject a file that is not text. Standard input may have any lines."""
+        if self._format.is_raw or (self.syntax == "lines" and self.is_standard):
+            return
+        if problem := file_kinds.why_not_text(head):
+            raise CommandError(f"{self.name} {problem} (--raw sends any bytes, split at LF)")
+        is_decoded = self.syntax != "lines" or self._format.is_json or self._format.encoding
+        if not is_decoded and file_kinds.is_unmarked_utf16(head):
+            raise CommandError(
+                f"{self.name} is UTF-16 without a byte order mark; specify --encoding "
+                f"utf-16-{'le' if head[0] else 'be'}, or send the bytes unchanged with --raw"
+            )
+
+    def _check_start(self, lines: Sequence[bytes]) -> None:
+        """Reject a file whose name gave it the wrong syntax. A pipe only gets a warning."""
+        options = self._format
+        problem = file_kinds.why_not_csv(lines) if self.syntax == "csv" else None
+        if self.syntax == "lines" and options.key_separator is None:
+            problem = file_kinds.why_not_lines(lines, PurePath(self._path).suffix.lower())
+            if problem is None and file_kinds.looks_like_a_table(lines) and not options.has_keys:
+                say(f"Note: {self.name} looks like a table; --csv sends its rows as JSON objects.")
+        if problem and (options.parses_json or (self.is_regular and not self.is_standard)):
+            raise BadLineError(1, problem)
+        if problem:
+            say(f"Warning: each line becomes a record, but {self.name} {problem}.")
+
+    def _splitter(self) -> RawLines | TextLines:
+        options = self._format
+        if options.is_raw:
+            return RawLines()
+        return (TextPieces if self.syntax == "json" else TextLines)(
+            options.encoding,
+            is_always_text=self.syntax != "lines" or options.is_json,
+            splits_at_cr=self.syntax == "csv" or options.splits_at_cr,
+        )
 
     @contextmanager
     def _reading(self) -> Iterator[None]:

@@ -1,7 +1,7 @@
 """Turns lines into records. If one line of a chunk is invalid, none of the chunk is sent.
 
-The largest record and the highest partition are tracked, so that a whole file can be checked
-against the topic before its first record is sent.
+The largest record, the highest partition and the range of timestamps are tracked, so that a whole
+file can be checked against the topic before its first record is sent.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
+from ottla.cli.records.cell_times import TimeFormat
 from ottla.cli.records.record_json import InputRecord
 from ottla.record.filters import field_texts
 
@@ -29,7 +30,7 @@ class BadLineError(Exception):
 
 
 class Demand(NamedTuple):
-    """The highest value so far, and the first line that has it."""
+    """The most extreme value so far, and the first line that has it."""
 
     amount: int
     line: int
@@ -46,6 +47,10 @@ class LineRecords:
         self.size_bytes = Demand(0, 0)
         """Key and value of the largest record."""
         self.partition = Demand(-1, 0)
+        self.total_bytes = 0
+        self.oldest_ms: Demand | None = None
+        self.newest_ms: Demand | None = None
+        """Of the records that have a timestamp of their own."""
 
     @property
     def are_values(self) -> bool:
@@ -64,6 +69,7 @@ class LineRecords:
 
     def values(self, lines: Sequence[bytes]) -> Sequence[bytes]:
         """Count lines that are sent unchanged."""
+        self.total_bytes += sum(map(len, lines))
         longest = max(map(len, lines), default=0)
         if longest > self.size_bytes.amount:
             number = next(n for n, line in enumerate(lines, start=1) if len(line) == longest)
@@ -100,6 +106,12 @@ class LineRecords:
             self.size_bytes = Demand(size_bytes, number)
         if record.partition is not None and record.partition > self.partition.amount:
             self.partition = Demand(record.partition, number)
+        self.total_bytes += size_bytes
+        if (timestamp_ms := record.timestamp_ms) is not None and timestamp_ms >= 0:
+            if self.oldest_ms is None or timestamp_ms < self.oldest_ms.amount:
+                self.oldest_ms = Demand(timestamp_ms, number)
+            if self.newest_ms is None or timestamp_ms > self.newest_ms.amount:
+                self.newest_ms = Demand(timestamp_ms, number)
         return record
 
 
@@ -139,24 +151,50 @@ def with_key_from(path: str, parse: Parse) -> Parse:
         record = parse(line)
         if record is None or (record.value is None and record.key is not None):
             return record  # a tombstone has no field to take a key from
+        key = _field_text(record, path, "--key-field")
         try:
-            found = field_texts(record.value or b"", path)
-        except ValueError:
-            raise ValueError(
-                "is not valid JSON, which --key-field needs; write one JSON object per line "
-                "(jq -c '.[]' converts an array), or add --csv"
-            ) from None
-        if len(found) != 1 or not found[0]:
-            raise ValueError(
-                f"has no single string or number in the field {path!r}; correct the line, or "
-                "specify another --key-field"
-            )
-        try:
-            return record._replace(key=found[0].encode())
+            return record._replace(key=key.encode())
         except UnicodeEncodeError:
             raise ValueError(f"has an unpaired surrogate in the field {path!r}") from None
 
     return parse_with_key
+
+
+def with_timestamp_from(path: str, times: TimeFormat, parse: Parse) -> Parse:
+    """Return a parser that takes each record's timestamp from a field of its JSON value."""
+
+    def parse_with_timestamp(line: bytes) -> InputRecord | None:
+        record = parse(line)
+        if record is None or record.value is None:
+            return record
+        text = _field_text(record, path, "--timestamp-field")
+        return record._replace(timestamp_ms=timestamp_in(path, text, times))
+
+    return parse_with_timestamp
+
+
+def timestamp_in(name: str, text: str, times: TimeFormat) -> int:
+    """Return the timestamp in a field; raises like a :data:`Parse`."""
+    try:
+        return times.timestamp_ms(text.strip())
+    except ValueError as error:
+        raise ValueError(f"has an invalid timestamp in the field {name!r}: {error}") from None
+
+
+def _field_text(record: InputRecord, path: str, option: str) -> str:
+    try:
+        found = field_texts(record.value or b"", path)
+    except ValueError:
+        raise ValueError(
+            f"is not valid JSON, which {option} needs; write one JSON object per line, or specify "
+            "--input-format json or csv"
+        ) from None
+    if len(found) != 1 or not found[0]:
+        raise ValueError(
+            f"has no single string or number in the field {path!r}; correct the line, or "
+            f"specify another {option}"
+        )
+    return found[0]
 
 
 def as_tombstones(parse: Parse) -> Parse:

@@ -174,6 +174,13 @@ class TextLines:
         return self._lines.split(text)
 
 
+class TextPieces(TextLines):
+    """Converts chunks of text to UTF-8, for a format in which line ends separate nothing."""
+
+    def _split(self, text: bytes, *, is_last: bool = False) -> list[bytes]:  # noqa: ARG002
+        return [text] if text else []
+
+
 class LineReader:
     """Reads the lines of a descriptor until its end, or until :meth:`stop`."""
 

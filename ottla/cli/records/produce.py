@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 import codecs
+import re
 from collections.abc import Sequence
-from typing import Any, Final
+from datetime import UTC, datetime, tzinfo
+from typing import Any, Final, Literal, get_args
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import click
 
 from ottla.cli.arguments import unescape
 from ottla.cli.connection import Connection, connection_options
+from ottla.cli.records.cell_times import UNITS_PER_SECOND, TimeFormat
+from ottla.cli.records.cells import CellFormat
 from ottla.cli.records.csv_layout import CsvOptions
-from ottla.cli.records.inputs import STANDARD_INPUT, InputFormat
+from ottla.cli.records.inputs import STANDARD_INPUT, InputFormat, Syntax
 from ottla.cli.records.schema_choice import SchemaChoice, schema_options
 from ottla.config.quantities import duration_ms_of
 from ottla.record.builder import Headers
@@ -22,6 +27,9 @@ _CONFLICTS: Final = (
     ("--json", "--key-separator"),
     ("--json", "--raw"),
     ("--json", "--csv"),
+    ("--input-format json", "--raw"),
+    ("--input-format json", "--key-separator"),
+    ("--timestamp-field", "--delay"),
     ("--json", "--empty-as-tombstone"),
     ("--csv", "--key-separator"),
     ("--csv", "--raw"),
@@ -40,8 +48,12 @@ ottla produce orders orders.jsonl --schema
 echo alice | ottla produce users --delete-keys
 
 Files named *.csv or *.tsv are read as CSV. Each row becomes a JSON object with the header's names
-and string values. The delimiter and the header are detected from the first 100 lines, and titles
-above the header and blank rows are skipped. CSV can be UTF-8, UTF-16 or Windows-1252.
+and string values; with --schema, each value gets the type of its field. The delimiter and the
+header are detected from the first 100 lines, and titles above the header and blank rows are
+skipped. CSV can be UTF-8, UTF-16 or Windows-1252.
+
+In a file named *.json, each element of an array, or else each value, is a record. In *.jsonl and
+*.ndjson, each line must be JSON or blank. --input-format lines sends any lines without checks.
 
 Lines end with LF or CRLF; in CSV, and in input without any LF, also with CR. Text with a byte order
 mark is sent as UTF-8 without the mark. For binary data, use --raw.
@@ -123,6 +135,43 @@ def _parse_delay(
         raise click.BadParameter(str(error)) from None
 
 
+def _parse_time_formats(
+    context: click.Context, parameter: click.Parameter, texts: Sequence[str]
+) -> tuple[str, ...]:
+    del context, parameter
+    if len(UNITS_PER_SECOND.keys() & texts) > 1:
+        raise click.BadParameter("specify only one unit")
+    for text in set(texts) - UNITS_PER_SECOND.keys():
+        directives = re.findall("%(.?)", text.replace("%%", ""))
+        used = set(directives)
+        has_date = used & set("Yy") and ("j" in used or ("d" in used and used & set("mbB")))
+        # strptime accepts %Z and %I without %p, but ignores the zone and the half of the day.
+        is_valid = used <= set("YymbBdjaAHIpMSfz") and ("I" in used) == ("p" in used)
+        if not has_date or not is_valid or len(used) < len(directives):
+            raise click.BadParameter(
+                f"{text!r} is not s, ms, us, ns or a pattern with year, month and day, such as "
+                "'%d.%m.%Y %H:%M:%S' or '%m/%d/%Y %I:%M %p'; for a zone, use %z"
+            )
+    return tuple(texts)
+
+
+def _parse_time_zone(
+    context: click.Context, parameter: click.Parameter, text: str | None
+) -> tzinfo | Literal["local"] | None:
+    del context, parameter
+    if text is None:
+        return None
+    if text.lower() in {"local", "utc"}:
+        return UTC if text.lower() == "utc" else "local"
+    try:
+        return datetime.strptime(text, "%z").tzinfo if text[:1] in "+-" else ZoneInfo(text)
+    except (ZoneInfoNotFoundError, ValueError, OSError):
+        raise click.BadParameter(
+            f"unknown time zone {text!r}; use UTC, local, an offset such as +01:00, or a name such "
+            "as Europe/Paris"
+        ) from None
+
+
 @click.command(help=_HELP)
 @click.argument("topic")
 @click.argument("files", metavar="[FILE]...", nargs=-1)
@@ -136,6 +185,26 @@ def _parse_delay(
     "--key-field",
     metavar="NAME",
     help="Take the key from this CSV column, or from this field of a JSON line, e.g. customer.id.",
+)
+@click.option(
+    "--timestamp-field",
+    metavar="NAME",
+    help="Take the timestamp from this CSV column or JSON field.  [default: the current time]",
+)
+@click.option(
+    "--time-format",
+    "time_formats",
+    metavar="FORMAT",
+    multiple=True,
+    callback=_parse_time_formats,
+    help="How the input writes times: a pattern such as '%d/%m/%Y %H:%M', or s, ms, us or ns since "
+    "1970; can be repeated.  [default: ISO 8601, or milliseconds]",
+)
+@click.option(
+    "--time-zone",
+    metavar="ZONE",
+    callback=_parse_time_zone,
+    help="The zone of times in the input that have none: UTC, local, +01:00 or Europe/Paris.",
 )
 @click.option(
     "--empty-as-tombstone",
@@ -193,10 +262,16 @@ def _parse_delay(
     help="Compress record batches.",
 )
 @click.option(
+    "--input-format",
+    "syntax",
+    type=click.Choice(get_args(Syntax)),
+    help="How to split the input into records.  [default: by file name, otherwise lines]",
+)
+@click.option(
     "--csv/--no-csv",
     "is_csv",
     default=None,
-    help="Read the input as CSV, or as plain lines.  [default: by file name]",
+    help="The same as --input-format csv, or lines.",
 )
 @click.option(
     "--delimiter",
@@ -216,6 +291,25 @@ def _parse_delay(
     callback=_parse_columns,
     help="CSV: column names for input without a header; with --header-line, they replace its "
     "names.",
+)
+@click.option(
+    "--quotes/--no-quotes",
+    "has_quotes",
+    default=None,
+    help="CSV: whether quotes enclose fields, or are ordinary characters.  [default: detect]",
+)
+@click.option(
+    "--null",
+    "nulls",
+    metavar="TEXT",
+    multiple=True,
+    help=r"CSV: a field with this text is null, e.g. NULL, '\N' or ''; can be repeated.",
+)
+@click.option(
+    "--decimal-separator",
+    type=click.Choice([".", ","]),
+    help="CSV with --schema: the character before the fraction of a number, whose thousands may "
+    "then be grouped.  [default: '.', without groups]",
 )
 @click.option(
     "--encoding",
@@ -255,24 +349,14 @@ def produce(
     delay_ms: int | None,
     acks: str,
     compression: str,
-    delimiter: str | None,
-    header_line: int | None,
-    columns: tuple[str, ...],
     schemas: SchemaChoice | None,
     connection: Connection,
-    **format_options: Any,  # noqa: ANN401 -- the fields of InputFormat, typed there
+    **format_options: Any,  # noqa: ANN401 -- typed in _input_format and InputFormat
 ) -> int:
     """Send records."""
-    csv = CsvOptions(delimiter=delimiter, header_line=header_line, columns=columns)
-    if csv != CsvOptions():
-        if format_options["is_csv"] is False:
-            raise click.UsageError("--no-csv excludes --delimiter, --header-line and --columns")
-        format_options["is_csv"] = True
-    input_format = InputFormat(
-        csv=csv, with_schemas=schemas.parts if schemas else (), **format_options
-    )
+    input_format = _input_format(with_schemas=schemas.parts if schemas else (), **format_options)
     names = files or (STANDARD_INPUT,)
-    _check(input_format, names)
+    _check(input_format, names, is_delayed=delay_ms is not None)
     from ottla.cli.records.produce_run import Sending, run_sending  # noqa: PLC0415 -- imports gRPC
 
     sending = Sending(
@@ -290,12 +374,48 @@ def produce(
     return run_sending(sending, connection)
 
 
-def _check(options: InputFormat, names: Sequence[str]) -> None:
+def _input_format(
+    *,
+    syntax: Syntax | None,
+    is_csv: bool | None,
+    delimiter: str | None,
+    header_line: int | None,
+    columns: tuple[str, ...],
+    has_quotes: bool | None,
+    nulls: tuple[str, ...],
+    decimal_separator: str | None,
+    time_formats: tuple[str, ...],
+    time_zone: tzinfo | Literal["local"] | None,
+    **others: Any,  # noqa: ANN401 -- fields of InputFormat, typed there
+) -> InputFormat:
+    if is_csv is not None:
+        if syntax is not None:
+            raise click.UsageError("--input-format cannot be combined with --csv or --no-csv")
+        syntax = "csv" if is_csv else "lines"
+    csv = CsvOptions(
+        delimiter=delimiter, header_line=header_line, columns=columns, has_quotes=has_quotes
+    )
+    if csv != CsvOptions() or nulls or decimal_separator:
+        if syntax not in {None, "csv"}:
+            raise click.UsageError(
+                "--delimiter, --header-line, --columns, --quotes, --null and --decimal-separator "
+                "apply only to CSV"
+            )
+        syntax = "csv"
+    times = TimeFormat(formats=time_formats, zone=time_zone)
+    cells = CellFormat(nulls=nulls, decimal_separator=decimal_separator, times=times)
+    return InputFormat(syntax=syntax, csv=csv, cells=cells, **others)
+
+
+def _check(options: InputFormat, names: Sequence[str], *, is_delayed: bool) -> None:
     given = {
         "--json": options.is_json,
         "--raw": options.is_raw,
         "--split-at-cr": options.splits_at_cr,
-        "--csv": options.is_csv,
+        "--csv": options.syntax == "csv",
+        "--input-format json": options.syntax in {"json", "jsonl"},
+        "--timestamp-field": options.timestamp_field,
+        "--delay": is_delayed,
         "--encoding": options.encoding,
         "--key-separator": options.key_separator,
         "--key-field": options.key_field,
@@ -308,9 +428,20 @@ def _check(options: InputFormat, names: Sequence[str]) -> None:
         raise click.UsageError("standard input (-) can be read only once")
     if "key" in options.with_schemas and not options.has_keys:
         raise click.UsageError("--key-schema needs --key-field, --key-separator or --json")
-    if options.key_field == "":
-        raise click.UsageError("--key-field needs the name of a field")
-    for is_csv in {options.reads_csv(name) for name in names}:
+    _check_fields(options, names)
+
+
+def _check_fields(options: InputFormat, names: Sequence[str]) -> None:
+    if "" in {options.key_field, options.timestamp_field}:
+        raise click.UsageError("--key-field and --timestamp-field need the name of a field")
+    has_types = "value" in options.with_schemas and "csv" in map(options.syntax_of, names)
+    if options.cells.decimal_separator and not has_types:
+        raise click.UsageError("--decimal-separator needs --schema; without it, fields stay text")
+    if options.cells.times != TimeFormat() and not (has_types or options.timestamp_field):
+        raise click.UsageError(
+            "--time-format and --time-zone need --timestamp-field, or CSV with --schema"
+        )
+    for is_csv in {options.syntax_of(name) == "csv" for name in names}:
         if is_csv and options.deletes and not options.key_field:
             raise click.UsageError("--delete-keys with CSV needs --key-field")
         if options.empty_is_tombstone and not (

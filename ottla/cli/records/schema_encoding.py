@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import suppress
 from dataclasses import dataclass
 
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
+from ottla.cli.records.column_types import ColumnTypes, column_types
 from ottla.cli.records.line_records import Encode
 from ottla.cli.records.record_json import InputRecord
 from ottla.cli.records.schema_choice import SchemaChoice
@@ -38,8 +40,10 @@ class _Encoder:
             ) from None
 
 
-async def load_encoding(choice: SchemaChoice, connection: Connection) -> Encode:
-    """Fetch the schemas, and return the function that encodes a record."""
+async def load_encoding(
+    choice: SchemaChoice, connection: Connection, *, has_csv: bool
+) -> tuple[Encode, ColumnTypes]:
+    """Fetch the schemas; return the function that encodes a record, and the types of columns."""
     registry = open_registry(connection, choice.registry_url)
     key = await _encoder(registry, "key", choice.key_subject)
     value = await _encoder(registry, "value", choice.value_subject, choice.version, choice.message)
@@ -57,7 +61,10 @@ async def load_encoding(choice: SchemaChoice, connection: Connection) -> Encode:
             headers=tuple(header for header in record.headers if header[0] not in outdated),
         )
 
-    return encode
+    if value is None or not has_csv:
+        return encode, {}
+    schema = await registry.resolved(value.registered.id)
+    return encode, await asyncio.to_thread(column_types, schema, choice.message)
 
 
 async def _encoder(

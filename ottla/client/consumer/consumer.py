@@ -554,6 +554,11 @@ class Consumer:
         """Return the partition's high watermark as last received, or ``None``."""
         return self._reader(partition).high_watermark
 
+    def _has_abort_marker(self, partitions: Iterable[TopicPartition]) -> bool:
+        """Return whether one of these partitions has shown an aborted transaction."""
+        readers = self._usable().readers
+        return any(readers[each].has_abort_marker() for each in partitions if each in readers)
+
     async def beginning_offsets(
         self, partitions: Iterable[TopicPartition]
     ) -> dict[TopicPartition, int]:
