@@ -57,14 +57,35 @@ def _described(node: Json) -> str:
     return abbreviated(f"{kind} {node['name']}") if kind in _NAMED else kind
 
 
-def _match_rank(reader: Json, writer: Json) -> int | None:
-    """Return how closely two types match (0 is best), or ``None`` if they do not."""
-    if reader["type"] != writer["type"]:
-        return 2 if reader["type"] in _PROMOTIONS.get(writer["type"], ()) else None
-    if reader["type"] not in _NAMED or reader["name"] == writer["name"]:
-        return 0
-    aliases = [alias.removeprefix(".") for alias in reader.get("aliases", ())]
-    return 1 if writer["name"] in aliases or _short_name(reader) == _short_name(writer) else None
+class _Union:
+    """The branches of a reader's type, by what they read."""
+
+    def __init__(self, branches: list[Json]) -> None:
+        self.branches = branches
+        self._exact: dict[tuple[str, str | None], int] = {}
+        self._by_alias: dict[tuple[str, str], int] = {}
+        self._by_short_name: dict[tuple[str, str], int] = {}
+        for index, branch in enumerate(branches):
+            kind = branch["type"]
+            self._exact[kind, branch["name"] if kind in _NAMED else None] = index
+            if kind in _NAMED:
+                self._by_short_name.setdefault((kind, _short_name(branch)), index)
+                for alias in branch.get("aliases", ()):
+                    self._by_alias.setdefault((kind, alias.removeprefix(".")), index)
+
+    def reader_of(self, writer: Json) -> Json:
+        """Return the writer's own type, or else the first that matches; ``None`` if none does."""
+        kind = writer["type"]
+        if (
+            exact := self._exact.get((kind, writer["name"] if kind in _NAMED else None))
+        ) is not None:
+            return self.branches[exact]
+        found = [self._exact.get((wider, None)) for wider in _PROMOTIONS.get(kind, ())]
+        if kind in _NAMED:
+            found.append(self._by_alias.get((kind, writer["name"])))
+            found.append(self._by_short_name.get((kind, _short_name(writer))))
+        first = min((index for index in found if index is not None), default=None)
+        return None if first is None else self.branches[first]
 
 
 def _is_valid_default(schema: AvroSchema, node: Json, value: Json) -> bool:
@@ -102,19 +123,14 @@ class _Comparison:
     def run(self) -> Iterator[Incompatibility]:
         while self._pending:
             read, written, path = self._pending.popleft()
-            branches = [self._reader.definition(one) for one in _branches(read)]
+            union = _Union([self._reader.definition(one) for one in _branches(read)])
             for one in _branches(written):
                 writer = self._writer.definition(one)
                 place = path or (_short_name(writer) if writer["type"] in _NAMED else "(root)")
-                ranks = [
-                    (rank, index)
-                    for index, branch in enumerate(branches)
-                    if (rank := _match_rank(branch, writer)) is not None
-                ]
-                if ranks:
-                    yield from self._compare(branches[min(ranks)[1]], writer, place)
+                if (reader := union.reader_of(writer)) is not None:
+                    yield from self._compare(reader, writer, place)
                 else:
-                    yield self._mismatch(branches, writer, place)
+                    yield self._mismatch(union.branches, writer, place)
 
     def _mismatch(self, branches: list[Json], writer: Json, path: str) -> Incompatibility:
         direction, written = self._direction, _described(writer)

@@ -6,6 +6,8 @@ Parsing Canonical Form, the result keeps defaults, logical types, documentation 
 attributes, because a reader can observe them.
 
 An invalid default is accepted, because existing registries hold many; comparison ignores it.
+So is what only Avro for Java accepts, such as comments, or a type that is used before its
+definition. Such a schema is stored in the canonical form, which every library reads.
 """
 
 from __future__ import annotations
@@ -28,6 +30,9 @@ ELEMENTS: Final = {"array": "items", "map": "values"}
 
 _NAMED: Final = ("record", "error", "enum", "fixed")
 _NAME: Final = re.compile(r"[^\W\d]\w*")
+_STRING_OR_COMMENT: Final = re.compile(
+    r'("(?:[^"\\]|\\.)*+"?)|//[^\n\r]*|/\*.*?(?:\*/|(\Z))', re.DOTALL
+)
 _ATTRIBUTE_ORDER: Final = ("name", "namespace", "type", "doc")
 
 
@@ -39,12 +44,17 @@ class AvroSchema:
         self.types: dict[str, Json] = {}
         for name, dependency in schema.dependencies:
             with in_reference(name):
-                _Flattener(self.types).flatten(load(dependency.text, allow_nan=True), "", "")
+                _Flattener(self.types).read(dependency.text)
         self._referenced = frozenset(self.types)
-        document = load(schema.schema.text, allow_nan=True)
-        self.root = _Flattener(self.types).flatten(document, "", "")
-        self.text = schema.schema.text
+        flattener = _Flattener(self.types)
+        self.root = flattener.read(schema.schema.text)
         self.parsed = _parse_with_library(self._expand(self.root, "", set(), normalize=False))
+        is_portable = flattener.is_portable
+        self.text = schema.schema.text if is_portable else self.canonical_text(normalize=False)
+
+    def resolved_text(self) -> str:
+        """Return the schema with the types of its references written out."""
+        return compact(self._expand(self.root, "", set(), normalize=False))
 
     def canonical_text(self, *, normalize: bool) -> str:
         """Return the schema in one spelling; ``normalize`` also sorts aliases."""
@@ -121,6 +131,11 @@ def _checked_aliases(node: Json, path: str) -> list[str]:
     return aliases
 
 
+def _without_comment(match: re.Match[str]) -> str:
+    is_comment = match[1] is None and match[2] is None  # One without an end remains an error.
+    return re.sub(r"\S", " ", match[0]) if is_comment else match[0]
+
+
 def _full_name(name: str, namespace: str) -> str:
     return name.removeprefix(".") if "." in name or not namespace else f"{namespace}.{name}"
 
@@ -131,6 +146,22 @@ class _Flattener:
     def __init__(self, types: dict[str, Json]) -> None:
         self._types = types
         self._defined_here: set[str] = set()
+        self._used_early: dict[str, tuple[str, str]] = {}
+        self.is_portable = True
+
+    def read(self, text: str) -> Json:
+        """Return the flattened schema of a text."""
+        plain = _STRING_OR_COMMENT.sub(_without_comment, text)
+        root = self.flatten(load(plain, allow_nan=True), "", "")
+        for full_name, (name, path) in self._used_early.items():
+            if full_name not in self._types:
+                raise _invalid(
+                    path,
+                    f"the type {quoted(name)} is not defined; define it, add a reference to its "
+                    f"schema, or use one of {', '.join(PRIMITIVES)}",
+                )
+        self.is_portable &= plain == text and not self._used_early
+        return root
 
     def flatten(self, node: Json, namespace: str, path: str) -> Json:
         if isinstance(node, str):
@@ -143,6 +174,9 @@ class _Flattener:
                 f"{quoted(node)} is not an Avro type; specify a type's name, a list for a union, "
                 'or an object whose "type" is a string',
             )
+        nullable = ("logicalType", "default") if kind == "enum" else ("logicalType",)
+        if unset := [key for key in nullable if node.get(key, "") is None]:
+            node, self.is_portable = {key: node[key] for key in node if key not in unset}, False
         if not isinstance(node.get("logicalType", ""), str):
             raise _invalid(path, f'"logicalType" is {quoted(node["logicalType"])}; use a string')
         if kind in _NAMED:
@@ -161,11 +195,8 @@ class _Flattener:
         for candidate in (_full_name(name, namespace), name):
             if candidate in self._types:
                 return candidate
-        raise _invalid(
-            path,
-            f"the type {quoted(name)} is not defined; define it before its first use, add a "
-            f"reference to its schema, or use one of {', '.join(PRIMITIVES)}",
-        )
+        self._used_early.setdefault(_full_name(name, namespace), (name, path))
+        return _full_name(name, namespace)
 
     def _union(self, branches: list[Json], namespace: str, path: str) -> list[Json]:
         result = [self.flatten(branch, namespace, path) for branch in branches]
@@ -189,7 +220,9 @@ class _Flattener:
         namespace, _, name = full_name.rpartition(".")
         path = path or name
         _checked_name(name, path)
-        if full_name in self._defined_here or name in PRIMITIVES:
+        is_repeated = full_name in self._defined_here
+        self.is_portable &= not is_repeated
+        if name in PRIMITIVES or (is_repeated and node["type"] not in ("enum", "fixed")):
             raise _invalid(
                 path,
                 f"the type {quoted(full_name)} is already defined; refer to it by its name, or "
@@ -210,8 +243,8 @@ class _Flattener:
         ):
             raise _invalid(
                 path,
-                f"the type {quoted(full_name)} has a different definition in a referenced "
-                "schema; refer to it by its name, or rename this one",
+                f"the type {quoted(full_name)} has a different definition earlier or in a "
+                "referenced schema; refer to it by its name, or rename this one",
             )
         return full_name
 
@@ -243,6 +276,8 @@ class _Flattener:
                 raise _invalid(place, 'the field has no "type"; specify one')
             _checked_aliases(field, place)
             result[name] = {**field, "type": self.flatten(field["type"], namespace, place)}
+            if isinstance(order := field.get("order"), str) and not order.islower():
+                result[name]["order"], self.is_portable = order.lower(), False
         return list(result.values())
 
 

@@ -2,7 +2,8 @@
 
 The comparison looks for a proof, keyword by keyword, that the writer's values satisfy the reader.
 A change without a proof is incompatible. If the writer has alternatives, each is proved separately;
-if it has few values, they are validated.
+if it has few values, they are validated. The branches that may match an alternative are looked up,
+so a long list of them takes about linear time.
 
 Recursive schemas lead back to a claim that is still being proved. It is then assumed, which is
 sound because each cycle passes through a property or an item, and values are finite. If the claim
@@ -11,24 +12,29 @@ fails after all, everything that was proved in the meantime is discarded.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from fractions import Fraction
-from itertools import islice
+from itertools import chain, islice
 from typing import Final, TypeAlias
 
 from msgspec.structs import replace
 
 from ottla.schemas.direction import Direction
 from ottla.schemas.errors import VALIDATION_ERRORS, SchemaLimitError, abbreviated
+from ottla.schemas.json_classes import Classes, target_of
 from ottla.schemas.json_schema import ANYTHING, NOTHING, JsonSchema, Node
 from ottla.schemas.json_text import Json, compact, quoted
 from ottla.schemas.json_values import (
     OF_TYPE,
     TYPES,
+    Choice,
     Values,
     accepts,
-    are_same,
+    branches_of,
     item_schema,
+    per_node,
+    positions,
     property_schemas,
     types_of,
 )
@@ -57,7 +63,8 @@ def incompatibilities(reader: JsonSchema, writer: JsonSchema, direction: Directi
         reason = "changes to a schema with $dynamicRef or $recursiveRef cannot be checked"
         yield direction.problem("$", reason, "use $ref, or the compatibility level NONE")
         return
-    yield from _under("$", _Comparison(direction).check(reader.root, Values([writer.root])))
+    comparison = _Comparison(direction, Classes([reader.root, writer.root]))
+    yield from _under("$", comparison.check(reader.root, Values([writer.root])))
 
 
 def _under(step: str, problems: Iterable[Incompatibility]) -> _Found:
@@ -69,21 +76,39 @@ def _type_names(types: set[str]) -> str:
     return " or ".join(name for name in TYPES if name in shown)
 
 
+@per_node
+def _only(node: Node, keyword: str) -> Node:
+    return node if len(node) == 1 else Node({keyword: node[keyword]})
+
+
+@per_node
+def _parts(node: Node) -> list[Node]:
+    """Return a node's choices and its other keywords as separate nodes, if they are independent."""
+    if not node.keys().isdisjoint(("unevaluatedProperties", "unevaluatedItems")):
+        return [node]
+    rest = Node({key: value for key, value in node.items() if key not in ("anyOf", "oneOf")})
+    choices = [_only(node, key) for key in ("anyOf", "oneOf") if key in node]
+    return [part for part in (rest, *choices) if part]
+
+
 class _Comparison:
-    def __init__(self, direction: Direction) -> None:
+    def __init__(self, direction: Direction, classes: Classes) -> None:
         self._direction = direction
+        self._class_of = classes.of
         self._steps = 0
         self._proved: dict[object, None] = {}
         """Claims that are proved or assumed, in that order of time."""
         self._refuted: dict[object, _Problems] = {}
-        self._exclusions: dict[tuple[Node, int], Node] = {}
+        self._written: dict[object, set[int]] = {}
+        self._by_class: dict[Choice, dict[int, int]] = {}
+        self._shared: dict[tuple[Choice, Choice], int] = {}
+        self._last_match: dict[Choice, int] = {}
 
     def check(self, reader: Node, values: Values) -> _Problems:
         """Return why ``reader`` may reject one of ``values``, with paths relative to them."""
-        while reader.keys() == {"allOf"} and len(reader["allOf"]) == 1:  # A plain $ref.
-            (reader,) = reader["allOf"]
+        reader = target_of(reader)
         claim = (reader, values.key)
-        if not reader or claim in self._proved:
+        if not reader or claim in self._proved or self._class_of(reader) in self._classes(values):
             return ()
         if claim in self._refuted:
             return self._refuted[claim]
@@ -110,39 +135,31 @@ class _Comparison:
                 "fewer anyOf and oneOf, or use the compatibility level NONE"
             )
 
+    def _classes(self, values: Values) -> set[int]:
+        """Return the classes of the nodes that all of ``values`` satisfy."""
+        if values.key not in self._written:
+            self._written[values.key] = set(map(self._class_of, values.nodes))
+        return self._written[values.key]
+
+    def _are_same(self, first: Node, second: Node) -> bool:
+        return self._class_of(first) == self._class_of(second)
+
     def _prove(self, reader: Node, values: Values) -> _Found:
-        if any(are_same(reader, node) for node in values.nodes):
-            return
         if values.listed is not None:
             yield from self._listed(reader, values.listed)
             return
         problems = tuple(islice(self._keywords(reader, values), INCOMPATIBILITIES_MAX))
         if problems and values.undecided:
+            if len(parts := _parts(reader)) > 1:  # What holds anyway is not proved per alternative.
+                yield from chain.from_iterable(self.check(part, values) for part in parts)
+                return
             # Only the first alternative that fails is reported: combinations may be countless.
-            attempts = (self.check(reader, branch) for branch in self._branches(values))
+            attempts = (self.check(reader, branch) for branch in values.divided(values.undecided))
             problems = next(filter(None, attempts), ())
         yield from problems
 
-    def _branches(self, values: Values) -> Iterator[Values]:
-        assert values.undecided is not None
-        node, keyword = choice = values.undecided
-        for index, branch in enumerate(node[keyword]):
-            if keyword == "anyOf":
-                yield values.narrowed(branch, decided=choice)
-                continue
-            if (node, index) not in self._exclusions:
-                others = Node(anyOf=node[keyword][:index] + node[keyword][index + 1 :])
-                self._exclusions[node, index] = Node({"not": others})
-            yield values.narrowed(branch, self._exclusions[node, index], decided=choice)
-
     def _listed(self, reader: Node, listed: list[Json]) -> _Found:
         direction = self._direction
-        if reader.keys() <= {"enum", "type"} and "enum" in reader:  # Avoids quadratic time.
-            known = {compact(value) for value in reader["enum"]}
-            of_type = Node(type=reader.get("type", list(TYPES)))
-            listed = [
-                one for one in listed if compact(one) not in known or not accepts(of_type, one)
-            ]
         if rejected := [value for value in listed if not accepts(reader, value)]:
             shown = quoted(rejected)[1:].removesuffix("]")
             yield direction.problem(
@@ -228,7 +245,7 @@ class _Comparison:
             return False
         if "maxContains" in reader:
             is_bounded = "maxContains" in writer and writer["maxContains"] <= reader["maxContains"]
-            return is_bounded and are_same(reader["contains"], writer["contains"])
+            return is_bounded and self._are_same(reader["contains"], writer["contains"])
         return not self.check(reader["contains"], Values([writer["contains"]]))
 
     def _items(self, reader: Node, values: Values) -> _Found:
@@ -257,13 +274,15 @@ class _Comparison:
 
     def _properties(self, reader: Node, values: Values) -> _Found:
         direction = self._direction
-        declared = {name: None for one in values.all_of("properties") for name in one}
-        for name in {**reader.get("properties", {}), **declared}:
+        declared = values.all_of("properties")
+        has_others = "additionalProperties" in reader or "patternProperties" in reader
+        names = chain(reader.get("properties", ()), *(declared if has_others else ()))
+        for name in dict.fromkeys(names):
             written = values.of_property(name)
             for schema in property_schemas(reader, name):
                 if not (problems := self.check(schema, written)):
                     continue
-                if name not in declared and not written.nodes:
+                if not written.nodes and not any(name in one for one in declared):
                     yield direction.problem(
                         f".{name}",
                         f"only {direction.reader} defines the property, and {direction.writer} "
@@ -327,7 +346,9 @@ class _Comparison:
                     yield self._stricter(reader, "dependentSchemas")
         if "if" in reader:
             condition = reader["if"]
-            alike = [one for one in values.nodes if "if" in one and are_same(one["if"], condition)]
+            alike = [
+                one for one in values.nodes if "if" in one and self._are_same(one["if"], condition)
+            ]
             then = values.narrowed(condition, *(one.get("then", ANYTHING) for one in alike))
             otherwise = values.narrowed(*(one.get("else", ANYTHING) for one in alike))
             if self.check(reader.get("then", ANYTHING), then) or (
@@ -336,12 +357,11 @@ class _Comparison:
                 yield self._stricter(reader, "if")
 
     def _alternatives(self, reader: Node, keyword: str, values: Values) -> _Found:
-        branches = reader[keyword]
-        for node in values.nodes:
-            if keyword in node and are_same(
-                Node({keyword: branches}), Node({keyword: node[keyword]})
-            ):
-                return
+        own = self._class_of(_only(reader, keyword))
+        if any(
+            self._class_of(_only(one, keyword)) == own for one in values.nodes if keyword in one
+        ):
+            return
         if values.undecided:  # The caller proves each of the writer's alternatives instead.
             yield self._stricter(reader, keyword)
             return
@@ -355,16 +375,17 @@ class _Comparison:
         """Prove that one branch accepts values of a single type."""
         direction = self._direction
         if values.listed is not None:
-            yield from self._listed(Node({keyword: reader[keyword]}), values.listed)
+            yield from self._listed(_only(reader, keyword), values.listed)
             return
-        candidates = [one for one in reader[keyword] if not self._are_disjoint(values, one)]
-        attempts = []
-        for index, branch in enumerate(candidates):
-            if problems := self.check(branch, values):
-                attempts.append(problems)
+        choice, attempts = (reader, keyword), []
+        candidates = branches_of(reader, keyword).for_values(values)
+        for index in self._likeliest_first(choice, candidates, values):
+            if problems := self.check(reader[keyword][index], values):
+                attempts.append((index, problems))
                 continue
-            others = candidates[:index] + candidates[index + 1 :]
-            if keyword == "oneOf" and not all(self._excludes(values, one) for one in others):
+            self._last_match[choice] = index
+            others = candidates & ~(1 << index)
+            if keyword == "oneOf" and not self._excludes_branches(values, choice, others):
                 yield direction.problem(
                     "",
                     f'a value of {direction.writer} may match several branches of "oneOf" in '
@@ -373,8 +394,10 @@ class _Comparison:
                     'keep the branches of "oneOf" unchanged',
                 )
             return
-        if attempts:
-            yield from min(attempts, key=len)
+        attempts.sort(key=lambda attempt: (len(attempt[1]), attempt[0]))
+        near = (one for i, one in attempts if not self._are_disjoint(values, reader[keyword][i]))
+        if nearest := next(near, None):
+            yield from nearest
         else:
             yield direction.problem(
                 "",
@@ -384,14 +407,50 @@ class _Comparison:
                 "do not add the alternative",
             )
 
+    def _branches_by_class(self, choice: Choice) -> dict[int, int]:
+        if choice not in self._by_class:
+            masks = self._by_class[choice] = defaultdict(int)
+            for index, branch in enumerate(choice[0][choice[1]]):
+                masks[self._class_of(branch)] |= 1 << index
+        return self._by_class[choice]
+
+    def _likeliest_first(self, choice: Choice, candidates: int, values: Values) -> Iterator[int]:
+        """Yield unchanged branches first, and then those from the previous match on."""
+        masks = self._branches_by_class(choice)
+        written = (self._class_of(node[keyword][at]) for (node, keyword), at in values.decided)
+        same = candidates & sum(masks.get(one, 0) for one in {*self._classes(values), *written})
+        earlier = (1 << self._last_match.get(choice, -1) + 1) - 1
+        for mask in (same, candidates & ~same & ~earlier, candidates & ~same & earlier):
+            yield from positions(mask)
+
+    def _excludes_branches(self, values: Values, choice: Choice, branches: int) -> bool:
+        """Like :meth:`_excludes`; a branch that the writer's ``oneOf`` also has needs no proof."""
+        masks = self._branches_by_class(choice)
+        for written, index in values.decided:
+            if written[1] == "oneOf":
+                if (choice, written) not in self._shared:
+                    shared = masks.keys() & self._branches_by_class(written).keys()
+                    self._shared[choice, written] = sum(masks[one] for one in shared)
+                own = masks.get(self._class_of(written[0]["oneOf"][index]), 0)
+                branches &= own | ~self._shared[choice, written]
+        return all(self._excludes(values, choice[0]["oneOf"][at]) for at in positions(branches))
+
     def _excludes(self, values: Values, node: Node) -> bool:
         """Return whether it is certain that ``node`` accepts none of ``values``."""
-        return self._are_disjoint(values, node) or any(
-            not self.check(excluded, Values([node])) for excluded in values.all_of("not")
+        if self._are_disjoint(values, node):
+            return True
+        kinds = [OF_TYPE[name] for name in TYPES if name in values.types]
+        own = Values([node, *kinds] if len(kinds) == 1 else [node])
+        others = (
+            writer["oneOf"][other]
+            for (writer, keyword), index in values.decided
+            if keyword == "oneOf"
+            for other in positions(branches_of(writer, keyword).for_values(own) & ~(1 << index))
         )
+        return any(not self.check(one, own) for one in chain(values.all_of("not"), others))
 
     def _are_disjoint(self, values: Values, node: Node) -> bool:
-        """Like :meth:`_excludes`, but only by types, and by properties that tell objects apart."""
+        """Like :meth:`_excludes`, but only by types, ranges, and tags of objects."""
         self._count_steps(values)
         both = values.narrowed(node)
         if not both.types or (
@@ -399,4 +458,4 @@ class _Comparison:
             and any(both.of_property(name).listed == [] for name in both.required)
         ):
             return True
-        return both.listed == []
+        return both.listed == [] or (both.types <= {"integer", "number"} and both.has_empty_range)

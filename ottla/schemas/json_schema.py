@@ -2,8 +2,8 @@
 
 For comparison, a schema becomes a graph of :class:`Node`. A node has only the keywords that
 constrain values, spelled as in draft 2020-12, and holds the target of a ``$ref`` directly in its
-``allOf``. References are resolved in a registry that has the referenced schemas and no way to
-retrieve others.
+``allOf``. References are resolved in a registry that has the referenced schemas, the drafts'
+meta-schemas, and no way to retrieve others.
 """
 
 from __future__ import annotations
@@ -11,41 +11,36 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from graphlib import CycleError, TopologicalSorter
+from itertools import product
 from typing import Any, Final, TypeAlias
 from urllib.parse import urldefrag, urljoin
 
-import jsonschema
-from jsonschema.exceptions import best_match
 from jsonschema.protocols import Validator
+from jsonschema.validators import SPECIFICATIONS
 from referencing import Registry, Resource, Specification
 from referencing.exceptions import Unresolvable
 from referencing.jsonschema import specification_with
 
 from ottla.schemas.errors import InvalidSchemaError, abbreviated, in_reference
 from ottla.schemas.json_text import Json, compact, load, quoted
+from ottla.schemas.json_validity import (
+    DRAFTS,
+    LIST_OF_SCHEMAS,
+    ONE_SCHEMA,
+    SCHEMAS_BY_NAME,
+    problem_in,
+    without_harmless_faults,
+)
 from ottla.schemas.model import ResolvedSchema
 
 _Resolver: TypeAlias = Any  # The library does not export its class.
 
-_DRAFTS: Final[dict[str, Any]] = {
-    "draft-04": jsonschema.Draft4Validator,
-    "draft-06": jsonschema.Draft6Validator,
-    "draft-07": jsonschema.Draft7Validator,
-    "2019-09": jsonschema.Draft201909Validator,
-    "2020-12": jsonschema.Draft202012Validator,
-}
 _DRAFT_NAME: Final = re.compile(r"draft-0\d|2019-09|2020-12")
 _NEWER_KEYWORD: Final = re.compile(
     r'"(\$defs|\$anchor|\$dynamicRef|prefixItems|dependentRequired|dependentSchemas'
     r'|unevaluatedProperties|unevaluatedItems|minContains|maxContains)":'
 )
 
-ONE_SCHEMA: Final = frozenset(
-    {"additionalProperties", "propertyNames", "items", "contains", "not", "if", "then", "else"}
-    | {"unevaluatedProperties", "unevaluatedItems"}
-)
-LIST_OF_SCHEMAS: Final = frozenset({"allOf", "anyOf", "oneOf", "prefixItems"})
-SCHEMAS_BY_NAME: Final = frozenset({"properties", "patternProperties", "dependentSchemas"})
 _IN_PLACE: Final = ("allOf", "anyOf", "oneOf", "not", "if", "then", "else", "dependentSchemas")
 """The keywords whose schemas apply to the value itself, and not to a part of it."""
 
@@ -101,7 +96,7 @@ class JsonSchema:
             ) from None
         self.has_dynamic_references = graph.has_dynamic_references
         self.documents = [root.contents, {name: one.contents for name, one in resources.items()}]
-        draft = _DRAFTS[graph.draft_of(root.contents)]
+        draft = DRAFTS[graph.draft_of(root.contents)]
         self.validator: Validator = draft(root.contents, registry=registry)
 
     def canonical_text(self, *, normalize: bool) -> str:
@@ -125,31 +120,32 @@ def _registry(
             addresses[reference.name] |= {urljoin(base, name) for base in bases}
     relative = [(uri, resources[name]) for name in resources for uri in sorted(addresses[name])]
     exact = [(urldefrag(name).url, resource) for name, resource in resources.items()]
-    registry: Registry[Json] = Registry()
-    return registry.with_resources(relative + exact)
+    registry: Registry[Json] = SPECIFICATIONS
+    other_scheme = [
+        (re.sub("^https?", "http" if uri.startswith("https") else "https", uri), registry[uri])
+        for uri in registry
+    ]
+    return registry.with_resources(other_scheme + relative + exact)
 
 
 def _specification(draft: str) -> Specification[Json]:
-    return specification_with(_DRAFTS[draft].META_SCHEMA["$schema"])
+    return specification_with(DRAFTS[draft].META_SCHEMA["$schema"])
 
 
-def _problem_in(document: Json, draft: str) -> str | None:
-    # Without a format checker: a pattern need not be in the dialect of Python's re.
-    validator = _DRAFTS[draft]
-    error = best_match(validator(validator.META_SCHEMA).iter_errors(document))
-    if error is None:
-        return None
-    place = abbreviated("/".join(["#", *map(str, error.absolute_path)]))
-    return f"the schema is not valid JSON Schema ({draft}): {place}: {abbreviated(error.message)}"
+def _completed(document: dict[str, Json], draft: str) -> dict[str, Json]:
+    """Add the draft. As in Confluent's registry, ``$defs`` also has the ``definitions``."""
+    completed = {**document, "$schema": DRAFTS[draft].META_SCHEMA["$schema"]}
+    if "definitions" in document and isinstance(newer := document.get("$defs", {}), dict):
+        completed["$defs"] = document["definitions"] | newer
+    return completed
 
 
 def _declared_draft(document: Json) -> str | None:
     declared = document.get("$schema") if isinstance(document, dict) else None
     match = _DRAFT_NAME.search(declared) if isinstance(declared, str) else None
-    if match and match[0] not in _DRAFTS:
+    if match and match[0] not in DRAFTS:
         raise InvalidSchemaError(
-            f"$schema is {quoted(declared)}, which is not supported; use one of "
-            f"{', '.join(_DRAFTS)}"
+            f"$schema is {quoted(declared)}, which is not supported; use one of {', '.join(DRAFTS)}"
         )
     return match[0] if match else None
 
@@ -172,15 +168,16 @@ class _Graph:
             drafts = ["2020-12", "2019-09", "draft-07", "draft-04"]
         else:
             drafts = ["draft-07", "draft-04"]
-        problems = []
-        for draft in drafts:
-            if (problem := _problem_in(document, draft)) is None:
-                if isinstance(document, dict):
-                    document = {**document, "$schema": _DRAFTS[draft].META_SCHEMA["$schema"]}
-                self._mark_checked(document, draft)
-                return _specification(draft).create_resource(document)
+        problems, has_old_anchors = [], '"id":"#' in compact(document)
+        for is_lenient, draft in product((has_old_anchors, True), drafts):
+            checked = without_harmless_faults(document, draft) if is_lenient else document
+            if (problem := problem_in(checked, draft)) is None:
+                if isinstance(checked, dict):
+                    checked = _completed(checked, draft)
+                self._mark_checked(checked, draft)
+                return _specification(draft).create_resource(checked)
             problems.append(problem)
-        raise InvalidSchemaError(problems[0])
+        raise InvalidSchemaError(problems[len(drafts)])
 
     def draft_of(self, schema: Json) -> str:
         return self._drafts.get(id(schema), "draft-07")
@@ -189,7 +186,7 @@ class _Graph:
         if not isinstance(schema, dict):
             return
         if (declared := _declared_draft(schema) or draft) != draft and (
-            problem := _problem_in(schema, declared)
+            problem := problem_in(schema, declared)
         ):
             raise InvalidSchemaError(problem)
         self._drafts[id(schema)] = declared
@@ -217,7 +214,8 @@ class _Graph:
         if isinstance(schema, bool):
             return ANYTHING if schema else NOTHING
         if id(schema) not in self._drafts:  # Under a keyword that its draft does not define.
-            if problem := _problem_in(schema, draft):
+            draft = _declared_draft(schema) or draft
+            if problem := problem_in(schema, draft):
                 raise InvalidSchemaError(f"in the target of a $ref, {problem}")
             self._mark_checked(schema, draft)
         if id(schema) not in self._nodes:
@@ -268,7 +266,7 @@ def _constraints(schema: dict[str, Json], draft: str) -> Iterator[tuple[str, Jso
     if is_old and "$ref" in schema:
         yield "$ref", schema["$ref"]  # These drafts ignore everything beside it.
         return
-    known = set(_DRAFTS[draft].VALIDATORS) - {"additionalItems"}
+    known = set(DRAFTS[draft].VALIDATORS) - {"additionalItems"}
     if "if" in known and "if" in schema:
         known |= {"then", "else"}
     if not is_old and "contains" in schema:

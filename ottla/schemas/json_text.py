@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Hashable
 from typing import Any, Final, TypeAlias
 
 from ottla.schemas.errors import InvalidSchemaError, SchemaLimitError, abbreviated
@@ -43,6 +44,15 @@ def load(text: str, *, allow_nan: bool) -> Json:
 def compact(document: Json, *, sort_keys: bool = False) -> str:
     """Return JSON without white space."""
     return json.dumps(document, separators=(",", ":"), ensure_ascii=False, sort_keys=sort_keys)
+
+
+def value_key(value: Json) -> Hashable:
+    """Return a key that is equal for the values that JSON Schema equates."""
+    if isinstance(value, dict):
+        return frozenset((name, value_key(one)) for name, one in value.items())
+    if isinstance(value, list):
+        return ("array", *map(value_key, value))
+    return ("boolean", value) if isinstance(value, bool) else value
 
 
 def quoted(value: Json) -> str:

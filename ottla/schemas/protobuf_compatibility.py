@@ -224,9 +224,13 @@ class _Comparison:
         direction = self._direction
         names = {field.number: field.name for field in self._writer.messages[written].field}
         written_oneofs = _oneofs(self._writer.messages[written])
+        kept = self._reader.fields(read)
+        oneof_names = {number: name for name, one in written_oneofs.items() for number in one}
+        removed = {name: [n for n in one if n not in kept] for name, one in written_oneofs.items()}
         for name, members in _oneofs(self._reader.messages[read]).items():
-            shared = members & names.keys()
-            if len(shared) > 1 and not any(shared <= one for one in written_oneofs.values()):
+            shared = {number for number in members if number in names}
+            related = {oneof_names.get(number) for number in shared}
+            if len(shared) > 1 and (len(related) > 1 or None in related):
                 listed = abbreviated(", ".join(names[number] for number in sorted(shared)))
                 yield direction.problem(
                     f"{path}.{name}",
@@ -236,10 +240,8 @@ class _Comparison:
                     "keep these fields in the oneof",
                 )
                 continue
-            for written_name, written_members in written_oneofs.items():
-                if written_name != name and not written_members & members:
-                    continue
-                for number in sorted(written_members - members):
+            for written_name in sorted(filter(None, related | {name})):
+                for number in sorted(removed.pop(written_name, ())):
                     yield direction.problem(
                         f"{path}.{names[number]}",
                         f"field {number} is not in the oneof {abbreviated(name)} in "

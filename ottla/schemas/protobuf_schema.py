@@ -8,10 +8,10 @@ positions of messages do; see :mod:`ottla.schemas.protobuf_positions`.
 from __future__ import annotations
 
 import base64
-import re
 from collections import defaultdict
 from collections.abc import Iterable
 from functools import cached_property
+from itertools import chain
 from typing import Final
 
 from google.protobuf.descriptor import FileDescriptor
@@ -23,8 +23,9 @@ from google.protobuf.descriptor_pb2 import (
 from google.protobuf.descriptor_pool import DescriptorPool
 from google.protobuf.message import DecodeError
 
-from ottla.schemas.errors import InvalidSchemaError, abbreviated, in_reference
+from ottla.schemas.errors import InvalidSchemaError, SchemaLimitError, abbreviated, in_reference
 from ottla.schemas.model import ResolvedSchema
+from ottla.schemas.protobuf_dialect import blanked, respellings
 from ottla.schemas.protobuf_imports import built_in_import
 from ottla.schemas.protobuf_positions import (
     declared_first,
@@ -52,6 +53,8 @@ class ProtobufSchema:
         self._loading: set[str] = set()
         self._declared_entries: set[str] = set()
         """The entries of maps that the file compiled last spells out."""
+        self._lost: list[str] = []
+        """What the file loaded last has lost by being respelled; it still counts for identity."""
         self._pool = DescriptorPool()
         self._submitted = schema.schema.text
         self.files: dict[str, FileDescriptorProto] = {}
@@ -70,7 +73,7 @@ class ProtobufSchema:
         if self._source is not None and not self._source.is_ambiguous:
             return self._submitted
         file = with_placeholders(self.file)
-        text = print_file(file, self._pool, normalize=False)
+        text = self._printed(file, normalize=False)
         # The descriptor pool accepts more than the compiler, and this text is what gets stored.
         source = outline_of(text)
         if source.imports != list(file.dependency) or (
@@ -83,7 +86,11 @@ class ProtobufSchema:
 
     def canonical_text(self, *, normalize: bool) -> str:
         """Return the schema in one spelling; ``normalize`` also sorts imports and fields."""
-        return print_file(self.file, self._pool, normalize=normalize)
+        return self._printed(self.file, normalize=normalize)
+
+    def _printed(self, file: FileDescriptorProto, *, normalize: bool) -> str:
+        comments = "".join(f"// omitted: {one!a}\n" for one in self._lost)
+        return print_file(file, self._pool, normalize=normalize) + comments
 
     def normalized(self) -> tuple[str, str]:
         """Return the text that a request with ``normalize`` stores, and its canonical text.
@@ -94,15 +101,15 @@ class ProtobufSchema:
         if self._source is not None and self._source.map_entries:
             file = without_placeholders(declared_first(self._compiled))
         return (
-            print_file(with_placeholders(file), self._pool, normalize=True),
-            print_file(file, self._pool, normalize=True),
+            self._printed(with_placeholders(file), normalize=True),
+            self._printed(file, normalize=True),
         )
 
     def former_text(self, *, normalize: bool) -> str | None:
         """Return the canonical text by the compiler's positions, if they may be different."""
         if self._source is None or not self._source.is_ambiguous:
             return None
-        return print_file(self._compiled, self._pool, normalize=normalize)
+        return self._printed(self._compiled, normalize=normalize)
 
     def serialized(self) -> str:
         """Return the descriptor in base64."""
@@ -110,15 +117,35 @@ class ProtobufSchema:
 
     def _loaded(self, name: str, source: FileDescriptorProto | str) -> FileDescriptorProto:
         """Return a file's descriptor, after adding its imports."""
-        outline = outline_of(source) if isinstance(source, str) else Outline([*source.dependency])
         self._loading.add(name)
-        for path in outline.imports:
-            self._import(path)
+        if isinstance(source, str):
+            file = self._compile_leniently(source)
+        else:
+            self._import_all(source.dependency)
+            file, self._lost = source, []
         self._loading.remove(name)
-        file = self._compile(source, outline) if isinstance(source, str) else source
         file.name = name
         file.ClearField("source_code_info")
         return file
+
+    def _import_all(self, paths: Iterable[str]) -> None:
+        for path in paths:
+            self._import(path)
+
+    def _compile_leniently(self, text: str) -> FileDescriptorProto:
+        """Compile the first spelling that is valid, or raise the error of the last."""
+        for spelling, lost in chain([(text, list[str]())], respellings(text)):
+            outline = outline_of(spelling)
+            self._import_all(outline.imports)
+            try:
+                file, self._lost = self._compile(spelling, outline), lost
+            except SchemaLimitError:
+                raise
+            except InvalidSchemaError as error:
+                failure = error
+            else:
+                return file
+        raise failure
 
     def _add(self, file: FileDescriptorProto) -> FileDescriptorProto:
         try:
@@ -153,10 +180,8 @@ class ProtobufSchema:
             if file.name in needed:
                 needed.update(file.dependency)
         files = [file for file in self.files.values() if file.name in needed]
-        letters = list(text)
-        for start, end in outline.map_entries.values():  # The compiler rejects this option.
-            letters[start:end] = re.sub(r"\S", " ", text[start:end])
-        file = compile_text("".join(letters), files, self._run)
+        # The compiler rejects the option map_entry.
+        file = compile_text(blanked(text, outline.map_entries.values()), files, self._run)
         self._declared_entries = _mark_map_entries(file, outline.map_entries)
         return file
 

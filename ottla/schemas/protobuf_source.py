@@ -34,11 +34,14 @@ class Outline:
     """The messages with ``option map_entry = true``, and where that statement starts and ends."""
 
 
+def lexemes_of(text: str) -> list[re.Match[str]]:
+    """Return the words, strings and symbols of a text."""
+    return [one for one in _LEXEME.finditer(text) if not one[0].startswith(("//", "/*", "\ufeff"))]
+
+
 def outline_of(text: str) -> Outline:
     """Return the outline of a file, and check its nesting."""
-    matches = [
-        one for one in _LEXEME.finditer(text) if not one[0].startswith(("//", "/*", "\ufeff"))
-    ]
+    matches = lexemes_of(text)
     words = [one[0] for one in matches]
     outline, scopes, start = Outline(), [_Scope("")], 0
     for index, word in enumerate(words):

@@ -279,3 +279,39 @@ def test_old_values_are_valid_after_a_compatible_change(seed):
             assert reader.is_valid(value), (old.schema.text, new.schema.text, value)
             checked += 1
     assert checked
+
+
+def random_branch(rng):
+    """Return a branch with some of the keywords by which branches are told apart."""
+    tags = [{"const": rng.choice(SCALARS)}, {"enum": rng.sample(SCALARS, 2)}, {}, {"$ref": "#"}]
+    keywords = {
+        "type": rng.choice(["object", "object", "object", "integer", ["object", "null"]]),
+        "properties": {name: rng.choice(tags) for name in rng.sample("abc", rng.randint(1, 2))},
+        "required": rng.sample("abc", rng.randint(1, 2)),
+        "additionalProperties": False,
+        rng.choice(["minimum", "exclusiveMinimum", "maximum", "exclusiveMaximum"]): rng.randrange(
+            3
+        ),
+    }
+    if rng.random() < 0.15:
+        return rng.choice(tags[:2])
+    return {keyword: value for keyword, value in keywords.items() if rng.random() < 0.7}
+
+
+@pytest.mark.parametrize("seed", seeds(60, quick=1))
+def test_old_values_are_valid_after_a_compatible_change_of_branches(seed):
+    rng, checked = random.Random(seed), 0
+    names = [rng.sample("abc", rng.randint(1, 2)) for _ in range(80)]
+    values = SCALARS + [{}] + [{name: rng.choice(SCALARS) for name in one} for one in names]
+    for _ in range(25):
+        branches = [random_branch(rng) for _ in range(4)]
+        old, new = (
+            json_schema({rng.choice(["oneOf", "oneOf", "anyOf"]): rng.sample(branches, count)})
+            for count in (2, rng.choice([3, 4]))
+        )
+        if not problems(old, new):
+            writer, reader = parse_json(old), parse_json(new)
+            for value in filter(writer.is_valid, values):
+                assert reader.is_valid(value), (old.schema.text, new.schema.text, value)
+                checked += 1
+    assert checked

@@ -195,6 +195,7 @@ def test_deep_nesting_is_refused_before_the_compiler_runs():
         ("int32 a = 1;", "optional int32 a = 1;"),
         ("int32 a = 1;", "enum E { X = 0; } E a = 1;"),
         ("int32 a = 1;", "oneof o { int32 a = 1; string b = 2; } message N {}"),
+        ("oneof o { int32 a = 1; int32 b = 2; }", "oneof o { int32 a = 1; } int32 b = 2;"),
         ("oneof o { int32 a = 1; int32 b = 2; }", "oneof p { int32 a = 1; int32 b = 2; }"),
         ("map<string, int32> a = 1; map<string, M> b = 2;", "map<string, int64> c = 1;"),
     ],
