@@ -52,7 +52,7 @@ class AvroSchema:
         is_portable = flattener.is_portable
         self.text = schema.schema.text if is_portable else self.canonical_text(normalize=False)
 
-    def resolved_text(self) -> str:
+    def serialized(self) -> str:
         """Return the schema with the types of its references written out."""
         return compact(self._expand(self.root, "", set(), normalize=False))
 

@@ -80,8 +80,9 @@ def compare(
 
 
 def serialize(schema: ResolvedSchema) -> str:
-    """Return the text for ``format=serialized``: for Protobuf, a descriptor in base64."""
-    if schema.schema.type != SchemaType.PROTOBUF:
+    """Return Protobuf as a descriptor in base64, and Avro with the types of its references."""
+    kind = schema.schema.type
+    if kind == SchemaType.JSON or (kind == SchemaType.AVRO and not schema.dependencies):
         return schema.schema.text
     with requiring_libraries(), refusing_deep_recursion():
         return str(_parse(schema)[0].serialized())

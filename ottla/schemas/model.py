@@ -148,7 +148,7 @@ class SchemaChecker(Protocol):
         """Return why ``schema`` may not follow ``earlier`` (oldest first); empty if it may."""
 
     async def serialize(self, schema: ResolvedSchema) -> str:
-        """Return the text for ``format=serialized``: for Protobuf, a descriptor in base64."""
+        """Return Protobuf as a descriptor in base64, and Avro with the types of its references."""
 
     async def stop(self) -> None:
         """Release all resources."""

@@ -21,10 +21,10 @@ SCHEMA = {"schema": "", "references": [{"name": "a", "subject": f"{TOPIC}-key", 
 UNUSED_GUID = "00000000-0000-0000-0000-000000000000"
 
 
-def row(route: str, requires: str, body=None, *, shared=False, variant="") -> Row:
+def row(route: str, requires: str, body=None, *, shared=False, variant="", query="") -> Row:
     method, pattern = route.split()
     subject = "common.proto" if shared else f"{TOPIC}-none-value"
-    path = pattern.format(subject=subject, version=1, id=999, guid=UNUSED_GUID)
+    path = pattern.format(subject=subject, version=1, id=999, guid=UNUSED_GUID) + query
 
     async def is_served(broker: SecuredBroker) -> bool:
         port = int(broker.broker.addresses.schema_registry.rpartition(":")[2])
@@ -43,6 +43,9 @@ REGISTRY_ROWS = [
         row(f"GET {path}", NO_RIGHT)  # the lists contain what the user may read
         for path in ("/", "/contexts", "/schemas/types", "/schemas", "/subjects")
     ),
+    row("POST /", NO_RIGHT),
+    *(row(f"GET /v1/metadata/{name}", NO_RIGHT) for name in ("id", "version", "deployment")),
+    row("GET /schemas/guids/{guid}/ids", READ_SHARED),
     *(
         row(f"GET {path}", READ_SHARED)
         for path in (
@@ -63,6 +66,13 @@ REGISTRY_ROWS = [
     row(f"POST /compatibility{VERSION}", READ, SCHEMA),
     row(f"POST {SUBJECT}/versions", f"write topic and describe topic or {ADMINISTER}", SCHEMA),
     row(f"POST {SUBJECT}/versions", ADMINISTER, SCHEMA | {"id": 5}, variant="as an import"),
+    row(
+        f"POST {SUBJECT}/versions",
+        f"write topic and describe topic and {CONFIGURE}",
+        SCHEMA,
+        variant="without a compatibility check",
+        query="?force=true",
+    ),
     row(f"DELETE {SUBJECT}", f"delete topic or {ADMINISTER}"),
     row(f"DELETE {SUBJECT}", ADMINISTER, shared=True),
     row(f"DELETE {VERSION}", f"delete topic or {ADMINISTER}"),

@@ -83,17 +83,22 @@ class SchemaService(Protocol):
     async def schema(self, key: int | UUID) -> RegisteredSchema:
         """Return a schema by id or GUID, even if all its versions are soft-deleted."""
 
+    async def ids_of(self, guid: UUID) -> Sequence[int]:
+        """Return the ids of the schemas with this GUID; imports may give it to several."""
+
     async def uses(self, schema_id: int, *, deleted: bool = False) -> Sequence[SubjectVersion]:
         """Return the versions that have a schema."""
 
-    async def referenced_by(self, subject: str, version: int) -> Sequence[int]:
-        """Return the ids of the schemas that reference a version, and are not soft-deleted."""
+    async def referenced_by(
+        self, subject: str, version: int, *, deleted: bool = False
+    ) -> Sequence[int]:
+        """Return the ids of the schemas that reference a version."""
 
     def resolved(self, registered: RegisteredSchema) -> ResolvedSchema:
         """Return a schema with those that it references, for decoding records."""
 
     async def serialized(self, registered: RegisteredSchema) -> str:
-        """Return the text for ``format=serialized``."""
+        """Return Protobuf as a descriptor in base64, and Avro with the types of its references."""
 
     async def look_up(
         self, subject: str, schema: Schema, *, normalize: bool = False, deleted: bool = False
@@ -101,7 +106,7 @@ class SchemaService(Protocol):
         """Return the version of a subject that has this schema."""
 
     async def check(
-        self, subject: str, schema: Schema, version: int | None = None
+        self, subject: str, schema: Schema, version: int | None = None, *, normalize: bool = False
     ) -> Sequence[Incompatibility]:
         """Compare a schema with one version; by default, with those that registering would."""
 
@@ -114,8 +119,12 @@ class SchemaService(Protocol):
         schema_id: int | None = None,
         version: int | None = None,
         guid: UUID | None = None,
+        force: bool = False,
     ) -> SubjectVersion:
-        """Add a version, or return the one that has this schema. ``schema_id`` is for imports."""
+        """Add a version, or return the one that has this schema. ``schema_id`` is for imports.
+
+        ``force`` skips the compatibility check, and needs the right to change the subject's level.
+        """
 
     async def delete(
         self, subject: str, version: int | None = None, *, permanent: bool = False
@@ -138,6 +147,9 @@ class SchemaService(Protocol):
 
     async def own_settings(self) -> dict[str | None, tuple[str, str]]:
         """Return the level and mode of the registry, and of subjects that set one; or ``""``."""
+
+    def cluster_id(self) -> str:
+        """Return the id of the cluster that stores the schemas."""
 
     async def next_id(self) -> int:
         """Return the id that the next new schema gets."""

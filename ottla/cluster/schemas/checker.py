@@ -35,6 +35,6 @@ class ProcessSchemaChecker(WorkerProcess):
         return ()
 
     async def serialize(self, schema: ResolvedSchema) -> str:
-        if schema.schema.type != SchemaType.PROTOBUF:
+        if schema.schema.type != SchemaType.PROTOBUF and not schema.dependencies:
             return schema.schema.text
         return await self.call(check_worker.Serialize(schema), str)

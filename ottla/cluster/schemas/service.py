@@ -138,6 +138,10 @@ class BrokerSchemaService:
             self._rights.check_read(self._registry.users[ids[0]][0])
         raise RegistryError(Code.SCHEMA_NOT_FOUND, f"Schema {key} not found")
 
+    async def ids_of(self, guid: UUID) -> Sequence[int]:
+        await self.schema(guid)
+        return [each for each in _ids_for(self._registry, guid) if self._find_readable(each)]
+
     async def uses(self, schema_id: int, *, deleted: bool = False) -> Sequence[SubjectVersion]:
         await self.schema(schema_id)
         await self._catch_up.attempt()
@@ -150,10 +154,12 @@ class BrokerSchemaService:
             if version.schema_id == schema_id
         ]
 
-    async def referenced_by(self, subject: str, version: int) -> Sequence[int]:
-        number = (await self.version(subject, version, deleted=version != LATEST)).version
-        referrers = self._registry.referrers(subject, {number})
-        return sorted({each.schema_id for _, each in referrers if not each.is_deleted})
+    async def referenced_by(
+        self, subject: str, version: int, *, deleted: bool = False
+    ) -> Sequence[int]:
+        found = await self.version(subject, version, deleted=deleted or version != LATEST)
+        referrers = self._registry.referrers(subject, {found.version})
+        return sorted({each.schema_id for _, each in referrers if deleted or not each.is_deleted})
 
     def resolved(self, registered: RegisteredSchema) -> ResolvedSchema:
         resolved = Resolver(self._registry).stored(registered.schema)
@@ -162,8 +168,8 @@ class BrokerSchemaService:
 
     async def serialized(self, registered: RegisteredSchema) -> str:
         schema = registered.schema
-        if schema.type is not SchemaType.PROTOBUF:
-            return schema.text
+        if schema.type is SchemaType.AVRO:  # It shows the referenced schemas.
+            return await self._checker.serialize(self.resolved(registered))
         return await self._checker.serialize(Resolver(self._registry).stored(schema))
 
     async def compatibility(self, subject: str | None) -> Setting:
@@ -190,6 +196,9 @@ class BrokerSchemaService:
             if subject.compatibility or subject.mode:
                 found[name] = subject.compatibility, subject.mode
         return found
+
+    def cluster_id(self) -> str:
+        return self._catch_up.image.cluster_id
 
     async def next_id(self) -> int:
         self._rights.check_read(None)
@@ -257,19 +266,24 @@ class BrokerSchemaService:
         return await self._read(find)
 
     async def check(
-        self, subject: str, schema: Schema, version: int | None = None
+        self, subject: str, schema: Schema, version: int | None = None, *, normalize: bool = False
     ) -> Sequence[Incompatibility]:
         self._rights.check_read(subject)
         self._check_references(schema)
         await self._catch_up.wait()
         registry = self._registry
         level = CompatibilityLevel(registry.compatibility_of(subject))
-        earlier = (
-            registry.subject(subject).listed()
-            if version is None
-            else [registry.version(subject, version)]
-        )
-        candidate = Candidate(subject, schema, self._checker)
+        earlier = registry.subject(subject).listed()
+        if version == LATEST:
+            earlier = earlier[-1:]  # A first schema has nothing to conflict with.
+        elif version is not None and earlier:
+            earlier = [registry.version(subject, version)]
+        elif version is not None:
+            raise RegistryError(
+                Code.VERSION_NOT_FOUND,
+                f"Version {version} not found; subject {subject!r} has no versions",
+            )
+        candidate = Candidate(subject, schema, self._checker, normalize=normalize)
         async with _time_limit(subject):
             if await candidate.find(registry) and version is None:
                 return ()
@@ -284,6 +298,7 @@ class BrokerSchemaService:
         schema_id: int | None = None,
         version: int | None = None,
         guid: UUID | None = None,
+        force: bool = False,
     ) -> SubjectVersion:
         check_subject_name(subject)
         _check_range("id", schema_id, Code.INVALID_SCHEMA)
@@ -294,6 +309,8 @@ class BrokerSchemaService:
             self._rights.check_change(Operation.WRITE, subject)
         else:
             self._rights.check_read(subject)  # serializers register shared schemas that exist
+        if force:
+            self._rights.check_change(Operation.ALTER_CONFIGS, subject)
         self._check_references(schema)
         is_import = schema_id is not None
         candidate = Candidate(
@@ -306,12 +323,19 @@ class BrokerSchemaService:
                 self._rights.check_change(Operation.ALTER, None)
             async with self._turns.setdefault(subject, asyncio.Lock()):
                 await self._catch_up.wait()
-                while not (added := await self._add(candidate, schema_id, version, guid)):
+                add = partial(self._add, candidate, schema_id, version, guid, force=force)
+                while not (added := await add()):
                     continue  # each repetition has a newer state
                 return added
 
     async def _add(
-        self, candidate: Candidate, schema_id: int | None, version: int | None, guid: UUID | None
+        self,
+        candidate: Candidate,
+        schema_id: int | None,
+        version: int | None,
+        guid: UUID | None,
+        *,
+        force: bool,
     ) -> SubjectVersion | None:
         """Check and submit a version; return ``None`` if the subject has changed meanwhile."""
         check_level(self._catch_up.image)
@@ -324,7 +348,7 @@ class BrokerSchemaService:
                 return known
             check_mode(registry, subject, is_import=False)
             compared = level.versions_to_check(registry.subject(subject).listed())
-            if reasons := await candidate.compare(registry, compared, level):
+            if not force and (reasons := await candidate.compare(registry, compared, level)):
                 raise _incompatible(subject, level, reasons)
         elif guid is not None and guid != content.guid:
             content = replace(content, imported_guid=guid.bytes)
@@ -342,7 +366,8 @@ class BrokerSchemaService:
         if result.is_stale:
             return None
         (number,) = result.versions
-        _log(subject, f"registered version {number} with id {result.schema_id}")
+        unchecked = " without a compatibility check" * force
+        _log(subject, f"registered version {number} with id {result.schema_id}{unchecked}")
         stored = self._registry.schemas.find(result.schema_id) or content
         return SubjectVersion(subject, number, RegisteredSchema(result.schema_id, stored))
 

@@ -1,14 +1,14 @@
 """The registry's queries, bodies and errors as JSON.
 
-Clients of other versions send fields and parameters that are not listed here. Those are ignored,
-unless that would lose something that the client relies on.
+Every field and parameter of Confluent's API works or is rejected. Some ask for what can only be
+empty here, such as aliases. Names that the API does not have are ignored, as they are there.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from itertools import islice
-from typing import Any, Final, TypeVar
+from typing import Any, Final, Literal, TypeVar
 from urllib.parse import parse_qsl
 from uuid import UUID
 
@@ -44,6 +44,9 @@ _ACCEPTED_TYPES: Final = (
 )
 _TIMED_OUT: Final = 50002
 
+FORMATS: Final[dict[str, str]] = {SchemaType.PROTOBUF: "serialized", SchemaType.AVRO: "resolved"}
+"""The other ``format`` of each type of schema. It does not affect the remaining types."""
+
 
 class Query(Struct, rename="camel"):
     """The parameters of all routes."""
@@ -55,15 +58,43 @@ class Query(Struct, rename="camel"):
     force: bool = False
     latest_only: bool = False
     default_to_global: bool = False
+    deleted_as_negative: bool = False
+    fetch_max_id: bool = False
+    recursive: bool = False
     subject_prefix: str = ""
+    context_prefix: str = ""
+    subject: str = ""
+    """Selects the context of an id."""
+    rule_type: str = ""
+    find_tags: str = ""
     format: str = ""
+    reference_format: Literal["default", "qualified"] = "default"
+    """They are the same without contexts."""
     offset: int = 0
     limit: int = -1
 
     @property
     def includes_deleted(self) -> bool:
         """Whether a list needs what is soft-deleted."""
-        return self.deleted or self.deleted_only
+        return self.deleted or self.deleted_only or self.deleted_as_negative
+
+    @property
+    def prefix(self) -> str:
+        """The prefix of subjects, without that of the default context or of all contexts."""
+        return subject_in(self.subject_prefix.removeprefix(":*:"))
+
+    def check(self) -> None:
+        """Raise :exc:`OttlaError` if it asks for something that is not supported."""
+        if self.find_tags:
+            raise HttpRequestError(422, "data contracts are not supported; remove 'findTags'")
+        if self.format.lower() not in ("", "default", "ignore_extensions", *FORMATS.values()):
+            raise unsupported_format(self.format)
+        if subject_in(self.subject).startswith(":."):
+            raise RegistryError(
+                Code.INVALID_SUBJECT,
+                f"subject {self.subject[:100]!r} names a context, and contexts are not supported; "
+                "omit the prefix ':.CONTEXT:'",
+            )
 
     def page(self, items: Iterable[T]) -> Iterable[T]:
         """Return the part of a list that was asked for."""
@@ -88,6 +119,8 @@ class Submission(Struct, rename="camel"):
     guid: UUID | None = None
     metadata: Json | None = None
     rule_set: Json | None = None
+    schema_tags_to_add: list[Json] | None = None
+    schema_tags_to_remove: list[Json] | None = None
 
     def to_schema(self) -> Schema:
         """Return the schema; raises :exc:`InvalidSchemaError`."""
@@ -96,12 +129,19 @@ class Submission(Struct, rename="camel"):
             raise InvalidSchemaError(
                 f"the type {name[:100]!r} is not supported; use one of {', '.join(SchemaType)}"
             )
-        for field, value in (("metadata", self.metadata), ("ruleSet", self.rule_set)):
-            if value and any(value.values()):
+        for field, values in (
+            ("metadata", (self.metadata or {}).values()),
+            ("ruleSet", (self.rule_set or {}).values()),
+            ("schemaTagsToAdd", self.schema_tags_to_add or ()),
+            ("schemaTagsToRemove", self.schema_tags_to_remove or ()),
+        ):
+            if any(values):
                 raise InvalidSchemaError(
                     f"data contracts are not supported; remove {field!r} from the request"
                 )
-        references = tuple(Reference(r.name, r.subject, r.version) for r in self.references or ())
+        references = tuple(
+            Reference(r.name, subject_in(r.subject), r.version) for r in self.references or ()
+        )
         return Schema(SchemaType(name), self.schema, references)
 
 
@@ -125,9 +165,25 @@ def query_of(request: Request) -> Query:
         )
         # Confluent's Python client spells this one differently.
         fields = {name.replace("deleted_only", "deletedOnly"): value for name, value in pairs}
-        return msgspec.convert(fields, Query, strict=False)
+        query = msgspec.convert(fields, Query, strict=False)
     except (msgspec.ValidationError, ValueError) as error:
         raise HttpRequestError(400, f"the query is not valid: {error}") from None
+    query.check()
+    return query
+
+
+def unsupported_format(name: str) -> HttpRequestError:
+    """Return the error for a ``format`` that is not served."""
+    return HttpRequestError(
+        422,
+        f"the format {name[:100]!r} is not supported; omit it, or use 'serialized' for Protobuf "
+        "and 'resolved' for Avro",
+    )
+
+
+def subject_in(text: str) -> str:
+    """Return a subject without the prefix of the default context."""
+    return text.removeprefix(":.:")
 
 
 async def body_of(request: Request, kind: type[T], *, invalid: Code) -> T:

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Awaitable, Callable, Iterator
 from typing import Final
 
 import msgspec
 
+from ottla import __version__
 from ottla.cluster.api.schemas import RegisteredSchema, SchemaService, SubjectVersion
 from ottla.http.api import Api, Route, Session
-from ottla.http.errors import headers_of
+from ottla.http.errors import HttpRequestError, headers_of
 from ottla.http.request import Request
 from ottla.http_api.registry.messages import (
     CONTENT_TYPE,
+    FORMATS,
     Json,
     ModeChange,
     NextId,
@@ -25,6 +28,8 @@ from ottla.http_api.registry.messages import (
     id_in,
     query_of,
     schema_json,
+    subject_in,
+    unsupported_format,
     version_in,
     version_json,
 )
@@ -35,6 +40,18 @@ from ottla.schemas.model import CompatibilityLevel, SchemaType
 
 STREAMED_PIECE_BYTES: Final = 64 * KIB
 """The list of all schemas is sent in pieces, so that it neither fills memory nor delays others."""
+
+_UNSUPPORTED: Final = {
+    "associations": re.compile(rb"/associations([/:].*)?"),
+    "contexts": re.compile(rb"/contexts/.*"),
+    "data contracts": re.compile(
+        rb"/subjects/[^/]+/(metadata|versions/[^/]+/tags)|/dek-registry/.*"
+    ),
+    "exporters": re.compile(rb"/exporters(/.*)?"),
+}
+"""They get the status 404, after which serializers name subjects by their topics."""
+
+_DEFAULT_CONTEXT: Final = re.compile(rb"/contexts/(\.|:\.:|%3[aA]\.%3[aA])(?=/)")
 
 _Handler = Callable[..., Awaitable[object]]
 
@@ -47,7 +64,12 @@ class RegistryApi(Api):
         await request.respond(status, body, headers_of(error), content_type=CONTENT_TYPE)
 
     def path_of(self, request: Request) -> bytes:
-        return request.raw_path.removesuffix(b"/") or b"/"
+        prefix = _DEFAULT_CONTEXT.match(request.raw_path)
+        path = request.raw_path[prefix.end() if prefix else 0 :].removesuffix(b"/") or b"/"
+        for feature, pattern in _UNSUPPORTED.items():
+            if pattern.fullmatch(path):
+                raise HttpRequestError(404, f"{feature} are not supported by this registry")
+        return path
 
 
 def routes_of(service: Callable[[], SchemaService]) -> list[Route]:
@@ -56,13 +78,23 @@ def routes_of(service: Callable[[], SchemaService]) -> list[Route]:
     subject, version = "/subjects/{subject}", "/subjects/{subject}/versions/{version}"
     table: list[tuple[str, str, str, _Handler]] = [
         ("GET", "/", "GetRegistry", _constant({})),
-        ("GET", "/contexts", "ListSchemaContexts", _constant(["."])),
+        ("POST", "/", "GetRegistry", _constant({})),
+        ("GET", "/v1/metadata/id", "GetRegistry", at.cluster),
+        (
+            "GET",
+            "/v1/metadata/version",
+            "GetRegistry",
+            _constant({"version": __version__, "commitId": ""}),
+        ),
+        ("GET", "/v1/metadata/deployment", "GetRegistry", _constant({"attributes": []})),
+        ("GET", "/contexts", "ListSchemaContexts", at.contexts),
         ("GET", "/schemas/types", "ListSchemaTypes", _constant(list(SchemaType))),
         ("GET", "/schemas/ids/{id}", "GetSchema", at.schema),
         ("GET", "/schemas/ids/{id}/schema", "GetSchemaText", at.schema_text),
         ("GET", "/schemas/ids/{id}/subjects", "ListSchemaSubjects", at.subjects_of_schema),
         ("GET", "/schemas/ids/{id}/versions", "ListSchemaVersions", at.versions_of_schema),
         ("GET", "/schemas/guids/{guid}", "GetSchemaByGuid", at.schema_by_guid),
+        ("GET", "/schemas/guids/{guid}/ids", "GetSchemaByGuid", at.ids_of_guid),
         ("GET", "/schemas", "ListSchemas", at.schemas),
         ("GET", "/schemas/next-id", "GetNextSchemaId", at.next_id),
         ("PUT", "/schemas/next-id", "SetNextSchemaId", at.set_next_id),
@@ -89,7 +121,7 @@ def routes_of(service: Callable[[], SchemaService]) -> list[Route]:
             ("DELETE", f"/mode{scope}", "DeleteRegistryMode", at.delete_mode),
         ]
     return [
-        Route(method, path, f"schemas.{name}", _responding(handle))
+        Route(method, path, f"schemas.{name}", _responding(handle, has_subject="{subject}" in path))
         for method, path, name, handle in table
     ]
 
@@ -101,10 +133,14 @@ def _constant(value: object) -> _Handler:
     return handle
 
 
-def _responding(handle: _Handler) -> Callable[..., Awaitable[None]]:
+def _responding(handle: _Handler, *, has_subject: bool) -> Callable[..., Awaitable[None]]:
     """Send a handler's value: bytes as they are, an iterator as a streamed array, else JSON."""
 
     async def respond(request: Request, _session: Session, *parameters: str) -> None:
+        if has_subject and (subject := subject_in(parameters[0])) != parameters[0]:
+            # In settings, the default context itself stands for the registry.
+            is_registry = not subject and re.search(rb"/(config|mode)/[^/]+/?$", request.raw_path)
+            parameters = () if is_registry else (subject, *parameters[1:])
         value = await handle(request, query_of(request), *parameters)
         if isinstance(value, Iterator):
             await _stream(request, value)
@@ -131,11 +167,24 @@ class _Handlers:
     def __init__(self, service: Callable[[], SchemaService]) -> None:
         self._service = service
 
+    async def cluster(self, _request: Request, _query: Query) -> Json:
+        ids = {"kafka-cluster": self._service().cluster_id(), "schema-registry-cluster": "ottla"}
+        return {"scope": {"path": [], "clusters": ids}}
+
+    async def contexts(self, _: Request, query: Query) -> list[str]:
+        return list(query.page(["."] if query.context_prefix in ("", ".") else []))
+
     # --- Schemas ---
 
     async def schema(self, _: Request, query: Query, schema_id: str) -> Json:
         registered = await self._service().schema(id_in(schema_id))
-        return schema_json(registered, await self._text(registered, query))
+        highest = {"maxId": await self._service().next_id() - 1} if query.fetch_max_id else {}
+        return schema_json(registered, await self._text(registered, query)) | highest
+
+    async def ids_of_guid(self, _request: Request, _query: Query, guid: str) -> list[Json]:
+        return [
+            {"context": ".", "id": each} for each in await self._service().ids_of(guid_in(guid))
+        ]
 
     async def schema_by_guid(self, _: Request, query: Query, guid: str) -> Json:
         registered = await self._service().schema(guid_in(guid))
@@ -154,9 +203,10 @@ class _Handlers:
 
     async def schemas(self, _: Request, query: Query) -> Iterator[Json]:
         versions = await self._service().all_versions(
-            prefix=query.subject_prefix, deleted=query.deleted, latest_only=query.latest_only
+            prefix=query.prefix, deleted=query.deleted, latest_only=query.latest_only
         )
-        return (version_json(each, each.registered.content.text) for each in query.page(versions))
+        found = query.page(() if query.rule_type else versions)  # No schema has rules.
+        return (version_json(each, each.registered.content.text) for each in found)
 
     async def next_id(self, _request: Request, _query: Query) -> NextId:
         return NextId(await self._service().next_id())
@@ -167,21 +217,25 @@ class _Handlers:
         return await self.next_id(request, query)
 
     async def _text(self, registered: RegisteredSchema, query: Query) -> str:
-        if query.format == "serialized":
+        wanted, kind = query.format.lower(), registered.content.schema_type
+        if wanted == FORMATS.get(kind):
             return await self._service().serialized(registered)
+        _check_format(query, kind)
         return registered.content.text
 
     # --- Subjects ---
 
     async def subjects(self, _: Request, query: Query) -> list[str]:
-        # Confluent's tools ask for the subjects of all contexts with this prefix.
-        prefix = query.subject_prefix.removeprefix(":*:")
-        found = await self._service().subjects(prefix=prefix, deleted=query.includes_deleted)
+        found = await self._service().subjects(prefix=query.prefix, deleted=query.includes_deleted)
         names = (name for name, is_deleted in found.items() if is_deleted or not query.deleted_only)
         return list(query.page(names))
 
     async def versions(self, _: Request, query: Query, subject: str) -> list[int]:
         found = await self._service().versions(subject, deleted=query.includes_deleted)
+        if query.deleted_as_negative:
+            return list(
+                query.page(-each.version if each.is_deleted else each.version for each in found)
+            )
         numbers = (each.version for each in found if each.is_deleted or not query.deleted_only)
         return list(query.page(numbers))
 
@@ -196,7 +250,10 @@ class _Handlers:
     async def referenced_by(
         self, _: Request, query: Query, subject: str, version: str
     ) -> list[int]:
-        return list(query.page(await self._service().referenced_by(subject, version_in(version))))
+        found = await self._service().referenced_by(
+            subject, version_in(version), deleted=query.deleted
+        )
+        return list(query.page(found))
 
     async def look_up(self, request: Request, query: Query, subject: str) -> Json:
         schema = (await _submission(request)).to_schema()
@@ -207,24 +264,29 @@ class _Handlers:
 
     async def register(self, request: Request, query: Query, subject: str) -> Json:
         sent = await _submission(request)
+        schema = sent.to_schema()
+        _check_format(query, schema.type)
         added = await self._service().register(
             subject,
-            sent.to_schema(),
+            schema,
             normalize=query.normalize,
             # Clients send 0 or -1 for what they leave open.
             schema_id=None if sent.id in (0, -1) else sent.id,
             version=None if sent.version in (0, -1) else sent.version,
             guid=sent.guid,
+            force=query.force,
         )
+        if query.format:
+            return await self._described(added, query)
         schema_id, content = added.registered
         return {"id": schema_id, "guid": content.guid, "version": added.version}
 
     async def check(
-        self, request: Request, _: Query, subject: str, version: str | None = None
+        self, request: Request, query: Query, subject: str, version: str | None = None
     ) -> Json:
         number = None if version is None else version_in(version)
         schema = (await _submission(request)).to_schema()
-        reasons = await self._service().check(subject, schema, number)
+        reasons = await self._service().check(subject, schema, number, normalize=query.normalize)
         return {"is_compatible": not reasons, "messages": list(map(str, reasons))}
 
     async def delete_subject(self, _: Request, query: Query, subject: str) -> list[int]:
@@ -285,9 +347,13 @@ class _Handlers:
         await self._service().set_mode(subject, mode, force=query.force)
         return {"mode": mode}
 
-    async def delete_mode(self, request: Request, _: Query, subject: str | None = None) -> Json:
+    async def delete_mode(self, request: Request, query: Query, subject: str | None = None) -> Json:
         before = await self.mode(request, Query(default_to_global=True), subject)
         await self._service().set_mode(subject, None)
+        if query.recursive and subject is None:
+            for name, (_, mode) in (await self._service().own_settings()).items():
+                if mode:
+                    await self._service().set_mode(name, None)
         return before
 
     async def settings(self, _request: Request, _query: Query) -> Json:
@@ -298,6 +364,11 @@ class _Handlers:
             for subject, (level, mode) in (await self._service().own_settings()).items()
         }
         return {**found.pop(None), "subjects": found}
+
+
+def _check_format(query: Query, schema_type: str) -> None:
+    if (query.format.lower(), schema_type) == ("ignore_extensions", SchemaType.PROTOBUF):
+        raise unsupported_format(query.format)
 
 
 async def _submission(request: Request) -> Submission:
