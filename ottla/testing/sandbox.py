@@ -66,6 +66,9 @@ GRPC_LISTENER_SETTINGS: Final = frozenset(
 )
 """A test that has one of these arranges the gRPC listener itself, and gets no proxy for it."""
 
+GRPC_FAULTS: Final = "testing.grpc.faults.enable"
+"""Not a broker's setting. With ``false``, ``grpc`` is the direct address, as it was up to 0.2.0."""
+
 VOTERS_MAX: Final = 3
 """Brokers of a large cluster that vote, the first ones."""
 
@@ -102,6 +105,10 @@ class OttlaCluster:
         """By id, from 0 on; there while it is started."""
         self._size = size
         self._settings = {**SETTINGS, **(settings or {})}
+        grpc_faults = str(self._settings.pop(GRPC_FAULTS, "true")).lower()
+        if grpc_faults not in {"true", "false"}:
+            raise ValueError(f"{GRPC_FAULTS} is {grpc_faults!r}; specify true or false")
+        self._has_grpc_faults = grpc_faults == "true"
         self._start_timeout_s = start_timeout_s
         self._processes: Sequence[BrokerProcess] = ()
         self._links: dict[tuple[int, int], LinkProxy] = {}
@@ -273,7 +280,7 @@ class OttlaCluster:
             "advertised.listeners": f"PLAINTEXT://{HOST}:{proxy.port}",
         }
         grpc_proxy = None
-        if not GRPC_LISTENER_SETTINGS & settings.keys():
+        if self._has_grpc_faults and not GRPC_LISTENER_SETTINGS & settings.keys():
             # Brokers use the first listener, and clients get the proxies of the second.
             behind = HeldPort()
             self._undo.callback(behind.release)

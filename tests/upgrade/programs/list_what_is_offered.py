@@ -28,11 +28,13 @@ from google.protobuf.descriptor_pb2 import FieldDescriptorProto, FileDescriptorP
 from ottla import __version__
 
 SINCE_0_2 = tuple(map(int, __version__.split(".")[:2])) >= (0, 2)
+SINCE_0_3 = tuple(map(int, __version__.split(".")[:2])) >= (0, 3)
 
 OPTIONS = {
     "Admin": "ConnectionOptions",
     "Consumer": "ConsumerOptions",
     "Producer": "ProducerOptions",
+    "Worker": "WorkerOptions",
 }
 """What each client takes by keyword, as :mod:`ottla.client.settings` has it."""
 
@@ -60,6 +62,7 @@ LABELS = FieldDescriptorProto.Label.Name
 TYPES = FieldDescriptorProto.Type.Name
 SERVICES = ("log", "topics", "configs", "groups", "cluster")
 SERVICES += ("access", "transactions") if SINCE_0_2 else ()
+SERVICES += ("backups", "pubsub", "share_groups") if SINCE_0_3 else ()
 """Those for clients; the others are between brokers."""
 
 
