@@ -7,6 +7,9 @@ of leader, a record that was acquired is available again.
 Two epochs fence stale writers. The coordinator remembers the highest *leader epoch* that has read
 or written a partition's state, and rejects lower ones. The *state epoch* changes when the state is
 read, reset or deleted, and is never reused.
+
+The state also has the :mod:`history <ottla.model.log_history>` of the log that its offsets refer
+to. A read brings the history of the reader's log, and discards the progress from where they differ.
 """
 
 from __future__ import annotations
@@ -18,6 +21,7 @@ from typing import NamedTuple
 from msgspec import Struct
 
 from ottla.model.ids import LeaderEpoch, Offset, TopicId
+from ottla.model.log_history import History
 
 
 class RecordState(IntEnum):
@@ -68,6 +72,8 @@ class ShareStateRead(Struct, frozen=True):
 
     partition: SharePartitionId
     leader_epoch: LeaderEpoch
+    history: History = ()
+    """Of the leader's log. Brokers of 0.3.0 send none."""
 
 
 class ShareStateWrite(Struct, frozen=True):

@@ -25,15 +25,24 @@ class ShareStateRange(_message.Message):
 
 class ReadShareStateRequest(_message.Message):
     __slots__ = ("broker_id", "group_id", "partitions", "reader_id", "read_number")
+    class EpochStart(_message.Message):
+        __slots__ = ("leader_epoch", "start_offset")
+        LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+        START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+        leader_epoch: int
+        start_offset: int
+        def __init__(self, leader_epoch: _Optional[int] = ..., start_offset: _Optional[int] = ...) -> None: ...
     class Partition(_message.Message):
-        __slots__ = ("topic_id", "partition", "leader_epoch")
+        __slots__ = ("topic_id", "partition", "leader_epoch", "history")
         TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
         PARTITION_FIELD_NUMBER: _ClassVar[int]
         LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+        HISTORY_FIELD_NUMBER: _ClassVar[int]
         topic_id: bytes
         partition: int
         leader_epoch: int
-        def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ...) -> None: ...
+        history: _containers.RepeatedCompositeFieldContainer[ReadShareStateRequest.EpochStart]
+        def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., history: _Optional[_Iterable[_Union[ReadShareStateRequest.EpochStart, _Mapping]]] = ...) -> None: ...
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]

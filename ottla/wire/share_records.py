@@ -144,6 +144,7 @@ class ShareStateValue(RecordValue):
         Field("start_offset", "int64", "0+"),
         Field("dead_records", "int64", "0+"),
         Field("ranges", ShareStateRange, "0+", array=True),
+        Field("history", "bytes", "0+", tag=0, tagged="0+"),
     )
     state_epoch: int = 0
     sequence: int = 0
@@ -153,6 +154,9 @@ class ShareStateValue(RecordValue):
     start_offset: int = 0
     dead_records: int = 0
     ranges: list[ShareStateRange] = field(default_factory=list)
+    history: bytes = b""
+    """In a snapshot: pairs of leader epoch (int32) and first offset (int64). It needs no metadata
+    level, because 0.3.0 skips it, and leaves it out whenever it would become wrong."""
 
 
 @dataclass(slots=True, kw_only=True, eq=False, repr=False)

@@ -61,12 +61,12 @@ class ShareShell(Shell):
         offsets = self.answered(DescribeShareOffsets(group_id="g"))
         return {each.topic_partition: each.start_offset for each in offsets}
 
-    def read(self, leader_epoch=0, *, number=None, partition=None):
+    def read(self, leader_epoch=0, *, number=None, partition=None, history=()):
         partition = partition or SharePartitionId(self.topic_id(), 0)
         (result,) = self.answered(
             ReadShareState(
                 group_id="g",
-                partitions=[ShareStateRead(partition, leader_epoch)],
+                partitions=[ShareStateRead(partition, leader_epoch, history)],
                 reader_id=b"broker",
                 read_number=number or next(self._read_numbers),
             )

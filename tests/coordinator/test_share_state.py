@@ -11,6 +11,7 @@ from ottla.coordinator.share.requests import DeleteShareOffsets, DescribeShareOf
 from ottla.model import errors
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import GROUP_BATCH_BYTES_MAX
+from ottla.model.replacing import replace
 from ottla.model.share_state import RecordState, SharePartitionId, StoredRange
 from tests.coordinator.share_shell import JOBS, ShareShell
 
@@ -40,6 +41,49 @@ def test_next_leader_reads_what_the_last_one_wrote(shell):
     state = shell.read(1)
 
     assert (state.start_offset, state.ranges, state.dead_records) == (5, ranges, 3)
+
+
+@pytest.mark.parametrize(
+    ("history", "start_offset", "ranges"),
+    [
+        ([(0, 0), (2, 10), (5, 30)], 20, [done(22, 28)]),
+        ([(0, 0), (2, 10), (5, 25)], 20, [done(22, 25)]),
+        ([(0, 0), (2, 10), (3, 15), (5, 90)], 15, []),
+        ([(0, 0), (5, 90)], 10, []),
+        ([(5, 0)], 0, []),
+        ([(4, 40), (5, 90)], 20, [done(22, 28)]),
+        ([], 20, [done(22, 28)]),
+    ],
+    ids=["clean", "in a range", "regrown", "other branch", "empty log", "deleted", "0.3.0"],
+)
+def test_read_discards_progress_from_where_the_log_differs(shell, history, start_offset, ranges):
+    state = shell.read(2, history=[(0, 0), (2, 10)])
+    shell.write(state, 0, 20, done(22, 28), leader_epoch=2)
+    shell.reload()
+
+    shell.read(5, history=history)
+    shell.reload()
+
+    state = shell.read(5, history=history)
+    assert (state.start_offset, list(state.ranges)) == (start_offset, ranges)
+
+
+def test_offset_of_a_reset_belongs_to_the_leader_epoch_of_its_time(shell):
+    shell.read(0, history=[(0, 0)])
+    topic = shell.image.topics["jobs"]
+    partitions = [replace(each, leader_epoch=3) for each in topic.partitions]
+    shell.change_image(topics={"jobs": replace(topic, partitions=partitions)})
+
+    shell.reset(50)
+
+    assert shell.read(4, history=[(0, 0), (3, 10), (4, 40)]).start_offset == 40
+
+
+def test_progress_of_a_leader_that_sent_no_history_belongs_to_its_epoch(shell):
+    shell.read(0, history=[(0, 0)])
+    shell.write(shell.read(3), 0, 50, leader_epoch=3)
+
+    assert shell.read(4, history=[(0, 0), (3, 10), (4, 40)]).start_offset == 40
 
 
 def test_partition_without_progress_has_no_start_offset(shell):

@@ -30,13 +30,16 @@ from ottla.model.errors import (
     RequestTimedOutError,
     Result,
 )
-from ottla.model.ids import NO_OFFSET, Offset
+from ottla.model.ids import NO_OFFSET, LeaderEpoch, Offset
 from ottla.model.share_state import SharePartitionId, ShareState, ShareStateRead, ShareStateWrite
 from ottla.runtime.deadline_timer import DeadlineTimer
 from ottla.runtime.logging import Event, Severity, emit
 
 STORE_RETRY_MS: Final = 100
 """The pause after a failed call. The store itself has already retried for a while."""
+
+HISTORY_EPOCHS_MAX: Final = 1_000
+"""The latest epochs of the log that a read brings. Progress that is older is not compared."""
 
 STATE_NOT_STORED: Final = Event("share.state_unavailable", Severity.WARNING)
 """A share group's state could not be read or written; delivery pauses until a retry succeeds."""
@@ -51,6 +54,9 @@ class StateOwner(Protocol):
     @property
     def has_readers(self) -> bool:
         """Whether sessions read it. Only they start a group in a partition."""
+
+    def check_leadership(self) -> bool:
+        """Return whether this broker still leads in the same epoch; if not, end."""
 
     def changed(self) -> None:
         """A call to the store has succeeded."""
@@ -76,6 +82,8 @@ class StoredState:
         self.is_current = False
         self.is_unstarted = False
         """Whether the coordinator is known to have no start offset."""
+        self.finished_before = Offset(0)
+        """The start offset that the coordinator confirmed last; 0 while there is none."""
         self._state_epoch: int | None = None
         self._sequence = 0
         self._waiting: list[Stored] = []
@@ -188,10 +196,11 @@ class StoredState:
         if self._closed_by is not None:
             return
         if error is None:
+            self.finished_before = max(Offset(0), write.start_offset)
             self._succeeded(is_current=self.machine is not None)
         elif isinstance(error, FencedStateEpochError | GroupIdNotFoundError):
             machine, self.machine = self.machine, None
-            self._state_epoch, self.is_current = None, False
+            self._state_epoch, self.is_current, self.finished_before = None, False, Offset(0)
             self._owner.discarded(machine)
             self._report(
                 FencedStateEpochError(
@@ -209,10 +218,14 @@ class StoredState:
 
     def begin_read(self) -> ShareStateRead | None:
         """Return what to read, if anything."""
-        if self._closed_by is not None or self._is_pausing:
+        if self._closed_by is not None or self._is_pausing or not self._owner.check_leadership():
             return None
         self._in_call, self._waiting = self._waiting, []
-        return ShareStateRead(self._id, self._leader_epoch)
+        log = self._partition.log
+        history: list[tuple[LeaderEpoch, Offset]] = [*log.leader_epochs.entries]
+        if not history or history[-1][0] < self._leader_epoch:
+            history.append((self._leader_epoch, log.log_end_offset))
+        return ShareStateRead(self._id, self._leader_epoch, history[-HISTORY_EPOCHS_MAX:])
 
     def finish_read(self, result: Result[ShareState]) -> None:
         """Take the result of :meth:`begin_read`."""
@@ -227,7 +240,9 @@ class StoredState:
             self._state_epoch, self._sequence = result.state_epoch, 0
             self.is_unstarted = result.start_offset < 0
             if not self.is_unstarted:
-                self._create_machine(result).truncate(self._partition.log.log_end_offset)
+                machine = self._create_machine(result)
+                machine.truncate(self._partition.log.log_end_offset)
+                self.finished_before = Offset(machine.start_offset)
             self._succeeded(is_current=self.machine is not None and not self.machine.has_changes)
 
     # --- Inside ---

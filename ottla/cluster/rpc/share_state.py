@@ -73,9 +73,11 @@ class RemoteShareState:
         )
         for each in request.partitions:
             topic_id, number = each.partition
-            message.partitions.add(
+            added = message.partitions.add(
                 topic_id=topic_id.bytes, partition=number, leader_epoch=each.leader_epoch
             )
+            for epoch, start_offset in each.history:
+                added.history.add(leader_epoch=epoch, start_offset=start_offset)
         response = await self._call(
             coordinator, lambda stub: stub.ReadShareState(message, timeout=timeout_ms / 1000)
         )
@@ -149,13 +151,7 @@ class ShareStateServicer(pb_grpc.ShareStatesServicer):
             results = await self._groups.submit(
                 ReadShareState(
                     group_id=request.group_id,
-                    partitions=[
-                        ShareStateRead(
-                            _partition(each.topic_id, each.partition),
-                            LeaderEpoch(each.leader_epoch),
-                        )
-                        for each in request.partitions
-                    ],
+                    partitions=list(map(_read, request.partitions)),
                     reader_id=request.reader_id,
                     read_number=request.read_number,
                 )
@@ -205,6 +201,14 @@ def _partition(topic_id: bytes, number: int) -> SharePartitionId:
         return SharePartitionId(TopicId(UUID(bytes=topic_id)), number)
     except ValueError:
         raise InvalidRequestError("specify each topic by its 16-byte id") from None
+
+
+def _read(message: pb.ReadShareStateRequest.Partition) -> ShareStateRead:
+    return ShareStateRead(
+        _partition(message.topic_id, message.partition),
+        LeaderEpoch(message.leader_epoch),
+        [(LeaderEpoch(each.leader_epoch), Offset(each.start_offset)) for each in message.history],
+    )
 
 
 def _write(message: pb.WriteShareStateRequest.Partition) -> ShareStateWrite:

@@ -11,21 +11,24 @@ on the order in the log, and ignores slots that have not been overwritten since 
 
 from __future__ import annotations
 
+import struct
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from ottla.config.share_settings import RECORD_LOCKS_MAX
 from ottla.coordinator.effects import GroupRecord
 from ottla.coordinator.requests import NO_LEADER_EPOCH
-from ottla.coordinator.share.ranges import FINISHED, merged
+from ottla.coordinator.share.ranges import FINISHED, below, merged
 from ottla.coordinator.share.requests import ShareOffset
 from ottla.model.errors import FencedLeaderEpochError, FencedStateEpochError, InvalidRequestError
 from ottla.model.ids import NO_OFFSET, LeaderEpoch, Offset, TopicPartition
 from ottla.model.limits import MIB
+from ottla.model.log_history import History, first_divergence, history_up_to
 from ottla.model.share_state import (
     RecordState,
     SharePartitionId,
     ShareState,
+    ShareStateRead,
     ShareStateWrite,
     StoredRange,
 )
@@ -42,6 +45,12 @@ Besides the locked records, up to 22,000 may wait for another attempt or for the
 
 CAUSE_BYTES_PER_RECORD_MAX: Final = 5 * MIB
 """With the most ranges, a snapshot then still fits into a batch. Further causes are left out."""
+
+STORED_EPOCHS_MAX: Final = 8
+"""Of the log's history, in every snapshot. A log that has none of them is taken to differ from
+where the first began, or from where a later epoch begins in it."""
+
+_EPOCH_START: Final = struct.Struct(">iq")
 
 _RECORD_OVERHEAD_RANGES: Final = 4
 """A record without ranges is about as large as this many ranges."""
@@ -66,6 +75,8 @@ class PartitionState:
         self._read_number = 0
         self._start_offset = NO_OFFSET
         self._dead_records = 0
+        self._history = b""
+        """Packed, because most writes are snapshots."""
         self._ranges: Sequence[StoredRange] = ()
         """Replaced and never changed, because responses refer to it."""
         self._last_slot = _SNAPSHOT_SLOT
@@ -114,16 +125,24 @@ class PartitionState:
         return read_number > self._read_number
 
     def fence(
-        self, state_epoch: int, leader_epoch: LeaderEpoch, reader_id: bytes, read_number: int
+        self, state_epoch: int, read: ShareStateRead, reader_id: bytes, read_number: int
     ) -> GroupRecord:
-        """Accept writes only from this reader from now on."""
+        """Accept writes only from this reader, and discard progress on records that it lacks."""
+        end_offset = first_divergence(list(_EPOCH_START.iter_unpack(self._history)), read.history)
+        if self._ranges and self._ranges[-1].end_offset > end_offset:
+            self._ranges = below(self._ranges, end_offset)
+        self._start_offset = min(self._start_offset, end_offset)
+        self._history = _packed(read.history or history_up_to(read.leader_epoch))
         self._state_epoch, self._sequence = state_epoch, _NO_SEQUENCE
-        self._leader_epoch = leader_epoch
+        self._leader_epoch = read.leader_epoch
         self._reader_id, self._read_number = reader_id, read_number
         return self._new_snapshot()
 
-    def reset(self, state_epoch: int, start_offset: Offset) -> GroupRecord:
-        """Discard all progress, and start at ``start_offset``."""
+    def reset(
+        self, state_epoch: int, start_offset: Offset, leader_epoch: LeaderEpoch
+    ) -> GroupRecord:
+        """Discard all progress, and start at an offset of the log as of ``leader_epoch``."""
+        self._history = _packed(history_up_to(max(leader_epoch, self._leader_epoch)))
         self._state_epoch, self._sequence = state_epoch, _NO_SEQUENCE
         self._start_offset, self._ranges, self._dead_records = start_offset, (), 0
         return self._new_snapshot()
@@ -181,7 +200,7 @@ class PartitionState:
 
     def snapshot(self) -> GroupRecord:
         """Return a record with the complete state."""
-        return GroupRecord(self._snapshot_key, self._value(self._ranges))
+        return GroupRecord(self._snapshot_key, self._value(self._ranges, self._history))
 
     def tombstones(self) -> Iterator[GroupRecord]:
         """Yield the records that delete the state, starting with the snapshot's."""
@@ -207,6 +226,11 @@ class PartitionState:
             self._ranges = self._merged(list(map(_stored_range, value.ranges)), start_offset)
             self._start_offset, self._dead_records = start_offset, value.dead_records
             self._sequence = value.sequence
+        if len(snapshot.history) % _EPOCH_START.size:
+            raise MalformedError(f"the history in {self._name} has {len(snapshot.history)} bytes")
+        self._history = bytes(snapshot.history)
+        if not self._history and self._sequence != _NO_SEQUENCE:  # A leader wrote it, in 0.3.0.
+            self._history = _packed(history_up_to(self._leader_epoch))
         # Slots with updates are not free, so the next write must be a snapshot.
         self._last_slot = UPDATE_SLOTS_MAX
         return True
@@ -215,7 +239,7 @@ class PartitionState:
         self._last_slot, self._updated_ranges = _SNAPSHOT_SLOT, 0
         return self.snapshot()
 
-    def _value(self, ranges: Sequence[StoredRange]) -> bytes:
+    def _value(self, ranges: Sequence[StoredRange], history: bytes = b"") -> bytes:
         return write_record_value(
             ShareStateValue(
                 state_epoch=self._state_epoch,
@@ -226,6 +250,7 @@ class PartitionState:
                 start_offset=self._start_offset,
                 dead_records=self._dead_records,
                 ranges=list(_written_ranges(ranges)),
+                history=history,
             )
         )
 
@@ -237,6 +262,10 @@ def state_key(group_id: str, partition: SharePartitionId, slot: int) -> bytes:
             group_id=group_id, topic_id=partition.topic_id, partition=partition.partition, slot=slot
         )
     )
+
+
+def _packed(history: History) -> bytes:
+    return b"".join(_EPOCH_START.pack(*each) for each in history[-STORED_EPOCHS_MAX:])
 
 
 def _written_ranges(ranges: Sequence[StoredRange]) -> Iterator[ShareStateRange]:

@@ -41,6 +41,15 @@ def merged(
     return ranges
 
 
+def below(stored: Sequence[StoredRange], end_offset: Offset) -> list[StoredRange]:
+    """Return ``stored`` with nothing from ``end_offset`` on."""
+    return [
+        replace(each, end_offset=min(each.end_offset, end_offset))
+        for each in stored
+        if each.first_offset < end_offset
+    ]
+
+
 def _put(ranges: list[StoredRange], new: StoredRange) -> None:
     # The ranges that overlap or touch the new one.
     low = bisect_left(ranges, new.first_offset, key=_end_offset)

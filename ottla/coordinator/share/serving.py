@@ -203,7 +203,7 @@ class ShareServing:
     def _read(
         self, group: ShareGroup, request: ReadShareState, read: ShareStateRead, effects: Effects
     ) -> Result[ShareState]:
-        reader = read.leader_epoch, request.reader_id, request.read_number
+        reader = request.reader_id, request.read_number
         try:
             name = self._image.topic_names.get(read.partition.topic_id)
             if name is None:
@@ -212,9 +212,9 @@ class ShareServing:
                     "refresh the metadata and retry"
                 )
             state = self._state_of(group, TopicPartition(name, read.partition.partition))
-            if state.is_new_read(*reader):
+            if state.is_new_read(read.leader_epoch, *reader):
                 state_epoch = self._next_state_epoch(effects)
-                effects.records.append(state.fence(state_epoch, *reader))
+                effects.records.append(state.fence(state_epoch, read, *reader))
                 group.partitions[read.partition] = state
         except OttlaError as error:
             return error
@@ -284,7 +284,8 @@ class ShareServing:
         except OttlaError as error:
             return error
         state_epoch = self._next_state_epoch(effects)
-        effects.records.append(state.reset(state_epoch, offset))
+        partition = self._image.topics[topic_partition.topic].partitions[topic_partition.partition]
+        effects.records.append(state.reset(state_epoch, offset, partition.leader_epoch))
         group.partitions[self._id_of(topic_partition)] = state
         return None
 
