@@ -5,6 +5,7 @@ from __future__ import annotations
 from ottla.broker.wiring import BrokerParts
 from ottla.cluster.api.gate import Gate
 from ottla.cluster.delivery.context import DeliveryContext
+from ottla.cluster.delivery.retention import QueueRetention
 from ottla.cluster.delivery.service import BrokerDeliveryService
 from ottla.cluster.delivery.windows import WindowCache
 from ottla.cluster.services.offsets import BrokerOffsetsService
@@ -38,4 +39,6 @@ def wire_delivery(parts: BrokerParts, config: BrokerConfig, gate: Gate) -> Broke
         clock=clock,
         machine=control.surroundings.delivery,
     )
-    return BrokerDeliveryService(context, gate)
+    service = BrokerDeliveryService(context, gate)
+    parts.maintenance.retention_guard = QueueRetention(service)
+    return service

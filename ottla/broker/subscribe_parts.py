@@ -13,6 +13,7 @@ from ottla.cluster.rpc.subscription_relay import RelayLinks
 from ottla.cluster.subscribe.decoding import Decoder
 from ottla.cluster.subscribe.feeds import Feeds
 from ottla.cluster.subscribe.peers import Peers
+from ottla.cluster.subscribe.queue_setup import QueueSetup
 from ottla.cluster.subscribe.relay import RelaySession
 from ottla.cluster.subscribe.relay_groups import GroupRelay
 from ottla.cluster.subscribe.service import BrokerSubscribeService, Host
@@ -64,6 +65,7 @@ class SubscribeParts:
         self._control = control
         self._readers = readers
         self._tasks = _Tasks()
+        self.queues = QueueSetup(control.metadata)
         self._new_session: Callable[[], RelaySession]
         self.service: BrokerSubscribeService
         self.links = RelayLinks(
@@ -101,6 +103,7 @@ class SubscribeParts:
                 tasks=tasks,
                 clock=clock,
                 quotas=services.quotas,
+                queues=self.queues,
                 ended=ended,
             ),
         )

@@ -22,7 +22,6 @@ from functools import partial
 from ottla.celery import frames
 from ottla.client.settings import BOOTSTRAP_DEFAULT, ConnectionSettings, read_settings
 from ottla.client.worker.consumer import ShareConsumer
-from ottla.client.worker.creation import ensure_queue
 from ottla.client.worker.delivery import ACCEPTED, RETURNED, Delivery, Outcome, rejected, released
 from ottla.model.errors import OttlaError
 
@@ -92,12 +91,11 @@ class Relay(logging.Handler):
             settings,
             received=partial(self._received, frame.queue),
             crashed=self._failed,
+            creates_queue=frame.creates_queue,
         )
 
         async def start() -> None:
             try:
-                if frame.creates_queue:
-                    await ensure_queue(frame.queue, settings)
                 await consumer.start()
             except OttlaError as error:
                 self._failed(error)

@@ -17,6 +17,7 @@ from ottla.config.broker_setting import BrokerSetting, Section
 from ottla.config.topic_settings import DEAD_LETTERS_ALLOWED, INT32_MAX
 from ottla.config.values import Choice, Flag, Kind, Number
 from ottla.model.limits import CONSUMER_GROUP_MEMBERS_MAX, TOPIC_NAME_CHARACTERS_MAX
+from ottla.model.queues import KEEP_UNFINISHED
 
 LOCK_DURATION_MAX_MS: Final = 12 * 3_600_000
 """For consumers that cannot renew a lock; the same as in SQS."""
@@ -192,6 +193,14 @@ SHARE_GROUP_ONLY_ROWS: Final = (
         "whole batches.",
     ),
     _row(
+        KEEP_UNFINISHED,
+        Flag(),
+        "false",
+        "If true, retention deletes no record of the topic that has the group's name until the "
+        "group has finished it, regardless of retention.ms and retention.bytes. New queues have "
+        "it. Enabling it requires CREATE or ALTER_CONFIGS on that topic.",
+    ),
+    _row(
         DEAD_LETTER_TOPIC,
         _DeadLetterTopic(),
         "",
@@ -328,6 +337,11 @@ def share_contradictions(settings: ShareSettings, prefix: str) -> Iterator[tuple
             "would expire"
         )
         yield key, message
+
+
+def keeps_unfinished(group_configs: Mapping[str, str]) -> bool:
+    """Return whether a group with these settings holds back the retention of its topic."""
+    return group_configs.get(KEEP_UNFINISHED) == "true"
 
 
 def allows_dead_letters(topic_configs: Mapping[str, str]) -> bool:

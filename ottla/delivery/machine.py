@@ -120,7 +120,7 @@ class DeliveryMachine:
     def truncate(self, log_end_offset: int) -> None:
         """Forget loaded state beyond the end of the log, so that new records there are delivered.
 
-        An unclean election can leave such state, and so can a reset to too high an offset.
+        A reset to too high an offset leaves such state.
         """
         if log_end_offset >= self.fresh_offset:
             return
@@ -250,23 +250,31 @@ class DeliveryMachine:
         self, holder: Holder, ranges: Sequence[Acknowledgement], now_ms: int
     ) -> list[AcquiredRange]:
         """Apply validated acknowledgements; return the records that ``holder`` does not hold."""
-        spans = self._spans
-        rejected: list[AcquiredRange] = []
+        spans, rejected = self._spans, self.not_held(holder, ranges)
         for each in ranges:
-            offset, end = each.first_offset, each.end_offset
-            for span in spans.overlapping(offset, end):
-                if span.holder is not holder:
-                    continue
-                part = spans.detach(span, offset, end)
-                if part.first > offset and each.type != _GAP:
-                    rejected.append(AcquiredRange(offset, part.first, 0))
-                offset = part.end
-                self.acknowledged[each.type] += part.end - part.first
-                self._apply(part, holder, each, now_ms)
-            # A client may also report the gaps between its records, which were never acquired.
-            if offset < end and each.type != _GAP:
-                rejected.append(AcquiredRange(offset, end, 0))
+            for span in spans.overlapping(each.first_offset, each.end_offset):
+                if span.holder is holder:
+                    part = spans.detach(span, each.first_offset, each.end_offset)
+                    self.acknowledged[each.type] += part.end - part.first
+                    self._apply(part, holder, each, now_ms)
         return rejected
+
+    def not_held(self, holder: Holder, ranges: Sequence[Acknowledgement]) -> list[AcquiredRange]:
+        """Return the acknowledged records that ``holder`` does not hold."""
+        missing: list[AcquiredRange] = []
+        for each in ranges:
+            # A client may also report the gaps between its records, which were never acquired.
+            if each.type == _GAP:
+                continue
+            offset, end = each.first_offset, each.end_offset
+            for span in self._spans.overlapping(offset, end):
+                if span.holder is holder:
+                    if span.first > offset:
+                        missing.append(AcquiredRange(offset, span.first, 0))
+                    offset = span.end
+            if offset < end:
+                missing.append(AcquiredRange(offset, end, 0))
+        return missing
 
     def _apply(self, span: Span, holder: Holder, outcome: Acknowledgement, now_ms: int) -> None:
         kind = outcome.type

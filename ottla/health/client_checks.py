@@ -9,6 +9,7 @@ from typing import Final
 from ottla.client.admin.queue_state import QueueDescription
 from ottla.health.facts import Facts
 from ottla.health.finding import Finding, Severity
+from ottla.model.queues import KEEP_UNFINISHED, KEPT_JOBS
 from ottla.model.wording import counted, duration, named, plural
 
 QUEUE_AGE_MAX_S: Final = 900
@@ -80,7 +81,7 @@ def check_backlogs(facts: Facts) -> Iterator[Finding]:
 
 
 def check_queues(facts: Facts) -> Iterator[Finding]:
-    """Find queues with dead letters, or with records that no worker takes."""
+    """Find queues with dead letters, or with records that no worker takes or retention deletes."""
     for queue in facts.queues:
         name = queue.name
         for severity, problem, remedy in _problems_of_queue(queue, facts.now_ms):
@@ -92,6 +93,17 @@ def check_queues(facts: Facts) -> Iterator[Finding]:
                 command=f"ottla queue describe {_argument(name)}",
                 queue=name,
             )
+        if _may_lose_jobs(queue, facts):
+            yield Finding(
+                severity=Severity.NOTE,
+                check="queues",
+                problem=f"Retention deletes the records of queue {name} even if they are "
+                "unfinished.",
+                remedy="Keep them until they are finished; a backlog then takes disk space without "
+                "a limit.",
+                command=f"ottla queue alter {_argument(name)} --config {KEEP_UNFINISHED}=true",
+                queue=name,
+            )
         if queue.dead and queue.dead_letter_ids:
             yield Finding(
                 severity=Severity.NOTE,
@@ -101,6 +113,17 @@ def check_queues(facts: Facts) -> Iterator[Finding]:
                 command=f"ottla queue dead-letters {_argument(name)}",
                 queue=name,
             )
+
+
+def _may_lose_jobs(queue: QueueDescription, facts: Facts) -> bool:
+    topic = facts.topic_settings.get(queue.name, {})
+    return (
+        facts.cluster.metadata_level >= KEPT_JOBS
+        and queue.name in queue.topics
+        and queue.configs.get(KEEP_UNFINISHED) == "false"
+        and "delete" in topic.get("cleanup.policy", "")
+        and any(topic.get(key, "-1") != "-1" for key in ("retention.ms", "retention.bytes"))
+    )
 
 
 def _problems_of_queue(queue: QueueDescription, now_ms: int) -> Iterator[tuple[Severity, str, str]]:

@@ -104,7 +104,11 @@ class PollQuery(SubscribeQuery, kw_only=True, forbid_unknown_fields=True):
         int, Meta(ge=1, le=DELIVERY_RECORDS_MAX, description="The most records in the response.")
     ] = DELIVERY_RECORDS_MAX
     idle_timeout_ms: Annotated[
-        Int32, _described("With a group: leave it after this time without a request; 0: 30,000.")
+        Int32,
+        _described(
+            "With a group: leave it after this time without a request; 0: 30,000. Unacknowledged "
+            "records prevent that if ack_timeout_ms is given, or in a queue if this is not."
+        ),
     ] = 0
 
 

@@ -89,7 +89,7 @@ class Relayed(_message.Message):
         read_committed: bool
         def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., timestamp_ms: _Optional[int] = ..., read_committed: _Optional[bool] = ...) -> None: ...
     class OpenShare(_message.Message):
-        __slots__ = ("group_id", "member_id", "topic", "topic_id", "partitions", "starts_at_latest", "read_committed")
+        __slots__ = ("group_id", "member_id", "topic", "topic_id", "partitions", "starts_at_latest", "read_committed", "metadata_offset")
         GROUP_ID_FIELD_NUMBER: _ClassVar[int]
         MEMBER_ID_FIELD_NUMBER: _ClassVar[int]
         TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -97,6 +97,7 @@ class Relayed(_message.Message):
         PARTITIONS_FIELD_NUMBER: _ClassVar[int]
         STARTS_AT_LATEST_FIELD_NUMBER: _ClassVar[int]
         READ_COMMITTED_FIELD_NUMBER: _ClassVar[int]
+        METADATA_OFFSET_FIELD_NUMBER: _ClassVar[int]
         group_id: str
         member_id: str
         topic: str
@@ -104,7 +105,8 @@ class Relayed(_message.Message):
         partitions: _containers.RepeatedScalarFieldContainer[int]
         starts_at_latest: bool
         read_committed: bool
-        def __init__(self, group_id: _Optional[str] = ..., member_id: _Optional[str] = ..., topic: _Optional[str] = ..., topic_id: _Optional[bytes] = ..., partitions: _Optional[_Iterable[int]] = ..., starts_at_latest: _Optional[bool] = ..., read_committed: _Optional[bool] = ...) -> None: ...
+        metadata_offset: int
+        def __init__(self, group_id: _Optional[str] = ..., member_id: _Optional[str] = ..., topic: _Optional[str] = ..., topic_id: _Optional[bytes] = ..., partitions: _Optional[_Iterable[int]] = ..., starts_at_latest: _Optional[bool] = ..., read_committed: _Optional[bool] = ..., metadata_offset: _Optional[int] = ...) -> None: ...
     class AcquiredPart(_message.Message):
         __slots__ = ("partition", "batches", "ranges", "error")
         PARTITION_FIELD_NUMBER: _ClassVar[int]

@@ -7,7 +7,7 @@ from uuid import uuid4
 
 import pytest
 
-from ottla.client import TopicPartition
+from ottla.client import ConfigChange, ConfigOperation, ConfigResource, TopicPartition
 from ottla.client.blocking import Admin, Producer, Worker
 from tests.advice.user import eventually
 from tests.integration.test_console import Browser
@@ -73,6 +73,19 @@ def test_dead_letter_with_a_schema_is_decoded(user, broker):
     assert '{"order":4711}' in user.run("queue", "dead-letters", queue.name)
     assert document(user, "dead-letters", queue.name)[0]["value_decoded"] == {"order": 4711}
     assert "value_decoded" not in document(user, "dead-letters", queue.name, "--raw")[0]
+
+
+def test_queue_of_an_earlier_version_is_protected_from_retention(user, broker):
+    name, key = broker.queue().name, "share.retention.keep.unfinished"
+    problem = f"Retention deletes the records of queue {name}"
+    assert not user.finding(problem)
+    with Admin(broker.grpc) as admin:
+        unset = ConfigChange(key, operation=ConfigOperation.DELETE)
+        admin.alter_configs({ConfigResource.group(name): [unset]})
+
+    user.follow("health/client_checks.py", "queue alter --config", user.finding(problem))
+
+    assert f"{key}\ttrue" in user.run("queue", "describe", name)
 
 
 def test_dead_letters_are_listed_resent_and_discarded(user, queue):

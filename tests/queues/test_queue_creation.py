@@ -32,7 +32,8 @@ async def test_concurrent_calls_create_one_complete_queue(admin, name):
     assert len((await admin.describe_topics([name]))[0].partitions) == 2
     assert await own_configs(admin, ConfigResource.topic(f"dlq.{name}")) == DEAD_LETTER_DEFAULTS
     assert await own_configs(admin, ConfigResource.group(name)) == GROUP_DEFAULTS | {
-        "errors.deadletterqueue.topic.name": f"dlq.{name}"
+        "errors.deadletterqueue.topic.name": f"dlq.{name}",
+        "share.retention.keep.unfinished": "true",
     }
 
 

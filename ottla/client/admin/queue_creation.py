@@ -26,6 +26,7 @@ from ottla.client.clock import monotonic_ms
 from ottla.client.rpc import call
 from ottla.model.administration import ConfigChange, ConfigResource, ConfigSource
 from ottla.model.errors import (
+    InvalidConfigError,
     InvalidRequestError,
     InvalidTopicError,
     OttlaError,
@@ -34,13 +35,14 @@ from ottla.model.errors import (
     TopicAuthorizationError,
     UnknownTopicOrPartitionError,
 )
-from ottla.model.limits import BATCH_BYTES_MAX, GIB, TOPIC_NAME_CHARACTERS_MAX
+from ottla.model.limits import TOPIC_NAME_CHARACTERS_MAX
+from ottla.model.queues import COPY_RECORD as COPY_RECORD  # noqa: PLC0414
+from ottla.model.queues import DEAD_LETTER_DEFAULTS, KEEP_UNFINISHED
+from ottla.model.queues import DEAD_LETTER_PREFIX as DEAD_LETTER_PREFIX  # noqa: PLC0414
+from ottla.model.queues import DEAD_LETTER_TOPIC as DEAD_LETTER_TOPIC  # noqa: PLC0414
 from ottla.model.topic_names import check_topic_name
 from ottla.v1 import configs_pb2
 
-DEAD_LETTER_PREFIX: Final = "dlq."
-DEAD_LETTER_TOPIC: Final = "errors.deadletterqueue.topic.name"
-COPY_RECORD: Final = "errors.deadletterqueue.copy.record.enable"
 OFFSET_RESET: Final = "share.auto.offset.reset"
 
 RESOLVED_SUFFIX: Final = ".resolved"
@@ -60,21 +62,6 @@ GROUP_DEFAULTS: Final = {
     "share.retry.backoff.max.ms": "300000",
     COPY_RECORD: "true",
 }
-
-_ANY_TIME: Final = str(2**63 - 1)
-
-DEAD_LETTER_DEFAULTS: Final = {
-    "errors.deadletterqueue.group.enable": "true",
-    "cleanup.policy": "delete",
-    "retention.ms": "-1",
-    "retention.bytes": "-1",
-    # A letter has more headers than its record, and the source's limit applies after compression.
-    "max.message.bytes": str(BATCH_BYTES_MAX),
-    "segment.bytes": str(GIB),
-    "message.timestamp.before.max.ms": _ANY_TIME,
-    "message.timestamp.after.max.ms": _ANY_TIME,
-}
-"""Set explicitly, so that no default of the brokers deletes or rejects a dead letter."""
 
 QUEUE_MARKERS: Final = frozenset({OFFSET_RESET, COPY_RECORD})
 """A group that has both settings is already a queue."""
@@ -111,6 +98,8 @@ async def create_queue(admin: ShareGroupAdmin, wanted: NewTopic) -> bool:
     settings = present
     if is_new:
         settings = GROUP_DEFAULTS | {DEAD_LETTER_TOPIC: DEAD_LETTER_PREFIX + name}
+        if await _may_keep_unfinished(admin, group):
+            settings[KEEP_UNFINISHED] = "true"
         settings |= of_group | present
         await _check_group_type(admin, name)
         await _set_missing(admin, group, settings, validate_only=True)
@@ -139,6 +128,16 @@ def _check_name(name: str) -> None:
         raise InvalidTopicError(
             f"the queue name has {len(name)} characters; use at most {QUEUE_NAME_CHARACTERS_MAX}"
         )
+
+
+async def _may_keep_unfinished(admin: ShareGroupAdmin, group: ConfigResource) -> bool:
+    """A cluster whose upgrade is not finished lacks the setting, and a user may lack its right."""
+    try:
+        changes = [ConfigChange(KEEP_UNFINISHED, "true")]
+        await admin.alter_configs({group: changes}, validate_only=True)
+    except (InvalidConfigError, InvalidRequestError, TopicAuthorizationError):
+        return False
+    return True
 
 
 async def _check_group_type(admin: ShareGroupAdmin, name: str) -> None:

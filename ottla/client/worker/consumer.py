@@ -22,6 +22,7 @@ from ottla.client.coordinators import GroupCoordinator
 from ottla.client.errors import error_of_task
 from ottla.client.metadata import MetadataCache
 from ottla.client.settings import ConnectionSettings
+from ottla.client.worker.creation import QueueCheck
 from ottla.client.worker.credit import HEAD_START_MS, divide
 from ottla.client.worker.delivery import RETURNED, Delivery, Outcome
 from ottla.client.worker.membership import Membership
@@ -58,6 +59,7 @@ class ShareConsumer:
             more than the capacity; see :mod:`ottla.client.worker.credit`.
         crashed: called with the error if a task of the consumer crashes.
         waiting: returns how many deliveries the application has not begun to process.
+        creates_queue: whether to create the missing parts of the queue before each join.
     """
 
     def __init__(
@@ -69,7 +71,9 @@ class ShareConsumer:
         received: Callable[[list[Delivery]], None],
         crashed: Callable[[OttlaError], None],
         waiting: Callable[[], int] = lambda: 0,
+        creates_queue: bool = False,
     ) -> None:
+        self._check_queue = QueueCheck(group_id, settings, creates=creates_queue)
         self.unsettled = 0
         self._unsent = 0
         self._waiting = waiting
@@ -91,6 +95,7 @@ class ShareConsumer:
             GroupCoordinator(group_id, self._connections, self._metadata, settings),
             topic,
             self._problems,
+            self._check_queue,
         )
         self._streams: dict[ShareStream, asyncio.Task[None]] = {}
         """Starting with the stream that was served longest ago."""
@@ -105,6 +110,7 @@ class ShareConsumer:
 
     async def start(self) -> None:
         """Connect and join the group. Call :meth:`stop` even if this raises."""
+        await self._check_queue()
         await self._metadata.connect()
         await self._metadata.topic(self._topic, timeout_ms=self._settings.request_timeout_ms)
         await self._membership.join()

@@ -41,6 +41,7 @@ class Dispatcher:
             received=self._received,
             crashed=crashed,
             waiting=lambda: len(self.slots.waiting),
+            creates_queue=settings.allow_auto_create_topics and settings.group_id is None,
         )
         self._prefetch = Prefetch(settings.slots)
         self._unsettled: set[Delivery] = set()

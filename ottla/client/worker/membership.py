@@ -1,13 +1,14 @@
 """Keeps a share consumer in its group.
 
 Members of a share group own nothing, so losing the membership loses no lock: the consumer joins
-again and keeps its id. The membership makes the consumer visible to operators, and prevents a reset
-of the group's offsets while it runs.
+again and keeps its id, after a check that its queue still exists. The membership makes the consumer
+visible to operators, and prevents a reset of the group's offsets while it runs.
 """
 
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Final
 from uuid import uuid4
@@ -31,7 +32,14 @@ _HEARTBEAT_FAILED: Final = "a heartbeat failed and will be retried"
 class Membership:
     """See above. Run :meth:`run` as a task after :meth:`join`."""
 
-    def __init__(self, coordinator: GroupCoordinator, topic: str, problems: Problems) -> None:
+    def __init__(
+        self,
+        coordinator: GroupCoordinator,
+        topic: str,
+        problems: Problems,
+        check_queue: Callable[[], Awaitable[None]],
+    ) -> None:
+        self._check_queue = check_queue
         self.member_id = str(uuid4())
         self._coordinator = coordinator
         self._topic = topic
@@ -56,6 +64,8 @@ class Membership:
         while True:
             await asyncio.sleep(delay_ms / 1000)
             try:
+                if self._epoch == JOIN_EPOCH:
+                    await self._check_queue()
                 response = await self._coordinator.call_once(
                     lambda connection: connection.share_groups.Heartbeat,
                     self._request(self._epoch),

@@ -20,7 +20,6 @@ from typing import Self, Unpack
 
 from ottla.client.errors import ClientClosedError
 from ottla.client.settings import BOOTSTRAP_DEFAULT, WorkerOptions, WorkerSettings, read_settings
-from ottla.client.worker.creation import ensure_queue
 from ottla.client.worker.dispatcher import Dispatcher
 from ottla.client.worker.handler import Handler, JobFunction
 from ottla.client.worker.signals import WAKE_INTERVAL_S, stop_on_signals
@@ -163,7 +162,7 @@ class Worker:
         dispatcher = self._dispatcher = Dispatcher(
             self._queue, self._handler, self._settings, self._crashed
         )
-        starting = asyncio.create_task(self._connect(dispatcher))
+        starting = asyncio.create_task(dispatcher.start())
         stopping = asyncio.create_task(self._stopping.wait())
         try:
             await asyncio.wait((starting, stopping), return_when=asyncio.FIRST_COMPLETED)
@@ -179,11 +178,6 @@ class Worker:
             await self._handler.stop()
         if self._failure is not None:
             raise self._failure
-
-    async def _connect(self, dispatcher: Dispatcher) -> None:
-        if self._settings.allow_auto_create_topics and self._settings.group_id is None:
-            await ensure_queue(self._queue, self._settings)
-        await dispatcher.start()
 
     def _crashed(self, error: OttlaError) -> None:
         _log.error("the worker of queue %s stops", self._queue, exc_info=error)

@@ -55,6 +55,7 @@ from ottla.model.ids import BrokerId, TopicId, TopicPartition
 from ottla.model.image import BrokerImage, ClusterImage, TopicImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
 from ottla.model.moves import MoveGoal, MovesDescription
+from ottla.model.queues import KEEP_UNFINISHED
 from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.security.access import AccessRules
@@ -206,7 +207,8 @@ class AuthorizedConfigsService:
     ) -> OttlaError | None:
         if resource.type is not ConfigResourceType.GROUP:
             return None
-        return settings_refusal(self._authorizer, self._cluster.image, resource.name, changes)
+        refusal = settings_refusal(self._authorizer, self._cluster.image, resource.name, changes)
+        return refusal or _retention_refusal(self._authorizer, resource.name, changes)
 
     def _refusals(
         self, operation: Operation, resources: Sequence[tuple[ConfigResource, Sequence[V]]]
@@ -214,6 +216,19 @@ class AuthorizedConfigsService:
         return [
             self._authorizer.refusal(operation, _resource_of(resource)) for resource, _ in resources
         ]
+
+
+def _retention_refusal(
+    authorizer: Authorizer, group: str, changes: Sequence[ConfigChange]
+) -> OttlaError | None:
+    """A group that keeps unfinished records overrides the retention of the topic with its name."""
+    is_enabled = any(
+        change.key == KEEP_UNFINISHED and change.value.strip().lower() not in {"", "false"}
+        for change in changes
+    )
+    if not is_enabled or may_create(authorizer, group):
+        return None
+    return authorizer.refusal_of_topic(Operation.ALTER_CONFIGS, group)
 
 
 def _resource_of(config: ConfigResource) -> Resource:

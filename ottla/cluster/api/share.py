@@ -34,6 +34,9 @@ class PartitionToAcknowledge(Struct, frozen=True):
     ranges: Sequence[Acknowledgement]
     refusal: OttlaError | None = None
     """Why none of them may be applied; it is this partition's result."""
+    is_atomic: bool = False
+    """Apply none unless the session holds all records. Kafka's protocol needs that, because it has
+    one error code for all of them."""
 
 
 class PartitionAcknowledged(Struct, frozen=True):
@@ -42,7 +45,8 @@ class PartitionAcknowledged(Struct, frozen=True):
     topic_partition: TopicPartition
     error: OttlaError | None = None
     """``None``: all ranges are replicated. After ``InvalidRecordStateError``, all but
-    :attr:`rejected` are. After any other error, the records may be delivered again."""
+    :attr:`rejected` are, unless they were atomic. After any other error, the records may be
+    delivered again."""
     rejected: Sequence[AcquiredRange] = ()
     """The records that the session does not hold."""
 

@@ -72,6 +72,11 @@ class BrokerDeliveryService:
         """Return the state that is loaded."""
         return list(self._partitions.values())
 
+    def partition(self, group_id: str, topic_partition: TopicPartition) -> SharePartition | None:
+        """Return the state of a group in a partition that this broker leads, if it is loaded."""
+        partition = self._partitions.get((group_id, topic_partition))
+        return partition if partition is not None and partition.check_leadership() else None
+
     def open_session(
         self, group_id: str, member_id: str, *, defaults: Mapping[str, str] | None = None
     ) -> BrokerShareSession:

@@ -308,6 +308,9 @@ class BrokerShareSession(Member):
             every = [AcquiredRange(each.first_offset, each.end_offset, 0) for each in ranges]
             done(_acknowledged(topic_partition, every))
             return
+        if requested.is_atomic and (missing := machine.not_held(self, ranges)):
+            done(_acknowledged(topic_partition, missing))
+            return
         result = _acknowledged(topic_partition, machine.acknowledge(self, ranges, now_ms))
         if all(each.type >= _RENEW for each in ranges):
             done(result)  # Locks are not stored.

@@ -102,6 +102,8 @@ class OpenShare(Call[Done], frozen=True):
     partitions: tuple[int, ...]
     starts_at_latest: bool
     read_committed: bool
+    metadata_offset: int = 0
+    """A leader whose metadata is older may lack the group's settings."""
 
 
 class AcquiredPart(Struct, frozen=True):

@@ -66,6 +66,8 @@ class GroupSubscription(BaseSubscription, Generic[Lane]):
         self.leaving: asyncio.Task[None] | None = None
         self.idle_timeout_ms = 0
         """Set for a subscription that is polled."""
+        self.is_busy_with_records = False
+        """Whether it is not idle while its client has unacknowledged records."""
         self._used_at_ms = self.opened_at_ms
         self._ledger: Ledger[Lane] = Ledger(
             window=request.max_unacknowledged, ack_timeout_ms=request.ack_timeout_ms
@@ -135,6 +137,8 @@ class GroupSubscription(BaseSubscription, Generic[Lane]):
                     "only a queue can retry or reject records; to get unacknowledged records "
                     "again, subscribe again"
                 )
+            if outcome_type is AcknowledgeType.REJECT:
+                self._shared.queues.check_can_reject(self.request.group)
         self.check()
         now_ms, settle = self._shared.clock.now_ms(), self._ledger.settle
         runs = [
@@ -191,7 +195,7 @@ class GroupSubscription(BaseSubscription, Generic[Lane]):
         if self.failure is not None:
             return
         now_ms, deadline_ms = self._shared.clock.now_ms(), self._ledger.deadline_ms
-        if self.is_receiving:
+        if self.is_receiving or (self.is_busy_with_records and deadline_ms is not None):
             self._used_at_ms = now_ms
         if deadline_ms is not None and deadline_ms <= now_ms:
             self.end(

@@ -64,6 +64,7 @@ class QueueSubscription(GroupSubscription[_Lane]):
     ) -> None:
         super().__init__(shared, request, topic, identity)
         self._demand = Demand()
+        self._metadata_offset = 0
         self._partitions: dict[BrokerId, tuple[int, ...]] = {}
         self._links: dict[BrokerId, calls.Link] = {}
         self._served: set[BrokerId] = set()
@@ -83,6 +84,11 @@ class QueueSubscription(GroupSubscription[_Lane]):
                 epoch = 0
                 await Backoff().pause()
             self.member = replace(self.member, epoch=epoch)
+            if not self._has_joined:
+                setup = self._shared.queues
+                self._metadata_offset = await setup.ensure(
+                    self.request.group, self.topic, self.caller
+                )
             self.joined()
             self.topic_changed(self.topic)
 
@@ -115,6 +121,7 @@ class QueueSubscription(GroupSubscription[_Lane]):
             self._partitions[leader],
             starts_at_latest=self.request.start is Start.LATEST,
             read_committed=not self.request.read_uncommitted,
+            metadata_offset=self._metadata_offset,
         )
 
     async def _serve(self, leader: BrokerId) -> None:

@@ -168,6 +168,8 @@ class RelaySession:
         return found.offset
 
     async def _open_share(self, call: calls.OpenShare) -> calls.Done:
+        if self._services.cluster.image.metadata_offset < call.metadata_offset:
+            raise BrokerNotAvailableError("the metadata of this broker is not current; retry")
         if call.member_id in self._shares:
             session, before = self._shares[call.member_id]
             removed = sorted(set(before.partitions) - set(call.partitions))

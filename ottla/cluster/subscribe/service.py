@@ -245,6 +245,8 @@ class BrokerSubscribeService:
         idle_timeout_ms: int = 0,
         reservation: Reservation | None = None,
     ) -> Delivery:
+        # A client that specifies only the idle timeout relies on it to free its records.
+        is_busy = bool(request.ack_timeout_ms) or (request.queue and not idle_timeout_ms)
         request, most = options.checked(request), DELIVERY_RECORDS_MAX
         self._check_rights(CALLER.get(), request)
         throttle = Throttle(self._shared.quotas, request)
@@ -266,7 +268,7 @@ class BrokerSubscribeService:
             ),
         )
         delivery = await self._continue(poll, reservation) or await self._poll_new(
-            request, poll, reservation
+            request, poll, reservation, is_busy_with_records=is_busy
         )
         throttle.spend(delivery)
         return delivery
@@ -297,12 +299,18 @@ class BrokerSubscribeService:
         )
 
     async def _poll_new(
-        self, request: SubscribeRequest, poll: calls.Poll, reservation: Reservation | None
+        self,
+        request: SubscribeRequest,
+        poll: calls.Poll,
+        reservation: Reservation | None,
+        *,
+        is_busy_with_records: bool,
     ) -> Delivery:
         subscription = await self.subscribe(request)
         is_kept = False
         try:
             if isinstance(subscription, GroupSubscription):
+                subscription.is_busy_with_records = is_busy_with_records
                 delivery = await self._poll_group(subscription, poll, reservation)
                 is_kept = True
                 return delivery

@@ -27,6 +27,7 @@ from ottla.cluster.subscribe.calls import FindOffset
 from ottla.cluster.subscribe.decoding import Decoder, size_of
 from ottla.cluster.subscribe.feeds import Feeds
 from ottla.cluster.subscribe.peers import Peers
+from ottla.cluster.subscribe.queue_setup import QueueSetup
 from ottla.model.errors import BrokerNotAvailableError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.image import TopicImage
@@ -52,6 +53,7 @@ class Shared(Struct, frozen=True, kw_only=True):
     tasks: TaskSupervisor
     clock: Clock
     quotas: QuotasService
+    queues: QueueSetup
     ended: Callable[[BaseSubscription], None]
 
 

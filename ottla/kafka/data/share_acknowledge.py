@@ -101,7 +101,7 @@ class Acknowledging:
                     self._errors[key] = error
                     continue
                 self._applied.append(key)
-                partitions.append(PartitionToAcknowledge(name, ranges))
+                partitions.append(PartitionToAcknowledge(name, ranges, is_atomic=True))
         self.stored: Final = session.session.acknowledge(partitions)
 
     def errors(

@@ -7,6 +7,7 @@ from itertools import count
 
 from ottla.cluster.api.share import AcquireLimits, PartitionToAcknowledge, PartitionToShare
 from ottla.cluster.delivery.context import DeliveryContext
+from ottla.cluster.delivery.retention import QueueRetention
 from ottla.cluster.delivery.service import BrokerDeliveryService
 from ottla.cluster.delivery.windows import WindowCache
 from ottla.cluster.services.reading import ConsumerReader
@@ -45,7 +46,7 @@ class Coordinator:
             return GroupIdNotFoundError(f"there is no group {group_id}")
         key = group_id, read.partition
         state = self.states.setdefault(key, PartitionState(*key))
-        state.fence(next(self.epochs), read.leader_epoch, b"", 0)
+        state.fence(next(self.epochs), read, b"", 0)
         return state.state()
 
     async def write(self, group_id, partitions):
@@ -93,6 +94,7 @@ class Sharing(World):
             clock=self.clock,
         )
         self.delivery = BrokerDeliveryService(context, self.gate)
+        self.maintenance.retention_guard = QueueRetention(self.delivery)
         self._running = asyncio.create_task(self.delivery.run())
         await self.create_topic("jobs", partitions=2)
         await self.change_partition("jobs", 0, replicas=(ME, OTHER))

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from ottla.cluster.api.share import PartitionToShare
+from ottla.cluster.api.share import PartitionToAcknowledge, PartitionToShare
 from ottla.cluster.delivery.description import sample_delivery
 from ottla.cluster.delivery.partition import WITHOUT_LEASE_MAX_MS
 from ottla.cluster.delivery.service import IDLE_STATE_MS
@@ -24,7 +24,8 @@ from ottla.model.errors import (
     UnsupportedVersionError,
 )
 from ottla.model.ids import TopicPartition
-from ottla.model.share_delivery import AcknowledgeType
+from ottla.model.share_delivery import Acknowledgement, AcknowledgeType
+from ottla.model.share_state import ShareStateRead
 from ottla.record.batch import crc_matches, split_batches
 from ottla.record.compression import Codec
 from ottla.record.keys import record_ends
@@ -336,7 +337,7 @@ async def test_a_new_session_sees_offsets_that_were_reset_while_nothing_was_writ
     await member.acknowledge(0, 3, ACCEPT)
     member.session.close()
     await settle()
-    sharing.store.only.reset(next(sharing.store.epochs), 1)
+    sharing.store.only.reset(next(sharing.store.epochs), 1, 0)
     assert await sharing.member().take() == [(1, 5, 1)]
 
 
@@ -345,14 +346,29 @@ async def test_a_reset_ends_the_locks_of_a_session_that_continues(sharing):
     member = sharing.member()
     member.session.limit_records_held(2)
     await member.take()
-    sharing.store.only.reset(next(sharing.store.epochs), 0)
+    sharing.store.only.reset(next(sharing.store.epochs), 0, 0)
     assert isinstance(await member.acknowledge(0, 1, ACCEPT), FencedStateEpochError)
     assert await member.take() == [(0, 2, 1)]
 
 
+@pytest.mark.parametrize(("is_atomic", "left"), [(True, 2), (False, 1)])
+async def test_an_atomic_acknowledgement_of_a_lost_record_applies_none(sharing, is_atomic, left):
+    await sharing.send(jobs(2))
+    member = sharing.member()
+    await member.take()
+    await member.acknowledge(0, 1, RETURN)
+    both = PartitionToAcknowledge(JOBS, [Acknowledgement(0, 2, ACCEPT)], is_atomic=is_atomic)
+
+    (result,) = await member.session.acknowledge([both])
+
+    assert isinstance(result.error, InvalidRecordStateError)
+    description = await sharing.described()
+    assert description.waiting + description.locked == left
+
+
 async def test_a_start_beyond_the_end_of_the_log_skips_no_new_record(sharing):
     await sharing.described()
-    sharing.store.only.reset(next(sharing.store.epochs), 500)
+    sharing.store.only.reset(next(sharing.store.epochs), 500, 0)
     member = sharing.member()
     await until(lambda: sharing.store.only.state().start_offset == 0)
     await sharing.send(jobs(1))
@@ -380,7 +396,7 @@ async def test_a_leader_that_the_coordinator_has_fenced_stops(sharing):
     await sharing.send(jobs(2))
     member = sharing.member()
     await member.take(1)
-    sharing.store.only.fence(next(sharing.store.epochs), 9, b"", 0)
+    sharing.store.only.fence(next(sharing.store.epochs), ShareStateRead(None, 9), b"", 0)
     assert isinstance(await member.acknowledge(0, 1, ACCEPT), NotLeaderOrFollowerError)
     assert isinstance((await member.fetch())[0].error, NotLeaderOrFollowerError)
 

@@ -1,0 +1,24 @@
+"""Whoever keeps retention from deleting a topic's records needs a right on that topic."""
+
+import pytest
+
+from ottla.client import Admin, ConfigChange, ConfigResource
+from ottla.model.errors import TopicAuthorizationError
+from ottla.model.queues import KEEP_UNFINISHED
+from tests.access.secured_broker import PASSWORD, TOPIC, USER, rule
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+
+KEEP = {ConfigResource.group(TOPIC): [ConfigChange(KEEP_UNFINISHED, "true")]}
+
+
+@pytest.mark.parametrize("right", ["create topic", "alter_configs topic"])
+async def test_keeping_unfinished_records_needs_a_right_on_the_topic(broker, right):
+    address, of_group = str(broker.broker.grpc_address), rule("all group", TOPIC)
+    async with Admin(address, username=USER, password=PASSWORD) as admin:
+        await broker.set_rules(of_group, rule("read topic"))
+        with pytest.raises(TopicAuthorizationError):
+            await admin.alter_configs(KEEP)
+
+        await broker.set_rules(of_group, rule(right))
+        await admin.alter_configs(KEEP)
