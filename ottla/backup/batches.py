@@ -2,9 +2,9 @@
 
 A backup has the batches as the leader had them. Three steps follow, each a generator:
 
-* :func:`up_to` ends the log at a point in time, and leaves no transaction open. A transaction whose
-  commit marker is later than that time is aborted. All markers of a transaction have the same time,
-  so the outcome is the same in all partitions.
+* :func:`up_to` ends the log, and leaves no transaction open. For a restore up to a point in time,
+  it also aborts transactions with a later commit marker. All markers of a transaction have the same
+  time, so the outcome is the same in all partitions.
 * :func:`committed`, only for a running cluster, removes aborted records, markers and producer ids.
 * :func:`contiguous` fills the missing offsets with empty batches, as compaction does.
 
@@ -49,6 +49,8 @@ class Cut(Struct, frozen=True, kw_only=True):
     """Where a restored log ends."""
 
     time_ms: int
+    """Of the abort markers that are added."""
+    commits_until_ms: int | None
     """Transactions that were committed later are aborted."""
     first_late_offset: int
     """From here on, only transactional batches are kept."""
@@ -97,6 +99,7 @@ def find_cut(
     *,
     backup_ms: int,
     until_ms: int | None,
+    has_whole_commits: bool,
     read: Callable[[Chunk], Buffer],
 ) -> Cut:
     """Return where a log ends that is restored up to ``until_ms``; reads at most two chunks.
@@ -105,8 +108,13 @@ def find_cut(
     """
     end_offset = partition.end_offset
     if until_ms is None:
-        return Cut(time_ms=backup_ms, first_late_offset=end_offset, end_offset=end_offset)
-    time_ms = min(backup_ms, until_ms)
+        return Cut(
+            time_ms=backup_ms,
+            commits_until_ms=None if has_whole_commits else backup_ms,
+            first_late_offset=end_offset,
+            end_offset=end_offset,
+        )
+    time_ms = until_ms if has_whole_commits else min(backup_ms, until_ms)
     late = next((each for each in partition.chunks if each.max_timestamp_ms > until_ms), None)
     if late is not None:
         end_offset = max(partition.start_offset, _first_late_offset(read(late), until_ms))
@@ -119,7 +127,12 @@ def find_cut(
                 if (at_ms := commit_time_ms(batch)) is not None and at_ms <= time_ms:
                     end_offset = max(end_offset, batch.header.next_offset)
             break
-    return Cut(time_ms=time_ms, first_late_offset=first_late_offset, end_offset=end_offset)
+    return Cut(
+        time_ms=min(backup_ms, until_ms),
+        commits_until_ms=time_ms,
+        first_late_offset=first_late_offset,
+        end_offset=end_offset,
+    )
 
 
 def _first_late_offset(content: Buffer, until_ms: int) -> int:
@@ -154,8 +167,9 @@ def up_to(batches: Iterable[RecordBatch], cut: Cut) -> Iterator[RecordBatch]:
         leader_epoch = header.partition_leader_epoch
         if header.is_control:
             open_epochs.pop(header.producer_id, None)
-            at_ms = commit_time_ms(batch)
-            yield batch if at_ms is None or at_ms <= cut.time_ms else _abort(header, cut.time_ms)
+            at_ms, until_ms = commit_time_ms(batch), cut.commits_until_ms
+            is_late = at_ms is not None and until_ms is not None and at_ms > until_ms
+            yield _abort(header, cut.time_ms) if is_late else batch
         elif header.is_transactional:
             open_epochs[header.producer_id] = header.producer_epoch
             yield batch

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future
 from itertools import count
 from typing import Final, TypeVar
 
@@ -17,14 +17,9 @@ from ottla.backup.errors import BackupError, using_files
 from ottla.backup.manifest import Chunk, LastBatch, StoredFile
 from ottla.backup.store import BackupStore
 from ottla.model.ids import NO_TIMESTAMP_MS
-from ottla.model.limits import MIB
 from ottla.record.batch import BatchHeader, RecordBatch, crc_matches
 from ottla.record.checksum import crc32c
 from ottla.runtime.files import Buffer, File
-
-CHUNK_BYTES: Final = 8 * MIB
-"""A chunk ends with the response that takes it to this size, so it has up to 15 MiB. A restore
-reads whole chunks, and the allocator reuses buffers of that size without page faults."""
 
 SYNCS_AT_ONCE: Final = 4
 """Files that are being synced; writing waits when there are more."""
@@ -51,11 +46,12 @@ class BackupFiles:
     """The new files of one backup. Only :meth:`run` and :meth:`close` are called from outside."""
 
     def __init__(self, store: BackupStore, number: int) -> None:
+        self.chunk_bytes: Final = store.chunk_bytes
         self._store = store
         self._number = number
         self._serials = count()
-        self._writer = ThreadPoolExecutor(1, "ottla-backup")
-        self._syncers = ThreadPoolExecutor(SYNCS_AT_ONCE, "ottla-backup-sync")
+        self._writer = store.threads(1, "ottla-backup")
+        self._syncers = store.threads(SYNCS_AT_ONCE, "ottla-backup-sync")
         self._syncs: deque[tuple[NewFile, Future[None]]] = deque()
         self._open: set[NewFile] = set()
 
@@ -134,7 +130,7 @@ class ChunkWriter:
         if buffers:
             file.append(buffers)
         stored = self._records - records_before, sum(map(len, buffers))
-        if next_offset >= self._offsets.stop or file.file.size >= CHUNK_BYTES:
+        if next_offset >= self._offsets.stop or file.file.size >= self._files.chunk_bytes:
             self._end_chunk(file, min(next_offset, self._offsets.stop))
         return stored
 

@@ -5,9 +5,13 @@ A chunk of the previous backup is reused if all of this holds; otherwise its off
 * The log still has the last batch of that backup. If not, it was truncated by an unclean election,
   or restored, and may differ anywhere.
 * The chunk lies within the log. So the new backup lacks what retention or a deletion has removed.
-* In a compacted topic, the leader counts as many records in its offsets as the chunk has. So the
+* The log has as many bytes in its offsets, and was never compacted; or else as many records. So the
   new backup lacks what compaction has removed, and cannot keep a value whose tombstone it missed.
+  This does not depend on the topic's settings, which may have been different in between.
 * Its file exists, and has the right size.
+
+A copy is *complete* if it has the records that the cut counted, and one at each other offset that
+was fetched. A reused chunk is older than the cut, and so is what superseded its missing records.
 """
 
 from __future__ import annotations
@@ -15,27 +19,28 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterator, Sequence
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec import Struct
 
 from ottla.backup.batches import batches_in
 from ottla.backup.chunks import BackupFiles, ChunkWriter, identity_of
+from ottla.backup.cut import Counted
 from ottla.backup.leaders import Leaders
 from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import Chunk, PartitionBackup
 from ottla.backup.store import BackupStore
 from ottla.client.addresses import Address
-from ottla.client.admin.logs import Logs
 from ottla.client.rpc import error_from_message
 from ottla.grpc_common.fields import take_field
 from ottla.model.errors import OffsetNotAvailableError, OffsetOutOfRangeError
 from ottla.model.ids import TopicPartition
-from ottla.model.limits import FETCH_RESPONSE_BYTES_MAX, MIB
+from ottla.model.limits import FETCH_RESPONSE_BYTES_MAX
 from ottla.v1 import log_pb2
 
-SMALL_CHUNK_BYTES: Final = 1 * MIB
-"""A smaller last chunk is copied again with the new records, so that chunks do not multiply."""
+SMALL_CHUNK_RATIO: Final = 1 / 8
+"""Of a full chunk. A smaller last one is copied again with the new records, so that chunks do not
+multiply."""
 
 _PARTITIONS_FIELD: Final = log_pb2.FetchResponse.PARTITIONS_FIELD_NUMBER
 _BATCHES_FIELD: Final = log_pb2.PartitionFetched.BATCHES_FIELD_NUMBER
@@ -47,18 +52,14 @@ class Wanted(Struct, frozen=True, kw_only=True):
     partition: TopicPartition
     offsets: range
     previous: PartitionBackup | None
-    new_from: int
-    """The end of the log when the backup began."""
-    old_records: int | None
-    """Of a compacted topic: how many records it had then."""
+    counted: Counted | None
 
 
-class Copied(Struct, frozen=True):
+class Copied(NamedTuple):
     """The copy of one partition."""
 
     backup: PartitionBackup
     is_complete: bool
-    """``False``: compaction has removed records since the backup began."""
 
 
 class PartitionCopier:
@@ -72,18 +73,19 @@ class PartitionCopier:
         self._leaders = leaders
         self._advance = advance
 
-    async def copy(self, wanted: Wanted, logs: Logs) -> Copied:
+    async def copy(self, wanted: Wanted) -> Copied:
         """Copy; raises :exc:`OffsetOutOfRangeError` if the log no longer has all the offsets."""
-        offsets = wanted.offsets
-        chunks = await self._reusable(wanted, logs)
+        offsets, counted = wanted.offsets, wanted.counted
+        chunks = await self._reusable(wanted)
         last_batch = wanted.previous.last_batch if wanted.previous and chunks else None
-        old_records, new_records = sum(chunk.records for chunk in chunks), 0
+        new_from = counted.end_offset if counted else offsets.start
+        old_records, gaps = sum(chunk.records for chunk in chunks), 0
         for missing in list(_uncovered(offsets, chunks)):
-            writer = ChunkWriter(self._files, missing, new_from=wanted.new_from)
+            writer = ChunkWriter(self._files, missing, new_from=new_from)
             await self._copy_range(wanted.partition, missing, writer)
             chunks += writer.chunks
             old_records += writer.old_records
-            new_records += writer.new_records
+            gaps += len(range(max(new_from, missing.start), missing.stop)) - writer.new_records
             if missing.stop == offsets.stop:
                 last_batch = writer.last_batch or last_batch
         backup = PartitionBackup(
@@ -92,22 +94,39 @@ class PartitionCopier:
             chunks=tuple(sorted(chunks, key=lambda chunk: chunk.start_offset)),
             last_batch=last_batch,
         )
-        expected = (wanted.old_records, offsets.stop - wanted.new_from)
-        return Copied(backup, wanted.old_records is None or expected == (old_records, new_records))
+        return Copied(backup, not gaps and (counted is None or counted.records == old_records))
 
-    async def _reusable(self, wanted: Wanted, logs: Logs) -> list[Chunk]:
+    async def _reusable(self, wanted: Wanted) -> list[Chunk]:
         previous, offsets = wanted.previous, wanted.offsets
-        if previous is None or previous.end_offset > wanted.new_from:
+        end_offset = wanted.counted.end_offset if wanted.counted else offsets.stop
+        if previous is None or previous.end_offset > end_offset:
             return []
         chunks = [chunk for chunk in previous.chunks if chunk.start_offset >= offsets.start]
-        has_grown = previous.end_offset < offsets.stop
-        if chunks and has_grown and chunks[-1].file.size_bytes < SMALL_CHUNK_BYTES:
+        small_bytes = SMALL_CHUNK_RATIO * self._store.chunk_bytes
+        if (
+            chunks
+            and previous.end_offset < offsets.stop
+            and chunks[-1].file.size_bytes < small_bytes
+        ):
             del chunks[-1]
         if not chunks or not await self._has_last_batch(wanted, previous):
             return []
-        if wanted.old_records is not None:
-            chunks = [each for each in chunks if await _is_unchanged(wanted.partition, each, logs)]
+        chunks = await self._unchanged(wanted.partition, chunks)
         return await self._files.run(lambda: [c for c in chunks if self._store.has(c.file)])
+
+    async def _unchanged(self, partition: TopicPartition, chunks: list[Chunk]) -> list[Chunk]:
+        """Return those of some consecutive chunks that equal the log; usually with one request."""
+        offsets = range(chunks[0].start_offset, chunks[-1].end_offset)
+        size_bytes = await self._leaders.uncompacted_bytes(partition, offsets)
+        if size_bytes == sum(chunk.file.size_bytes for chunk in chunks):
+            return chunks
+        if size_bytes is not None and (half := len(chunks) // 2):
+            first = await self._unchanged(partition, chunks[:half])
+            return first + await self._unchanged(partition, chunks[half:])
+        records = partial(self._leaders.records, partition)
+        return [
+            c for c in chunks if await records(range(c.start_offset, c.end_offset)) == c.records
+        ]
 
     async def _has_last_batch(self, wanted: Wanted, previous: PartitionBackup) -> bool:
         last = previous.last_batch
@@ -162,12 +181,6 @@ class PartitionCopier:
             return batches, found.next_offset
 
         return await self._leaders.call(partition, fetch_at)
-
-
-async def _is_unchanged(partition: TopicPartition, chunk: Chunk, logs: Logs) -> bool:
-    offsets = range(chunk.start_offset, chunk.end_offset)
-    count = (await logs.count({partition: offsets}, with_aborted=True)).get(partition)
-    return count is not None and count.is_exact and count.records == chunk.records
 
 
 def _uncovered(offsets: range, chunks: Sequence[Chunk]) -> Iterator[range]:

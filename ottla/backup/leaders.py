@@ -1,24 +1,41 @@
-"""Calls the leader of a partition, and follows it through changes of leadership."""
+"""Calls the leaders of partitions for a backup or a restore."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable, Mapping, Sequence
 from typing import Any, Final, TypeVar
 
+from ottla.backup.errors import BackupError
 from ottla.client.addresses import Address
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.session import session_of
-from ottla.client.backoff import Backoff
-from ottla.client.clock import monotonic_ms
+from ottla.client.admin.session import Method, session_of
 from ottla.client.metadata import UNKNOWN_TOPIC_WAIT_MS
-from ottla.model.errors import LeaderNotAvailableError, OttlaError, UnknownTopicOrPartitionError
+from ottla.client.offset_lookup import EARLIEST, FirstFrom, Question, question_message
+from ottla.client.rpc import error_from_message
+from ottla.model.errors import (
+    BrokerNotAvailableError,
+    LeaderNotAvailableError,
+    OttlaError,
+    UnknownTopicOrPartitionError,
+)
 from ottla.model.ids import TopicPartition
+from ottla.model.image import ClusterImage
+from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
+from ottla.v1.log_pb2 import ListOffsetsRequest, ListOffsetsResponse
+
+COUNT_REQUESTS_MAX: Final = 10_000
+"""A leader continues a count for a quarter of a second per request, so this is 40 minutes."""
 
 PARTITIONS_AT_ONCE: Final = 4
 """Partitions that are copied concurrently. Each holds a few responses or chunks in memory."""
 
 T = TypeVar("T")
+R = TypeVar("R")
+
+_Request = ListOffsetsRequest.Partition
+_Response = ListOffsetsResponse.Partition
 
 
 class Leaders:
@@ -29,19 +46,100 @@ class Leaders:
         self._admin = admin
         self._by_topic: dict[str, Sequence[int]] = {}
 
+    def learn(self, image: ClusterImage) -> None:
+        """Use the leaders of ``image`` until a retry looks up others."""
+        self._by_topic = {
+            name: [each.leader for each in topic.partitions] for name, topic in image.topics.items()
+        }
+
+    # --- One attempt, at the known leaders ---
+
+    async def call_brokers(
+        self, broker_ids: Collection[int], method: Method[T, R], request: T
+    ) -> list[R]:
+        """Send one request to several brokers."""
+        if not self.session.metadata.snapshot.brokers.keys() >= set(broker_ids):
+            await self.session.metadata.renew()
+        addresses = self.session.metadata.snapshot.brokers
+        if missing := [each for each in broker_ids if each not in addresses]:
+            raise BrokerNotAvailableError(f"broker {missing[0]} does not serve; start it")
+        return await _all(self.session.call_at(addresses[b], method, request) for b in broker_ids)
+
+    async def offsets(
+        self, partitions: Collection[TopicPartition], question: Question
+    ) -> dict[TopicPartition, int]:
+        """Return one position in each partition."""
+        found = await self._list({each: question_message(each, question) for each in partitions})
+        return {each: response.offset for each, response in found.items()}
+
+    async def count(self, ranges: Mapping[TopicPartition, range]) -> dict[TopicPartition, int]:
+        """Count records exactly: also aborted ones, but no markers."""
+        counts = dict.fromkeys(ranges, 0)
+        left = {each: _count_request(each, offsets) for each, offsets in ranges.items() if offsets}
+        for _ in range(COUNT_REQUESTS_MAX):
+            found = await self._list(left)
+            counts |= {each: response.records for each, response in found.items()}
+            left = {each: left[each] for each, response in found.items() if response.is_upper_bound}
+            if not left:
+                return counts
+        raise BackupError(f"counting the records of {min(left)} does not finish; check its disk")
+
+    async def _list(
+        self, requests: Mapping[TopicPartition, _Request]
+    ) -> dict[TopicPartition, _Response]:
+        by_leader: dict[Address, list[_Request]] = defaultdict(list)
+        for partition, request in requests.items():
+            by_leader[await self._address(partition)].append(request)
+        responses = await _all(
+            self._list_at(address, its[start : start + PARTITIONS_PER_REQUEST_MAX])
+            for address, its in by_leader.items()
+            for start in range(0, len(its), PARTITIONS_PER_REQUEST_MAX)
+        )
+        return {TopicPartition(r.topic, r.partition): r for some in responses for r in some}
+
+    async def _list_at(self, address: Address, requests: Sequence[_Request]) -> Sequence[_Response]:
+        request = ListOffsetsRequest(partitions=requests)
+        response = await self.session.call_at(address, lambda b: b.log.ListOffsets, request)
+        for found in response.partitions:
+            if found.error.code:
+                error = error_from_message(found.error)
+                if isinstance(error, UnknownTopicOrPartitionError):
+                    # To a user without rights, the topic looks missing; this names the right.
+                    await self._admin.describe_topics([found.topic])
+                raise error
+        return response.partitions
+
+    # --- With retries, through changes of leadership ---
+
+    async def log_start(self, partition: TopicPartition) -> int:
+        """Return where a log begins."""
+        found = await self.call(partition, lambda _: self.offsets([partition], EARLIEST))
+        return found[partition]
+
+    async def records(self, partition: TopicPartition, offsets: range) -> int:
+        """As :meth:`count`."""
+        return (await self.call(partition, lambda _: self.count({partition: offsets})))[partition]
+
+    async def uncompacted_bytes(self, partition: TopicPartition, offsets: range) -> int | None:
+        """Return the size of the batches at ``offsets``, unless the log is or was compacted."""
+        request = _count_request(partition, offsets)
+        request.measure_bytes = True
+        (found,) = await self.call(partition, lambda address: self._list_at(address, [request]))
+        return found.uncompacted_bytes if found.HasField("uncompacted_bytes") else None
+
     async def call(self, partition: TopicPartition, call: Callable[[Address], Awaitable[T]]) -> T:
         """Run ``call`` with the leader's address; retry until the client's request timeout."""
-        settings = self.session.settings
-        backoff = Backoff(settings.retry_backoff_ms, settings.retry_backoff_max_ms)
+        settings, connections = self.session.settings, self.session.connections
+        backoff = connections.backoff()
         failing_since_ms: float | None = None
         while True:
             try:
                 return await call(await self._address(partition))
             except OttlaError as error:
-                failing_since_ms = failing_since_ms or monotonic_ms()
+                failing_since_ms = failing_since_ms or connections.now_ms()
                 is_unknown = isinstance(error, UnknownTopicOrPartitionError)
                 patience_ms = UNKNOWN_TOPIC_WAIT_MS if is_unknown else settings.request_timeout_ms
-                if not error.retriable or monotonic_ms() - failing_since_ms >= patience_ms:
+                if not error.retriable or connections.now_ms() - failing_since_ms >= patience_ms:
                     raise
             await asyncio.sleep(backoff.next_delay_ms() / 1000)
             self._by_topic.pop(partition.topic, None)
@@ -60,6 +158,22 @@ class Leaders:
                 f"{partition} has no leader; start a broker that has a replica of it"
             )
         return address
+
+
+def _count_request(partition: TopicPartition, offsets: range) -> _Request:
+    request = question_message(partition, FirstFrom(offsets.start))
+    request.count_until, request.count_aborted, request.count_exactly = offsets.stop, True, True
+    return request
+
+
+async def _all(calls: Iterable[Awaitable[T]]) -> list[T]:
+    """Wait for all calls, so that none takes effect later; then raise the first error."""
+    results: list[T] = []
+    for result in await asyncio.gather(*calls, return_exceptions=True):
+        if isinstance(result, BaseException):
+            raise result
+        results.append(result)
+    return results
 
 
 async def for_each(items: Iterable[T], work: Callable[[T], Coroutine[Any, Any, None]]) -> None:

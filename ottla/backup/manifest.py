@@ -81,10 +81,13 @@ class Manifest(Struct, frozen=True, kw_only=True):
     number: int
     cluster_id: str
     time_ms: int
-    """It has everything that was acknowledged, and the transactions committed, by this time."""
+    """When its cut was taken, by the brokers' clocks."""
     ottla_version: str
     metadata: StoredFile
     topics: tuple[TopicBackup, ...]
+    has_whole_commits: bool = False
+    """Whether a transaction has a commit marker in all its partitions or in none. In backups of
+    0.3.0, that holds only for commits up to ``time_ms``, and a restore aborts later ones."""
 
     def topic(self, name: str) -> TopicBackup | None:
         """Return the topic of this name, if the backup has one."""

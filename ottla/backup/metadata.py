@@ -109,7 +109,7 @@ def restored_metadata(
         topics=topics,
         topic_names={topic.topic_id: name for name, topic in topics.items()},
         broker_configs={
-            owner: its
+            owner: {**its, **lowered_settings(its, layout)}
             for owner, its in image.broker_configs.items()
             if owner is None or owner in brokers
         },
@@ -122,6 +122,16 @@ def restored_metadata(
     )
     next_producer_id = ProducerId(source.next_producer_id + PRODUCER_IDS_SKIPPED)
     return replace(source, image=restored, version=version, next_producer_id=next_producer_id)
+
+
+def lowered_settings(broker_configs: Mapping[str, str], layout: Layout) -> dict[str, str]:
+    """Return new values for the settings that need more brokers than the restored cluster has."""
+    count = len(layout.brokers)
+    return {
+        key: str(count)
+        for key, value in broker_configs.items()
+        if key.endswith(".replication.factor") and int(value) > count
+    }
 
 
 def _restored_registry(source: ClusterImage) -> Registry:

@@ -11,7 +11,7 @@ first and unmarked last (:mod:`ottla.storage.directory.restore_mark`).
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from concurrent.futures import Executor, Future, ThreadPoolExecutor
+from concurrent.futures import Executor, Future
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Final, NoReturn
@@ -80,7 +80,7 @@ def restore_cluster(
                     )
                     for broker_id, directory in directories.items()
                 }
-                threads = opened.enter_context(ThreadPoolExecutor(2, "ottla-restore"))
+                threads = opened.enter_context(selection.store.threads(2, "ottla-restore"))
                 writer = _LogWriter(selection, state.image, managers, threads, now_ms, advance)
                 for topic in selection.topics:
                     writer.write_topic(topic)

@@ -12,9 +12,10 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterator
-from concurrent.futures import Executor, ThreadPoolExecutor
+from concurrent.futures import Executor
 from contextlib import suppress
 from functools import partial
+from itertools import compress
 from typing import Final, TypeVar
 
 from msgspec import Struct
@@ -28,7 +29,7 @@ from ottla.backup.selection import Selection
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.session import session_of
 from ottla.client.admin.values import CreatedTopic, NewTopic
-from ottla.config.topic_settings import RESTORE_INCOMPLETE
+from ottla.config.topic_settings import RESTORE_INCOMPLETE, TopicSettings, resolve_topic_settings
 from ottla.grpc_common.fields import field_start
 from ottla.model.administration import ConfigChange, ConfigOperation, ConfigResource
 from ottla.model.errors import (
@@ -59,8 +60,14 @@ class _Request(Struct, frozen=True):
     size_bytes: int
 
 
-async def restore_topic(admin: Admin, selection: Selection, name: str, *, advance: Advance) -> None:
-    """Create the topic ``name`` from the one topic of ``selection``."""
+async def restore_topic(
+    admin: Admin, selection: Selection, name: str, *, advance: Advance
+) -> dict[str, str]:
+    """Create the topic ``name`` from the one topic of ``selection``.
+
+    Returns the settings that it was given because this cluster's defaults would remove records that
+    the source kept.
+    """
     (topic,) = selection.topics
     if internal := INTERNAL_TOPICS & {name, topic.name}:
         raise BackupError(f"{min(internal)} is an internal topic; restore the whole cluster")
@@ -89,9 +96,10 @@ async def restore_topic(admin: Admin, selection: Selection, name: str, *, advanc
 
     is_complete = False
     try:
+        kept = await _keep_retention(admin, name, selection.settings_of(topic))
         with (
-            ThreadPoolExecutor(1, "ottla-restore-reader") as reader,
-            ThreadPoolExecutor(PARTITIONS_AT_ONCE, "ottla-restore") as threads,
+            selection.store.threads(1, "ottla-restore-reader") as reader,
+            selection.store.threads(PARTITIONS_AT_ONCE, "ottla-restore") as threads,
         ):
             await for_each(range(len(topic.partitions)), restore)
         await _check_is_ours(admin, created)
@@ -111,6 +119,32 @@ async def restore_topic(admin: Admin, selection: Selection, name: str, *, advanc
                 async with asyncio.timeout(CLEAN_UP_TIMEOUT_S):
                     await _check_is_ours(admin, created)
                     await admin.delete_topics([name])
+    return kept
+
+
+async def _keep_retention(admin: Admin, name: str, source: TopicSettings) -> dict[str, str]:
+    wanted = {
+        "cleanup.policy": ",".join(sorted(source.cleanup_policy)),
+        "retention.ms": str(source.retention_ms),
+        "retention.bytes": str(source.retention_bytes),
+    }
+    resource = ConfigResource.topic(name)
+    entries = (await admin.describe_configs([resource], keys=wanted))[resource]
+    target = resolve_topic_settings({each.key: each.value for each in entries}, {})
+    removes_more = (
+        set(target.cleanup_policy) != set(source.cleanup_policy),
+        _is_lower(target.retention_ms, source.retention_ms),
+        _is_lower(target.retention_bytes, source.retention_bytes),
+    )
+    kept = dict(compress(wanted.items(), removes_more))
+    if kept:
+        await admin.alter_configs({resource: [ConfigChange(*each) for each in kept.items()]})
+    return kept
+
+
+def _is_lower(limit: int, other: int) -> bool:
+    """Compare limits of retention, of which a negative one is unlimited."""
+    return limit >= 0 and not 0 <= other <= limit
 
 
 async def _create(admin: Admin, selection: Selection, name: str) -> CreatedTopic:
@@ -118,8 +152,6 @@ async def _create(admin: Admin, selection: Selection, name: str) -> CreatedTopic
     source = selection.metadata.image.topics[topic.name].partitions[0]
     replicas = len(source.replicas) - len(source.adding_replicas)
     configs = {**selection.configs_of(topic), RESTORE_INCOMPLETE.key: "true"}
-    if topic.is_compacted:  # perhaps only by the default of the source's brokers
-        configs.setdefault("cleanup.policy", "compact")
     brokers = session_of(admin).metadata.snapshot.brokers
     wanted = NewTopic(name, len(topic.partitions), min(replicas, len(brokers)), configs)
     try:

@@ -14,7 +14,7 @@ from ottla.backup.manifest import Chunk, Manifest, PartitionBackup, StoredFile, 
 from ottla.backup.metadata import decode_metadata
 from ottla.backup.store import BackupStore
 from ottla.config.settings import SETTINGS
-from ottla.config.topic_settings import canonical_values, resolve_topic_settings
+from ottla.config.topic_settings import TopicSettings, canonical_values, resolve_topic_settings
 from ottla.model.replacing import replace
 from ottla.model.topic_names import CONSUMER_OFFSETS, INTERNAL_TOPICS
 from ottla.model.wording import duration, named
@@ -61,8 +61,17 @@ class Selection:
 
     def configs_of(self, topic: TopicBackup) -> dict[str, str]:
         """Return the settings that a topic is restored with."""
-        stored = self.metadata.image.topics[topic.name].configs
-        return {**stored, **({} if topic.name in INTERNAL_TOPICS else self._configs)}
+        configs = dict(self.metadata.image.topics[topic.name].configs)
+        if topic.is_compacted and "compact" not in self._resolved(configs).cleanup_policy:
+            configs["cleanup.policy"] = "compact"  # it was in the files of the source's brokers
+        return configs if topic.name in INTERNAL_TOPICS else configs | self._configs
+
+    def settings_of(self, topic: TopicBackup) -> TopicSettings:
+        """Return those settings together with the source's defaults, as far as they are known."""
+        return self._resolved(self.configs_of(topic))
+
+    def _resolved(self, configs: Mapping[str, str]) -> TopicSettings:
+        return resolve_topic_settings(configs, self.metadata.image.settings_of_broker(None, {}))
 
     def cut(self, partition: PartitionBackup) -> Cut:
         """Return where a restored partition ends."""
@@ -71,6 +80,7 @@ class Selection:
             replace(partition, chunks=intact),
             backup_ms=self.manifest.time_ms,
             until_ms=self.until_ms,
+            has_whole_commits=self.manifest.has_whole_commits,
             read=self._read,
         )
         unknown_outcomes = tuple(
@@ -163,8 +173,7 @@ class Selection:
         return None
 
     def _has_expired(self, topic: TopicBackup, now_ms: int) -> bool:
-        defaults = self.metadata.image.settings_of_broker(None, {})
-        settings = resolve_topic_settings(self.configs_of(topic), defaults)
+        settings = self.settings_of(topic)
         if "delete" not in settings.cleanup_policy or settings.retention_ms < 0:
             return False
         oldest_ms = now_ms - settings.retention_ms

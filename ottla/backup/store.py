@@ -14,7 +14,8 @@ from __future__ import annotations
 
 import errno
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
+from concurrent.futures import Executor, ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Final
@@ -27,6 +28,7 @@ from ottla.backup.manifest import (
     decode_manifest,
     encode_manifest,
 )
+from ottla.model.limits import MIB
 from ottla.model.wording import named
 from ottla.record.checksum import crc32c
 from ottla.runtime.files import FileSystem
@@ -34,6 +36,10 @@ from ottla.storage.directory.claim import make_directory_durably
 
 FORMAT_FILE: Final = "ottla-backup"
 DATA_DIRECTORY: Final = "data"
+
+CHUNK_BYTES: Final = 8 * MIB
+"""A chunk ends with the response that takes it to this size, so it has up to 15 MiB. A restore
+reads whole chunks, and the allocator reuses buffers of that size without page faults."""
 
 NOT_DATA: Final = frozenset({".lock", "lost+found"})
 """A directory that has nothing else counts as empty."""
@@ -57,7 +63,17 @@ def _reading(path: Path) -> Iterator[None]:
 class BackupStore:
     """The backups in one directory. Every method waits for the disk."""
 
-    def __init__(self, directory: Path, *, file_system: FileSystem) -> None:
+    def __init__(
+        self,
+        directory: Path,
+        *,
+        file_system: FileSystem,
+        threads: Callable[[int, str], Executor] = ThreadPoolExecutor,
+        chunk_bytes: int = CHUNK_BYTES,
+    ) -> None:
+        """``threads`` makes a pool of a given size and name, in which callers wait for the disk."""
+        self.threads: Final = threads
+        self.chunk_bytes: Final = chunk_bytes
         self.directory: Final = directory
         self.file_system: Final = file_system
         self._data = directory / DATA_DIRECTORY

@@ -21,6 +21,8 @@ from ottla.client import forks
 from ottla.client.addresses import Address
 from ottla.client.authorization import authorization_of
 from ottla.client.authorized_channel import AuthorizedChannel
+from ottla.client.backoff import Backoff
+from ottla.client.clock import monotonic_ms
 from ottla.client.proxies import Proxies
 from ottla.client.settings import ConnectionSettings
 from ottla.model.limits import GRPC_METADATA_BYTES_MAX, KIB, REQUEST_BYTES_MAX
@@ -97,6 +99,7 @@ class Connections:
 
     def __init__(self, settings: ConnectionSettings) -> None:
         forks.check_usable()
+        self._settings = settings
         self._credentials = _channel_credentials(settings) if settings.uses_tls else None
         fits = _FITS_USER_AGENT.fullmatch(settings.client_id) is not None
         self._client_id = None if fits else settings.client_id
@@ -120,6 +123,14 @@ class Connections:
         self._authorization = authorization_of(settings)
         self._proxies = Proxies.of(os.environ)
         self._by_address: dict[Address, BrokerConnection] = {}
+
+    def now_ms(self) -> float:
+        """Return the time by which calls on these connections have their deadlines."""
+        return monotonic_ms()
+
+    def backoff(self) -> Backoff:
+        """Return the delays for the retries of one call."""
+        return Backoff(self._settings.retry_backoff_ms, self._settings.retry_backoff_max_ms)
 
     def proxy_to(self, address: Address) -> str | None:
         """Return the variable that has ``address`` reached through a proxy, if one has."""
@@ -146,15 +157,16 @@ class Connections:
         await asyncio.gather(*(connection.channel.close(None) for connection in connections))
         forks.disconnected(self)
 
-    def _open(self, address: Address) -> BrokerConnection:
+    def _channel(self, address: Address) -> grpc.aio.Channel:
         forks.connects(self)
         target = str(address)
         options = [*self._options, ("grpc.enable_http_proxy", int(bool(self.proxy_to(address))))]
-        channel = (
-            grpc.aio.insecure_channel(target, options=options)
-            if self._credentials is None
-            else grpc.aio.secure_channel(target, self._credentials, options=options)
-        )
+        if self._credentials is None:
+            return grpc.aio.insecure_channel(target, options=options)
+        return grpc.aio.secure_channel(target, self._credentials, options=options)
+
+    def _open(self, address: Address) -> BrokerConnection:
+        channel = self._channel(address)
         called: Any = channel
         if self._authorization is not None or self._client_id is not None:
             called = AuthorizedChannel(channel, self._authorization, self._client_id)

@@ -25,8 +25,6 @@ from pathlib import Path
 from typing import Final
 
 from ottla.client.addresses import Address, parse_addresses
-from ottla.client.backoff import Backoff
-from ottla.client.clock import monotonic_ms
 from ottla.client.cluster_metadata import ClusterMetadata, TopicLeaders
 from ottla.client.connections import Connections
 from ottla.client.errors import AccessDeniedError, NoBrokersAvailableError
@@ -117,18 +115,19 @@ class MetadataCache:
         """
         await self._connections.authorize()
         timeout_ms = self._settings.connect_timeout_ms
-        deadline_ms = monotonic_ms() + timeout_ms
-        backoff = self._backoff()
+        deadline_ms = self._connections.now_ms() + timeout_ms
+        backoff = self._connections.backoff()
         while True:
             try:
                 return await self._refresh(
-                    timeout_ms=max(1.0, deadline_ms - monotonic_ms()), patience_ms=PATIENCE_MS
+                    timeout_ms=max(1.0, deadline_ms - self._connections.now_ms()),
+                    patience_ms=PATIENCE_MS,
                 )
             except (AccessDeniedError, AuthenticationError):
                 raise
             except OttlaError as error:
                 delay_ms = backoff.next_delay_ms()
-                if monotonic_ms() + delay_ms >= deadline_ms:
+                if self._connections.now_ms() + delay_ms >= deadline_ms:
                     raise self._no_brokers(error, timeout_ms) from error
                 await asyncio.sleep(delay_ms / 1000)
 
@@ -151,7 +150,7 @@ class MetadataCache:
 
         What fails is tried again with back-off.
         """
-        backoff = self._backoff()
+        backoff = self._connections.backoff()
         while True:
             try:
                 async with asyncio.timeout(self._settings.metadata_max_age_ms / 1000):
@@ -229,8 +228,8 @@ class MetadataCache:
         """
         is_new = name not in self._topics
         first_error: OttlaError | None = None
-        started_ms = monotonic_ms()
-        backoff = self._backoff()
+        started_ms = self._connections.now_ms()
+        backoff = self._connections.backoff()
         while True:
             self._topics.add(name)
             known = self.snapshot.topics.get(name)
@@ -238,7 +237,9 @@ class MetadataCache:
                 if is_new:
                     self._watch.topics_changed()
                 return known
-            error = await self._look_up(name, timeout_ms - (monotonic_ms() - started_ms))
+            error = await self._look_up(
+                name, timeout_ms - (self._connections.now_ms() - started_ms)
+            )
             if error is None:
                 continue
             if isinstance(error, RequestTimedOutError):
@@ -246,7 +247,7 @@ class MetadataCache:
                 error = first_error or error
             first_error = error
             delay_ms = backoff.next_delay_ms()
-            waited_ms = monotonic_ms() - started_ms
+            waited_ms = self._connections.now_ms() - started_ms
             if self._is_settled(error, waited_ms) or waited_ms + delay_ms >= timeout_ms:
                 if is_new:
                     self._topics.discard(name)
@@ -287,12 +288,12 @@ class MetadataCache:
             addresses = [*_rotated(addresses, self._turn), self._watch.address]
         else:
             addresses = _rotated(addresses, self._turn)
-        deadline_ms = monotonic_ms() + timeout_ms
+        deadline_ms = self._connections.now_ms() + timeout_ms
         failure: OttlaError | None = None
         for number, address in enumerate(addresses):
             # A broker that hangs must leave time to ask the others.
             left = len(addresses) - number
-            share_ms = (deadline_ms - monotonic_ms()) / left
+            share_ms = (deadline_ms - self._connections.now_ms()) / left
             try:
                 snapshot = await self._request_metadata(
                     address, timeout_ms=share_ms if left == 1 else min(share_ms, patience_ms)
@@ -319,14 +320,14 @@ class MetadataCache:
             return self.snapshot.with_cluster(described)
         if new := sorted(self._to_create & self._topics):
             # The flag applies to every topic of a request, so these need a request of their own.
-            started_ms = monotonic_ms()
+            started_ms = self._connections.now_ms()
             await call(
                 cluster.GetMetadata,
                 cluster_pb2.GetMetadataRequest(topics=new, allow_auto_creation=True),
                 address=address,
                 timeout_ms=timeout_ms,
             )
-            timeout_ms = max(1.0, timeout_ms - (monotonic_ms() - started_ms))
+            timeout_ms = max(1.0, timeout_ms - (self._connections.now_ms() - started_ms))
         answer = await call(
             cluster.GetMetadata,
             cluster_pb2.GetMetadataRequest(topics=topics, allow_auto_creation=self._create_topics),
@@ -403,9 +404,6 @@ class MetadataCache:
             "(ottla certs renew --out DIR)"
             for each in ended
         )
-
-    def _backoff(self) -> Backoff:
-        return Backoff(self._settings.retry_backoff_ms, self._settings.retry_backoff_max_ms)
 
 
 def _rotated(addresses: list[Address], turn: int) -> list[Address]:

@@ -59,11 +59,13 @@ class BackupsServicer(backups_pb2_grpc.BackupsServicer):
         self, request: backups_pb2.SettleTransactionsRequest, context: Context
     ) -> backups_pb2.SettleTransactionsResponse:
         async with self._calls.call("SettleTransactions", context):
-            settled = await self._backups.settle_transactions(request.time_ms)
+            hold_ms = request.hold_ms if request.HasField("hold_ms") else None
+            settled = await self._backups.settle_transactions(request.time_ms, hold_ms)
             return backups_pb2.SettleTransactionsResponse(
                 now_ms=settled.now_ms,
                 partitions=settled.partitions,
                 metadata_offset=settled.metadata_offset,
+                has_settled_all=hold_ms is not None,
             )
 
     async def ExportMetadata(

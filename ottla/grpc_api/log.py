@@ -111,6 +111,8 @@ class LogServicer(log_pb2_grpc.LogServicer):
                     if result.records is not None:
                         answer.records = result.records
                         answer.is_upper_bound = result.is_upper_bound
+                    if result.uncompacted_bytes is not None:
+                        answer.uncompacted_bytes = result.uncompacted_bytes
             return response
 
     async def DeleteRecords(
@@ -199,6 +201,8 @@ def _offset_to_find(
                 Offset(requested.from_offset),
                 Offset(requested.count_until) if requested.HasField("count_until") else None,
                 requested.count_aborted,
+                requested.count_exactly,
+                requested.measure_bytes,
             )
         case None:
             raise InvalidRequestError(

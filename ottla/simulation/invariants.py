@@ -77,7 +77,7 @@ class Invariants:
         needed = partition.min_insync_needed(int(topic.configs.get(MIN_INSYNC_KEY, "1")))
         ledger.min_insync_needed = needed
         ledger.write_caching = topic.configs.get(WRITE_CACHING_KEY) == "true"
-        ledger.is_compacted = topic.configs.get(CLEANUP_POLICY_KEY) == "compact"
+        ledger.is_compacted |= topic.configs.get(CLEANUP_POLICY_KEY) == "compact"
         if eligible and len(in_sync) >= needed:
             raise Violation("EligibleOnlyBelowMinIsr", f"{ledger.topic_partition}: {partition}")
         if ledger.image is None:

@@ -75,6 +75,10 @@ class Jobs:
         self._attempts_max = attempts_max
         self._jobs: dict[JobId, Job] = {}
 
+    def of(self, job_id: JobId) -> Job:
+        """Return the history of a record, which is empty if it was never delivered."""
+        return self._jobs.get(job_id, Job())
+
     def delivered(
         self, job_id: JobId, value: bytes | None, *, to: object, attempt: int, asked: Moment
     ) -> None:
@@ -170,7 +174,7 @@ class Jobs:
                 what = f"{job_id} was delivered as {job.value!r}, and the log has {value!r}"
                 raise Violation("JobsAreCommitted", what)
         for job_id, copy in dead.items():
-            job = self._jobs.get(job_id, Job())
+            job = self.of(job_id)
             if not job.may_be_dead or job.outcome is AcknowledgeType.ACCEPT:
                 raise Violation("DeadLettersAreDue", f"{job_id} has a dead letter: {job}")
             if copy is not None and job.value not in {None, copy}:

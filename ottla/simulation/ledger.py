@@ -50,8 +50,9 @@ class Ledger:
         self.write_caching = False
         """Whether what is not synced yet counts as well."""
         self.is_compacted = False
+        """Whether it is or was."""
         self.committed_batches: list[RecordBatch] = []
-        """Of a compacted partition: the committed log as if it had never been compacted."""
+        """The committed log as if nothing had ever been compacted or deleted."""
         self.table = Table()
         self._originals: dict[tuple[int, int], RecordBatch] = {}
         self.leaders: dict[LeaderEpoch, BrokerId] = {}
@@ -73,7 +74,8 @@ class Ledger:
         """The epoch of the batch before, as soon as a log was seen that still had it."""
         self._last_epochs: dict[BrokerId, LeaderEpoch | None] = {}
         """Of each log's last batch; ``None``: it was deleted."""
-        self._deleted_to = Offset(0)
+        self.deleted_to = Offset(0)
+        """The deletion of everything below was requested, or has begun."""
         self._committed_starts: list[int] = []
         self._committed_epochs: list[LeaderEpoch] = []
 
@@ -120,7 +122,7 @@ class Ledger:
         written = Written(batch.header.crc, Offset(next_offset))
         known = self._written.setdefault(place, written)
         # What was deleted cannot be compared any more, and is never read again.
-        before = self._last_epochs[broker] if base_offset > self._deleted_to else None
+        before = self._last_epochs[broker] if base_offset > self.deleted_to else None
         known_before = None if before is None else self._predecessors.setdefault(place, before)
         if known != written or known_before != before:
             raise Violation(
@@ -129,7 +131,7 @@ class Ledger:
                 f"{self.topic_partition} in epoch {epoch}, another {known} after {known_before}",
             )
         self._last_epochs[broker] = LeaderEpoch(epoch)
-        if self.is_compacted and place not in self._originals:
+        if place not in self._originals:
             header = replace(batch.header, base_offset=base_offset, partition_leader_epoch=epoch)
             self._originals[place] = with_header(header, bytes(batch.records))
 
@@ -168,7 +170,7 @@ class Ledger:
 
     def deleted(self, offset: Offset) -> None:
         """Note that a client requested the deletion of everything below ``offset``."""
-        self._deleted_to = max(self._deleted_to, offset)
+        self.deleted_to = max(self.deleted_to, offset)
 
     def commit(self, log: PartitionLog, high_watermark: Offset) -> None:
         """Learn that everything in ``log`` below ``high_watermark`` is committed."""
@@ -186,22 +188,22 @@ class Ledger:
                 self._committed_starts.append(offset)
                 self._committed_epochs.append(epoch)
             self.committed_end = written.next_offset
+            self.committed_batches.append(self._originals[offset, epoch])
             if self.is_compacted:
-                self.committed_batches.append(self._originals[offset, epoch])
                 self.table.apply(self._originals[offset, epoch])
 
     def has_committed(self, log: PartitionLog) -> bool:
         """Whether a log has everything that is committed."""
         end = self.committed_end
         if log.log_end_offset < end:
-            return end <= self._deleted_to
+            return end <= self.deleted_to
         return end <= log.log_start_offset or log.leader_epochs.epoch_at(
             Offset(end - 1)
         ) == self._epoch_at(end - 1)
 
     def would_lose(self, log: PartitionLog, offset: Offset) -> bool:
         """Whether cutting a log to ``offset`` takes away something that is committed."""
-        offset = max(offset, self._deleted_to)
+        offset = max(offset, self.deleted_to)
         if offset >= min(self.committed_end, log.log_end_offset):
             return False
         return log.leader_epochs.epoch_at(offset) == self._epoch_at(offset)

@@ -6,12 +6,13 @@ and aborted transactions. :mod:`ottla.simulation.jobs` has the invariants.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from ottla.controller.requests import AlterGroupConfigs, ConfigChanges
 from ottla.model.administration import ConfigChange
 from ottla.model.ids import Offset, TopicPartition
+from ottla.record.batch import RecordBatch
 from ottla.record.records import iterate_records
 from ottla.simulation.applications import Application
 from ottla.simulation.checker import committed_values, read_whole_log
@@ -34,7 +35,7 @@ class QueueWorkload:
         self._plan = plan
         self._partitions = partitions_of(plan.topics)
         lock_ms, attempts_max = world.between(*LOCK_MS), world.between(2, 4)
-        self._jobs = Jobs(world, lock_ms=lock_ms, attempts_max=attempts_max)
+        self.jobs = Jobs(world, lock_ms=lock_ms, attempts_max=attempts_max)
         self._workers: list[Application] = []
         self.topics = [
             plan.new_topic(DEAD_LETTERS, {"errors.deadletterqueue.group.enable": "true"})
@@ -65,7 +66,7 @@ class QueueWorkload:
                 site.brokers,
                 machines=self._plan.machines,
                 topics=[topic.name for topic in self._plan.topics],
-                jobs=self._jobs,
+                jobs=self.jobs,
             )
 
         self._workers = [Application(site.world, worker) for _ in range(site.world.between(2, 3))]
@@ -95,14 +96,14 @@ class QueueWorkload:
             if ledger.is_compacted:
                 offsets = [Offset(record.offset) for record in ledger.table.values.values()]
             records = [JobId(partition, offset) for offset in offsets]
-            for job in self._jobs.unfinished(records, dead):
+            for job in self.jobs.unfinished(records, dead):
                 return f"{job} is neither accepted nor a dead letter"
         return None
 
     def check(self, values: Mapping[TopicPartition, Mapping[Offset, bytes]]) -> None:
         """Compare what was delivered, and the dead letters, with the logs."""
         starts = {each: self._log(each).log_start_offset for each in self._partitions}
-        self._jobs.check(values, starts, self._dead_letters())
+        self.jobs.check(values, starts, self._dead_letters())
 
     def _log(self, partition: TopicPartition) -> PartitionLog:
         """Return the replica from which the most was deleted."""
@@ -110,13 +111,20 @@ class QueueWorkload:
         return max(logs, key=lambda log: log.log_start_offset)
 
     def _dead_letters(self) -> dict[JobId, bytes | None]:
-        dead = {}
-        for partition in partitions_of(self.topics):
-            for batch in read_whole_log(self._log(partition)):
-                for record in iterate_records(batch):
-                    headers = {key: (value or b"").decode() for key, value in record.headers}
-                    source = TopicPartition(
-                        headers["__dlq.errors.topic"], int(headers["__dlq.errors.partition"])
-                    )
-                    dead[JobId(source, Offset(int(headers["__dlq.errors.offset"])))] = record.value
-        return dead
+        logs = map(self._log, partitions_of(self.topics))
+        return dead_letters_in(batch for log in logs for batch in read_whole_log(log))
+
+
+def dead_letters_in(batches: Iterable[RecordBatch]) -> dict[JobId, bytes | None]:
+    """Return the values of dead letters by the records that they stand for."""
+    dead = {}
+    for batch in batches:
+        for record in iterate_records(batch):
+            headers = {
+                key: (value or b"").decode(errors="replace") for key, value in record.headers
+            }
+            source = TopicPartition(
+                headers["__dlq.errors.topic"], int(headers["__dlq.errors.partition"])
+            )
+            dead[JobId(source, Offset(int(headers["__dlq.errors.offset"])))] = record.value
+    return dead

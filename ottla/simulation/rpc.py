@@ -1,4 +1,4 @@
-"""The subset of gRPC that brokers use, implemented on links of the simulated network.
+"""The subset of gRPC that brokers and the admin client use, on links of the simulated network.
 
 All calls on a channel share its one connection: messages are encoded and arrive in order after a
 delay, and all calls end when the connection does. A channel connects on first use, and backs off
@@ -41,6 +41,7 @@ _EOF: Final = grpc.aio.EOF  # type: ignore[attr-defined]  # not in the stubs
 
 Decode = Callable[[bytes], object]
 Encode = Callable[[Any], bytes]
+Trailers = tuple[tuple[str, str | bytes], ...]
 
 
 class Opened(NamedTuple):
@@ -69,6 +70,7 @@ class Ended(NamedTuple):
     call: int
     code: grpc.StatusCode
     details: str
+    trailers: Trailers = ()
 
 
 class _Inbox:
@@ -182,12 +184,13 @@ class SimulatedCall:
         status = self._inbox.status
         assert status is not None
         if status.code is not grpc.StatusCode.OK:
-            raise _error(status.code, status.details)
+            raise _error(status.code, status.details, status.trailers)
 
 
-def _error(code: grpc.StatusCode, details: str) -> grpc.aio.AioRpcError:
-    nothing = grpc.aio.Metadata()
-    return grpc.aio.AioRpcError(code, nothing, nothing, details, None)
+def _error(code: grpc.StatusCode, details: str, trailers: Trailers = ()) -> grpc.aio.AioRpcError:
+    return grpc.aio.AioRpcError(
+        code, grpc.aio.Metadata(), grpc.aio.Metadata(*trailers), details, None
+    )
 
 
 class SimulatedChannel:
@@ -289,11 +292,14 @@ class SimulatedChannel:
 
         return begin
 
+    unary_stream = stream_stream
+    """Stubs ask for it, but no simulated client makes such a call."""
+
     def unary_unary(
         self,
         method: str,
-        request_serializer: Encode,
-        response_deserializer: Decode,
+        request_serializer: Encode = bytes,
+        response_deserializer: Decode = bytes,
         **_: object,
     ) -> Callable[..., object]:
         """Return what makes calls of a method with one message each way."""
@@ -425,14 +431,20 @@ class SimulatedContext:
         """Send a message."""
         encode = self._handler.response_serializer
         assert encode is not None
-        self._end.send(Sent(self._number, encode(message)))
+        encoded = message if isinstance(message, bytes) else encode(message)
+        self._end.send(Sent(self._number, encoded))
+
+    def add_done_callback(self, callback: Callable[[object], None]) -> None:
+        """Call ``callback`` when the call has ended."""
+        task = asyncio.current_task()
+        assert task is not None
+        task.add_done_callback(callback)
 
     async def abort(
-        self, code: grpc.StatusCode, details: str = "", trailing_metadata: object = None
+        self, code: grpc.StatusCode, details: str = "", trailing_metadata: Trailers = ()
     ) -> NoReturn:
         """End the call with a status."""
-        del trailing_metadata
-        self.status = Ended(self._number, code, details)
+        self.status = Ended(self._number, code, details, trailing_metadata)
         raise grpc.aio.AbortError
 
     def auth_context(self) -> dict[str, list[bytes]]:

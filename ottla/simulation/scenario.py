@@ -26,6 +26,7 @@ from ottla.model.ids import BrokerId, Offset, TopicPartition
 from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.model.replacing import replace
 from ottla.replication.leader import ACKS_ALL
+from ottla.simulation.backups import BackupWorkload
 from ottla.simulation.checker import check_replicas, committed_values, read_whole_log
 from ottla.simulation.clients import (
     Load,
@@ -608,6 +609,18 @@ MOVES: Final = replace(
 )
 """The controller moves replicas towards goals."""
 
+BACKUPS: Final = replace(
+    QUEUES,
+    weights={**WEIGHTS, "clock jump": 8, "preferred leaders": 6, "reassignment": 0},
+    interval_ms=(700, 2_500),
+    transactions=1 / 2,
+    compaction=1 / 2,
+    pause_max_ms=(200, 600),
+    duration_ms=(5_000, 9_000),
+    services=((1.0, BackupWorkload),),
+)
+"""Backups beside everything that changes what they copy. Each is restored and checked."""
+
 PROFILES: Final = {
     "usual": USUAL,
     "transactions": TRANSACTIONS,
@@ -616,6 +629,7 @@ PROFILES: Final = {
     "queues": QUEUES,
     "schemas": SCHEMAS,
     "moves": MOVES,
+    "backups": BACKUPS,
     "voters": VOTERS,
 }
 """By their names in ``ottla simulate --profile``."""

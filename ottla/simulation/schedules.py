@@ -62,6 +62,8 @@ class _SchedulingClient(Client):
         super().__init__(world, site.network, next(site.numbers), site.brokers)
         self.versions: list[_Version] = []
         self.latest: dict[bytes, _Version] = {}
+        self.accepted_count = 0
+        """How many of :attr:`versions` were acknowledged."""
         self.sending = True
         self.batch: bytes | None = None
         self._superseded: list[_Version] = []
@@ -142,7 +144,7 @@ class _SchedulingClient(Client):
             for version in self._superseded:
                 version.is_withdrawn = self.clock.wall_ms() < version.due_ms
         self._superseded.clear()
-        self.batch = None
+        self.batch, self.accepted_count = None, len(self.versions)
         self.start()
 
 
@@ -159,6 +161,15 @@ class ScheduleWorkload:
         self._clients = [_SchedulingClient(self._plan.world, site) for _ in range(2)]
         for client in self._clients:
             client.start()
+
+    def accepted(self) -> set[bytes]:
+        """Return the acknowledged values that no client has asked to replace or cancel."""
+        return {
+            version.value
+            for client in self._clients
+            for version in client.versions[: client.accepted_count]
+            if client.latest.get(version.schedule_id) is version
+        }
 
     def end(self) -> None:
         """Also correct clocks that are behind, which would postpone deliveries by up to hours."""

@@ -7,20 +7,24 @@ from typing import ClassVar as _ClassVar, Optional as _Optional
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class SettleTransactionsRequest(_message.Message):
-    __slots__ = ("time_ms",)
+    __slots__ = ("time_ms", "hold_ms")
     TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    HOLD_MS_FIELD_NUMBER: _ClassVar[int]
     time_ms: int
-    def __init__(self, time_ms: _Optional[int] = ...) -> None: ...
+    hold_ms: int
+    def __init__(self, time_ms: _Optional[int] = ..., hold_ms: _Optional[int] = ...) -> None: ...
 
 class SettleTransactionsResponse(_message.Message):
-    __slots__ = ("now_ms", "partitions", "metadata_offset")
+    __slots__ = ("now_ms", "partitions", "metadata_offset", "has_settled_all")
     NOW_MS_FIELD_NUMBER: _ClassVar[int]
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     METADATA_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    HAS_SETTLED_ALL_FIELD_NUMBER: _ClassVar[int]
     now_ms: int
     partitions: _containers.RepeatedScalarFieldContainer[int]
     metadata_offset: int
-    def __init__(self, now_ms: _Optional[int] = ..., partitions: _Optional[_Iterable[int]] = ..., metadata_offset: _Optional[int] = ...) -> None: ...
+    has_settled_all: bool
+    def __init__(self, now_ms: _Optional[int] = ..., partitions: _Optional[_Iterable[int]] = ..., metadata_offset: _Optional[int] = ..., has_settled_all: _Optional[bool] = ...) -> None: ...
 
 class ExportMetadataRequest(_message.Message):
     __slots__ = ("min_metadata_offset",)

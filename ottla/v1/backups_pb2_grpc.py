@@ -40,10 +40,8 @@ class BackupsServicer:
     """
 
     def SettleTransactions(self, request, context):
-        """Wait until the transactions that this broker's coordinators committed up to `time_ms` have all
-        their markers, and until their clocks have passed that time. A commit marker carries the time
-        of the decision, so logs that are read after every broker has responded contain each such
-        transaction completely. Needs alter on the cluster.
+        """Wait until the transactions that this broker's coordinators have committed have all their
+        markers. Needs alter on the cluster.
 
         Errors: DEADLINE_EXCEEDED (REQUEST_TIMED_OUT) after 5 s; UNAVAILABLE while a coordinator loads.
         """
@@ -52,7 +50,7 @@ class BackupsServicer:
         raise NotImplementedError('Method not implemented!')
 
     def ExportMetadata(self, request, context):
-        """Return the cluster's whole metadata, including the verifiers of passwords. Needs alter on the
+        """Return the cluster's latest metadata, including the verifiers of passwords. Needs alter on the
         cluster.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)

@@ -36,15 +36,13 @@ class BackupsStub:
     @_typing.overload
     def __new__(cls, channel: _aio.Channel) -> BackupsAsyncStub: ...
     SettleTransactions: _grpc.UnaryUnaryMultiCallable[_backups_pb2.SettleTransactionsRequest, _backups_pb2.SettleTransactionsResponse]
-    """Wait until the transactions that this broker's coordinators committed up to `time_ms` have all
-    their markers, and until their clocks have passed that time. A commit marker carries the time
-    of the decision, so logs that are read after every broker has responded contain each such
-    transaction completely. Needs alter on the cluster.
+    """Wait until the transactions that this broker's coordinators have committed have all their
+    markers. Needs alter on the cluster.
 
     Errors: DEADLINE_EXCEEDED (REQUEST_TIMED_OUT) after 5 s; UNAVAILABLE while a coordinator loads.
     """
     ExportMetadata: _grpc.UnaryUnaryMultiCallable[_backups_pb2.ExportMetadataRequest, _backups_pb2.ExportMetadataResponse]
-    """Return the cluster's whole metadata, including the verifiers of passwords. Needs alter on the
+    """Return the cluster's latest metadata, including the verifiers of passwords. Needs alter on the
     cluster.
     """
     RestoreBatches: _grpc.UnaryUnaryMultiCallable[_backups_pb2.RestoreBatchesRequest, _backups_pb2.RestoreBatchesResponse]
@@ -64,15 +62,13 @@ class BackupsAsyncStub(BackupsStub):
 
     def __init__(self, channel: _aio.Channel) -> None: ...
     SettleTransactions: _aio.UnaryUnaryMultiCallable[_backups_pb2.SettleTransactionsRequest, _backups_pb2.SettleTransactionsResponse]  # type: ignore[assignment]
-    """Wait until the transactions that this broker's coordinators committed up to `time_ms` have all
-    their markers, and until their clocks have passed that time. A commit marker carries the time
-    of the decision, so logs that are read after every broker has responded contain each such
-    transaction completely. Needs alter on the cluster.
+    """Wait until the transactions that this broker's coordinators have committed have all their
+    markers. Needs alter on the cluster.
 
     Errors: DEADLINE_EXCEEDED (REQUEST_TIMED_OUT) after 5 s; UNAVAILABLE while a coordinator loads.
     """
     ExportMetadata: _aio.UnaryUnaryMultiCallable[_backups_pb2.ExportMetadataRequest, _backups_pb2.ExportMetadataResponse]  # type: ignore[assignment]
-    """Return the cluster's whole metadata, including the verifiers of passwords. Needs alter on the
+    """Return the cluster's latest metadata, including the verifiers of passwords. Needs alter on the
     cluster.
     """
     RestoreBatches: _aio.UnaryUnaryMultiCallable[_backups_pb2.RestoreBatchesRequest, _backups_pb2.RestoreBatchesResponse]  # type: ignore[assignment]
@@ -95,10 +91,8 @@ class BackupsServicer(metaclass=_abc_1.ABCMeta):
         request: _backups_pb2.SettleTransactionsRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_backups_pb2.SettleTransactionsResponse, _abc.Awaitable[_backups_pb2.SettleTransactionsResponse]]:
-        """Wait until the transactions that this broker's coordinators committed up to `time_ms` have all
-        their markers, and until their clocks have passed that time. A commit marker carries the time
-        of the decision, so logs that are read after every broker has responded contain each such
-        transaction completely. Needs alter on the cluster.
+        """Wait until the transactions that this broker's coordinators have committed have all their
+        markers. Needs alter on the cluster.
 
         Errors: DEADLINE_EXCEEDED (REQUEST_TIMED_OUT) after 5 s; UNAVAILABLE while a coordinator loads.
         """
@@ -109,7 +103,7 @@ class BackupsServicer(metaclass=_abc_1.ABCMeta):
         request: _backups_pb2.ExportMetadataRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_backups_pb2.ExportMetadataResponse, _abc.Awaitable[_backups_pb2.ExportMetadataResponse]]:
-        """Return the cluster's whole metadata, including the verifiers of passwords. Needs alter on the
+        """Return the cluster's latest metadata, including the verifiers of passwords. Needs alter on the
         cluster.
         """
 

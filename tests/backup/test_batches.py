@@ -44,7 +44,7 @@ def placed(batches, offset=0):
     return log
 
 
-def restored(*batches, until_ms=None):
+def restored(*batches, until_ms=None, has_whole_commits=True):
     """Store each batch as a chunk, and restore them."""
     log = placed(batches)
     chunks = {
@@ -61,7 +61,13 @@ def restored(*batches, until_ms=None):
     }
     end_offset = log[-1].header.next_offset
     partition = PartitionBackup(start_offset=0, end_offset=end_offset, chunks=tuple(chunks))
-    cut = find_cut(partition, backup_ms=BACKUP_MS, until_ms=until_ms, read=chunks.get)
+    cut = find_cut(
+        partition,
+        backup_ms=BACKUP_MS,
+        until_ms=until_ms,
+        has_whole_commits=has_whole_commits,
+        read=chunks.get,
+    )
     return list(contiguous(up_to(log, cut), range(cut.end_offset)))
 
 
@@ -96,10 +102,14 @@ def test_open_transactions_are_aborted_after_the_last_record():
     assert shown(restored(*batches)) == [10, 20, 30, "abort", "abort"]
 
 
-def test_transaction_committed_after_the_time_of_the_backup_is_aborted():
+def test_commit_in_the_cut_is_restored_whatever_its_time():
+    assert shown(restored(data(10, producer=1), marker(BACKUP_MS + 1, 1))) == [10, "commit"]
+
+
+def test_commit_after_the_time_of_a_backup_of_0_3_0_is_aborted():
     batches = data(10, producer=1), marker(BACKUP_MS, 1), data(20, producer=1)
 
-    found = shown(restored(*batches, marker(BACKUP_MS + 1, 1)))
+    found = shown(restored(*batches, marker(BACKUP_MS + 1, 1), has_whole_commits=False))
 
     assert found == [10, "commit", 20, "abort"]
 

@@ -207,7 +207,7 @@ async def paused_backup(world, cluster, topic):
     return backup
 
 
-async def test_topic_recreated_during_a_backup_is_left_out(world, source):
+async def test_topic_recreated_during_a_backup_is_not_mixed_with_its_predecessor(world, source):
     await source.create("wide", 5)
     backup = await paused_backup(world, source, "wide")
     await source.admin.delete_topics(["wide"])
@@ -215,8 +215,26 @@ async def test_topic_recreated_during_a_backup_is_left_out(world, source):
     await source.write("wide", b"of another topic", partition=4)
     world.disk.resume()
 
-    assert (await backup).left_out == ["wide"]
-    assert b"of another topic" not in world.stored_bytes()
+    await backup
+
+    await assert_restores_equal(world, source, "wide", 4)
+    await assert_restores_equal(world, source, "wide", 0)
+
+
+@pytest.mark.parametrize("deleted", ["records", "topic"])
+async def test_record_that_moves_during_a_backup_is_restored(world, source, deleted):
+    await source.create("wide", 5)
+    backup = await paused_backup(world, source, "wide")
+    await source.write("web", b"moved")
+    if deleted == "records":
+        await source.admin.delete_records({TopicPartition("wide", 4): 1})
+    else:
+        await source.admin.delete_topics(["wide"])
+    world.disk.resume()
+
+    await backup
+
+    assert await (await world.restored()).values("web") == [b"moved"]
 
 
 async def test_records_deleted_during_a_backup_are_skipped(world, source):
@@ -295,6 +313,59 @@ async def test_key_whose_tombstone_came_and_went_between_backups_stays_deleted(w
 
     assert b"personal data" not in world.stored_bytes()
     await assert_restores_equal(world, compacting, "table")
+
+
+async def set_policy(cluster, policy):
+    changes = [ConfigChange("cleanup.policy", policy), ConfigChange("delete.retention.ms", "0")]
+    await cluster.admin.alter_configs({ConfigResource.topic("table"): changes})
+
+
+async def test_key_erased_by_temporary_compaction_between_backups_stays_erased(world, compacting):
+    await set_policy(compacting, "delete")
+    for number in range(20):  # more than a count samples
+        await compacting.write("table", b"other", key=b"%d" % number)
+    await compacting.write("table", b"personal data", key=b"ann")
+    await write_large_chunk(compacting, "table")
+    await world.back_up(compacting)
+    await set_policy(compacting, "compact")
+    await compacting.write("table", None, key=b"ann")
+    await compact_until(compacting, lambda records: all(r.key != b"ann" for r in records))
+    await set_policy(compacting, "delete")
+
+    await world.back_up(compacting)
+    prune(world.store, keep=1, since_ms=None, advance=unreported)
+
+    assert b"personal data" not in world.stored_bytes()
+
+
+async def test_key_is_not_lost_if_compaction_is_enabled_during_a_backup(world, compacting):
+    await set_policy(compacting, "delete")
+    backup = await paused_backup(world, compacting, "table")
+    await set_policy(compacting, "compact")
+    await compacting.write("table", b"new", key=b"key", partition=4)
+    await compact_until(compacting, lambda records: records[0].value == b"new", partition=4)
+    world.disk.resume()
+
+    await backup
+
+    await assert_restores_equal(world, compacting, "table", 4)
+
+
+async def test_unchanged_topic_with_gaps_is_not_copied_again(world, source):
+    await write_large_chunk(source)
+    await source.admin.delete_records({WEB: 1})
+    producer = await source.producer(transactional_id="shop")
+    for _ in range(2):
+        async with producer.transaction():
+            await producer.send("web", b"a", partition=0)
+    await world.back_up(source)
+    await world.restore_topic(source, "web", "copy")
+    await world.back_up(source)
+
+    await world.back_up(source)
+
+    assert world.copied_bytes == 0
+    await assert_restores_equal(world, source, "copy")
 
 
 async def test_key_that_is_compacted_during_a_backup_is_not_lost(world, compacting):

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from ottla.backup.metadata import Layout
+from ottla.backup.metadata import Layout, lowered_settings
 from ottla.backup.restore_cluster import restore_cluster
 from ottla.backup.restore_topic import restore_topic
 from ottla.backup.selection import Selection
@@ -65,11 +65,13 @@ def topic(connection: Connection, selection: Selection, name: str, *, yes: bool)
     """Restore one topic as ``name``."""
     warn(list(selection.warnings(now_ms=SystemClock().wall_ms())), yes=yes)
     with Progress("restored") as progress:
-        with_admin(
+        kept = with_admin(
             connection,
             lambda admin: restore_topic(admin, selection, name, advance=progress.advance),
         )
     print(f"Restored topic {name} from {_described(selection)}: {progress.summary()}.")
+    for key, value in kept.items():
+        print(f"It has {key}={value} as in the source, instead of this cluster's default.")
 
 
 def cluster(selection: Selection, target: Target, *, yes: bool) -> None:
@@ -89,6 +91,9 @@ def cluster(selection: Selection, target: Target, *, yes: bool) -> None:
         )
     print(f"Restored {as_text(directories)} from {_described(selection)}: {progress.summary()}.")
     print(f"The new cluster has the id {cluster_id}; its voters are {as_text(layout.voters)}.")
+    source_defaults = selection.metadata.image.settings_of_broker(None, {})
+    for key, value in lowered_settings(source_defaults, layout).items():
+        print(f"It has {key}={value} instead of {source_defaults[key]}, to fit its brokers.")
     count = len(layout.brokers)
     if target.node_id is None and layout.brokers == set(range(count)):
         data = shlex.quote(str(target.data))

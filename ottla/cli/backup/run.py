@@ -56,7 +56,7 @@ def create(connection: Connection, directory: Path, *, full: bool, as_json: bool
             lambda admin: create_backup(admin, store, full=full, advance=progress.advance),
         )
     if created.left_out:
-        say(f"warning: the backup lacks {named(created.left_out)}: deleted, or being restored")
+        say(f"warning: the backup lacks {named(created.left_out)}, whose restore is incomplete")
     facts = _facts(created.manifest)
     if as_json:
         print_json({**facts, "copied_bytes": progress.size_bytes, "left_out": created.left_out})

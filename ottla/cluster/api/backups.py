@@ -31,11 +31,15 @@ class ExportedMetadata(Struct, frozen=True):
 class BackupsService(Protocol):
     """Serves ``ottla backup`` and ``ottla restore``."""
 
-    async def settle_transactions(self, time_ms: int) -> Settled:
-        """Return when every commit that is decided here up to ``time_ms`` has all its markers."""
+    async def settle_transactions(self, time_ms: int, hold_ms: int | None) -> Settled:
+        """Return when the commits that were decided here have all their markers.
+
+        With ``hold_ms``, all commits count, and further requests wait for that long. Without it,
+        only those up to ``time_ms`` count.
+        """
 
     async def export_metadata(self, min_metadata_offset: int) -> ExportedMetadata:
-        """Return the metadata at that offset of the metadata log, or at a later one."""
+        """Return the latest metadata, which is at least at that offset of the metadata log."""
 
     async def restore_batches(
         self, topic_partition: TopicPartition, topic_id: bytes, batches: Sequence[RecordBatch]

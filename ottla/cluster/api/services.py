@@ -318,6 +318,10 @@ class FirstFrom(Struct, frozen=True):
     count_until: Offset | None = None
     """Also count the records below this offset. The first record is then one that counts."""
     with_aborted: bool = False
+    counts_exactly: bool = False
+    """Never estimate the count from a sample."""
+    measures_bytes: bool = False
+    """Return the size of the batches instead of a count and a record."""
 
 
 class OffsetToFind(Struct, frozen=True):
@@ -339,6 +343,8 @@ class OffsetFound(Struct, frozen=True):
     records: int | None = None
     """The count that :class:`FirstFrom` requested."""
     is_upper_bound: bool = False
+    uncompacted_bytes: int | None = None
+    """The size that :class:`FirstFrom` requested, unless the log is or was compacted."""
 
 
 class EpochToFind(Struct, frozen=True):

@@ -1,4 +1,4 @@
-"""A broker's part in backups and restores. :mod:`ottla.backup.capture` explains how it is used.
+"""A broker's part in backups and restores. :mod:`ottla.backup.cut` explains how it is used.
 
 A topic that is being restored has ``restore.incomplete=true``. Its leaders then serve no producer
 and no consumer, and accept batches at given offsets instead. These batches have no producer id, so
@@ -15,6 +15,7 @@ from typing import Final
 from ottla.cluster.api.access import AccessService
 from ottla.cluster.api.backups import ExportedMetadata, Settled
 from ottla.cluster.api.services import QuotasService
+from ottla.cluster.controller.catch_up import MetadataCatchUp
 from ottla.cluster.coordinator.shards import CoordinatorShards
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.partitions.commit_waiters import REACHED, CommitWaiters
@@ -32,6 +33,7 @@ from ottla.model.acls import CLUSTER, Operation, Resource, ResourceType
 from ottla.model.errors import (
     CorruptMessageError,
     InvalidRecordError,
+    InvalidRequestError,
     InvalidTopicError,
     MessageTooLargeError,
     OffsetOutOfRangeError,
@@ -62,6 +64,7 @@ class BrokerBackupsService:
         *,
         transactions: CoordinatorShards[HostedTransactions],
         metadata: MetadataCache,
+        catch_up: MetadataCatchUp,
         state: Callable[[], MetadataState],
         settings_of: SettingsOf,
         access: AccessService,
@@ -73,6 +76,7 @@ class BrokerBackupsService:
         self._partitions = partitions
         self._transactions = transactions
         self._metadata = metadata
+        self._catch_up = catch_up
         self._state = state
         self._settings_of = settings_of
         self._access = access
@@ -81,23 +85,31 @@ class BrokerBackupsService:
         self._workers = workers
         self._clock = clock
 
-    async def settle_transactions(self, time_ms: int) -> Settled:
+    async def settle_transactions(self, time_ms: int, hold_ms: int | None) -> Settled:
         self._access.check(Operation.ALTER, CLUSTER)
         shards = dict(self._transactions.shards)
+        if hold_ms is not None:
+            if not 0 <= hold_ms <= BACKUP_WAIT_MAX_MS:
+                raise InvalidRequestError(
+                    f"hold_ms is {hold_ms}; specify 0 to {BACKUP_WAIT_MAX_MS} milliseconds"
+                )
+            for shard in shards.values():
+                shard.hold(hold_ms)
+        until_ms = time_ms if hold_ms is None else None
         try:
             async with asyncio.timeout(BACKUP_WAIT_MAX_MS / 1000):
-                times_ms = [await shard.settle(time_ms) for shard in shards.values()]
+                times_ms = [await shard.settle(until_ms) for shard in shards.values()]
         except TimeoutError:
             raise RequestTimedOutError(
-                f"transactions that were committed up to time {time_ms} are not complete after "
-                f"{BACKUP_WAIT_MAX_MS} ms; check that every partition is writable, and that the "
-                "brokers' clocks agree"
+                f"committed transactions lack their markers after {BACKUP_WAIT_MAX_MS} ms; check "
+                "that every partition is writable"
             ) from None
         now_ms = max([self._clock.wall_ms(), *times_ms])
         return Settled(now_ms, sorted(shards), self._metadata.image.metadata_offset)
 
     async def export_metadata(self, min_metadata_offset: int) -> ExportedMetadata:
         self._access.check(Operation.ALTER, CLUSTER)
+        await self._catch_up.wait(BACKUP_WAIT_MAX_MS)
         await self._metadata.wait_for(
             lambda image: image.metadata_offset >= min_metadata_offset,
             timeout_ms=BACKUP_WAIT_MAX_MS,

@@ -42,6 +42,7 @@ from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS, LAG_READING_MAX_MS
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.runtime.clock import Clock
 from ottla.runtime.purgatory import Outcome, Purgatory
+from ottla.storage.log.counting import uncompacted_bytes
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.log.removal import RemovedSegments
 from ottla.storage.segment.damage import DamagedLogError
@@ -138,6 +139,11 @@ class BrokerOffsetsService:
             return OffsetFound(end_offset, NO_TIMESTAMP_MS, current_epoch)
         if isinstance(position, FirstFrom) and position.count_until is not None:
             offsets = range(position.offset, min(position.count_until, end_offset))
+            if position.measures_bytes:
+                size_bytes = await self._read(partition, partial(uncompacted_bytes, log, offsets))
+                return OffsetFound(
+                    NO_OFFSET, NO_TIMESTAMP_MS, current_epoch, uncompacted_bytes=size_bytes
+                )
             return await self._count(partition, offsets, position, counting_until_ms)
         if position is SpecialPosition.MAX_TIMESTAMP:
             look_up = partial(log.record_with_max_timestamp, end_offset=end_offset)
@@ -169,6 +175,7 @@ class BrokerOffsetsService:
                 offsets,
                 stable_offset=stable_offset,
                 with_aborted=position.with_aborted,
+                may_sample=not position.counts_exactly,
                 has_time=lambda: self._clock.now_ms() < until_ms,
             )
             first = None

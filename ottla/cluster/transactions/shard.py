@@ -33,6 +33,7 @@ from ottla.model.transactions import TransactionState
 T = TypeVar("T")
 
 _NEEDS_NO_RECORDS: Final = (VerifyPartitions, DescribeTransaction)
+_NOT_HELD: Final = (*_NEEDS_NO_RECORDS, CompleteTransaction)
 
 
 class HostedTransactions(HostedShard[TransactionShard]):
@@ -44,9 +45,15 @@ class HostedTransactions(HostedShard[TransactionShard]):
         """Be ready for :meth:`run`."""
         super().__init__(log, context)
         self._markers = markers
+        self._is_open = asyncio.Event()
+        """Cleared while a backup holds the requests."""
+        self._is_open.set()
+        self._release: asyncio.TimerHandle | None = None
 
     async def submit(self, request: TransactionRequest[T]) -> T:
         """Have the machine answer; see :mod:`ottla.coordinator.transactions.requests`."""
+        if not self._is_open.is_set() and not isinstance(request, _NOT_HELD):
+            await self._is_open.wait()
         machine = self._usable(needs_records=not isinstance(request, _NEEDS_NO_RECORDS))
 
         def decide(token: Token) -> Effects:
@@ -69,19 +76,33 @@ class HostedTransactions(HostedShard[TransactionShard]):
         machine = self._usable(needs_records=False)
         await self._answer_to(machine, partial(machine.ended, transactional_id=transactional_id))
 
-    async def settle(self, time_ms: int) -> int:
-        """Wait until every commit up to ``time_ms`` is complete, and no other can get that time.
+    def hold(self, duration_ms: int) -> None:
+        """Let requests that would write records wait, for a backup; 0 lets them continue."""
+        if self._release is not None:
+            self._release.cancel()
+        if duration_ms:
+            self._is_open.clear()
+            loop = asyncio.get_running_loop()
+            self._release = loop.call_later(duration_ms / 1000, self._is_open.set)
+        else:
+            self._is_open.set()
 
-        Returns the time on this shard's clock; raises as :meth:`submit`.
+    async def settle(self, until_ms: int | None) -> int:
+        """Wait until every commit that is decided is complete, and all records are committed.
+
+        Commands of 0.3.0 specify ``until_ms``: only commits up to that time count, and no other
+        may get it. Returns the time on this shard's clock; raises as :meth:`submit`.
         """
-        while (ahead_ms := time_ms - self._now_ms()) >= 0:  # noqa: ASYNC110 -- waits for a time
+        while until_ms is not None and (ahead_ms := until_ms - self._now_ms()) >= 0:  # noqa: ASYNC110 -- waits for a time
             await asyncio.sleep((ahead_ms + 1) / 1000)
         committing = self.transactions(
             states={TransactionState.PREPARE_COMMIT.value}, producer_ids=(), older_than_ms=None
         )
         for transactional_id, metadata in list(committing):
-            if metadata.updated_at_ms <= time_ms:
+            if until_ms is None or metadata.updated_at_ms <= until_ms:
                 await self.ended(transactional_id)
+        timeout_ms = self._context.commit_timeout_ms
+        await self.log.wait_committed(end_offset=self.log.end_offset, timeout_ms=timeout_ms)
         return self._now_ms()
 
     # --- Markers ---

@@ -9,7 +9,7 @@ time is up, the offsets that are left count as records, and the result is an upp
 
 Most logs have one record per offset, and must not be scanned. If a log is not compacted and knows
 no transactional producer, a few headers per segment are sampled instead. The sample can miss the
-markers of occasional transactions whose producers have expired.
+markers of occasional transactions whose producers have expired, and the gaps of earlier compaction.
 """
 
 from __future__ import annotations
@@ -17,11 +17,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from ottla.model.ids import Offset
+from ottla.model.ids import NO_OFFSET, Offset
 from ottla.record.batch import BatchHeader, RecordBatch
 from ottla.record.records import iterate_records
 from ottla.storage.compaction.aborted import AbortedTransactions
 from ottla.storage.compaction.rules import Aborted
+from ottla.storage.log.compaction_note import read_compacted_to
 from ottla.storage.log.lookups import aborted_transactions, reading_failed
 from ottla.storage.log.state import LogState
 from ottla.storage.segment.batch_scan import read_bytes
@@ -53,11 +54,14 @@ def count_records(
     *,
     stable_offset: int,
     with_aborted: bool,
+    may_sample: bool,
     has_time: Callable[[], bool],
 ) -> RecordCount:
     """See :meth:`ottla.storage.log.log.PartitionLog.count_records`."""
     start, end = max(offsets.start, state.log_start_offset), min(offsets.stop, state.log_end_offset)
-    counter = _Counter(state, stable_offset, with_aborted=with_aborted, has_time=has_time)
+    counter = _Counter(
+        state, stable_offset, with_aborted=with_aborted, may_sample=may_sample, has_time=has_time
+    )
     try:
         total = _joined(
             [
@@ -72,6 +76,31 @@ def count_records(
     return RecordCount(total.records, total.first_offset, counter.is_exact)
 
 
+def uncompacted_bytes(state: LogState, offsets: range) -> int | None:
+    """Return the size of the batches at ``offsets``; ``None`` if the log is or was compacted.
+
+    Reads two index entries. Compaction may replace a batch by another one of the same size.
+    """
+    start, end = max(offsets.start, state.log_start_offset), min(offsets.stop, state.log_end_offset)
+
+    def position_in(segment: Segment, offset: int) -> int:
+        if offset <= segment.base_offset:
+            return 0
+        if offset >= segment.extent.next_offset:
+            return segment.extent.size_bytes
+        is_closed = segment is not state.segments.active
+        return trusting_index_first(segment, lambda it: it.place_of(offset)[0], closed=is_closed)
+
+    try:
+        done = read_compacted_to(state.directory, file_system=state.file_system)
+        if state.config.compaction is not None or done.offset != NO_OFFSET:
+            return None
+        segments = state.segments.from_offset(start) if start < end else ()
+        return sum(position_in(each, end) - position_in(each, start) for each in segments)
+    except OSError as error:
+        raise reading_failed(state, error) from error
+
+
 class _Counter:
     """One count."""
 
@@ -81,6 +110,7 @@ class _Counter:
         stable_offset: int,
         *,
         with_aborted: bool,
+        may_sample: bool,
         has_time: Callable[[], bool],
     ) -> None:
         self.is_exact = True
@@ -91,7 +121,9 @@ class _Counter:
         self._has_read = False
         self._cuts = state.cuts
         self._expects_gaps = (
-            state.config.compaction is not None or state.producer_states.has_markers
+            not may_sample
+            or state.config.compaction is not None
+            or state.producer_states.has_markers
         )
 
     def count(self, segment: Segment, start: int, end: int) -> CountedRun:
@@ -131,8 +163,8 @@ class _Counter:
             yield run
             position = run.end_offset
 
-    def _key(self, offset: int) -> tuple[int, bool, int]:
-        return self._cuts, self._with_aborted, offset
+    def _key(self, offset: int) -> tuple[int, bool, bool, int]:
+        return self._cuts, self._with_aborted, self._expects_gaps, offset
 
     def _cache(self, segment: Segment, start: int, run: CountedRun) -> None:
         if run.end_offset <= self._stable_offset:  # an open transaction may still abort

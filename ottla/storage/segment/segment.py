@@ -144,7 +144,7 @@ class Segment:
         )
         self.extent = Extent(base_offset, 0)
         self.positions = KnownPositions()
-        self.counted: dict[tuple[int, bool, int], CountedRun] = {}
+        self.counted: dict[tuple[int, bool, bool, int], CountedRun] = {}
         """Cached counts, by truncations of the log, whether aborted records count, and offset."""
         self.synced = False
         """Whether all of it, indexes included, was synced after it was closed."""

@@ -1,0 +1,251 @@
+"""Chooses what a backup contains: a position in the metadata log, and offsets in each partition.
+
+Such a *cut* is consistent if it has no effect without its cause. No clock takes part in it. An
+attempt reads these things in this order, and is repeated unless both proofs below hold:
+
+1. The metadata. Every leader must have applied it.
+2. Where the logs begin. If a record was deleted here because it moved to another log, its
+   replacement was written before, and so lies below the ends of step 4.
+3. How many records the compacted logs have. Whatever superseded a missing one is below these ends
+   too. A copy with fewer records is not of this cut (:mod:`ottla.backup.copying`).
+4. Where the logs end: first ``__consumer_offsets``, then ``__scheduled_records``, then all others.
+   A commit, an acknowledgement or a tombstone in the former follows its results in the latter.
+5. The metadata again. This is the backup's: it has the schemas and epochs of all records.
+
+**Transactions are whole** if ``__transaction_state`` has the same ends before and after step 4, and
+all commits below these ends had their markers before step 4. Then a transaction has a commit marker
+in all of its partitions or in none, and no later commit has had any effect. Coordinators hold their
+requests meanwhile. That lets an attempt succeed under load, but the proof does not rely on it.
+
+**The offsets are current** if both metadata have the same partitions in the same leader epochs.
+Then no deposed leader has responded, and no record went to a partition that was not read.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+from msgspec import Struct
+
+from ottla.backup.errors import BackupError
+from ottla.backup.leaders import Leaders
+from ottla.backup.metadata import decode_metadata
+from ottla.client.offset_lookup import EARLIEST, LATEST
+from ottla.config.topic_settings import is_being_restored
+from ottla.model.errors import OttlaError, RetriableError, UnsupportedVersionError
+from ottla.model.ids import NO_BROKER, TopicId, TopicPartition
+from ottla.model.image import ClusterImage, TopicImage
+from ottla.model.topic_names import CONSUMER_OFFSETS, SCHEDULED_RECORDS, TRANSACTION_STATE
+from ottla.model.wording import named
+from ottla.v1.backups_pb2 import (
+    ExportMetadataRequest,
+    SettleTransactionsRequest,
+    SettleTransactionsResponse,
+)
+
+HOLD_MS: Final = 2_000
+"""How long transactions wait at most if the backup hangs or is killed during step 4."""
+
+READ_FIRST: Final = (CONSUMER_OFFSETS, SCHEDULED_RECORDS)
+"""The topics whose ends are read before those of the others, in this order."""
+
+
+class Metadata(NamedTuple):
+    """The cluster's metadata at one position of its log."""
+
+    snapshot: bytes
+    image: ClusterImage
+    compacted: Collection[str]
+
+    def topics(self) -> list[TopicImage]:
+        """Return the topics that can be read: all except those that are being restored."""
+        topics = sorted(self.image.topics.items())
+        return [topic for _, topic in topics if not is_being_restored(topic.configs)]
+
+    def partitions(self) -> Iterator[TopicPartition]:
+        """Yield the partitions of :meth:`topics`."""
+        for topic in self.topics():
+            yield from (TopicPartition(topic.name, n) for n in range(len(topic.partitions)))
+
+    def leaderships(self) -> dict[TopicPartition, tuple[TopicId, int]]:
+        """Return the topic id and the leader epoch of each partition."""
+        return {
+            TopicPartition(topic.name, number): (topic.topic_id, partition.leader_epoch)
+            for topic in self.topics()
+            for number, partition in enumerate(topic.partitions)
+        }
+
+
+class Counted(NamedTuple):
+    """The records of a log, without markers, from its start to an offset."""
+
+    records: int
+    end_offset: int
+
+
+class ClusterCut(Struct, frozen=True, kw_only=True):
+    """A consistent cut."""
+
+    metadata: Metadata
+    offsets: Mapping[TopicPartition, range]
+    counts: Mapping[TopicPartition, Counted]
+    time_ms: int
+    """The latest time on a broker's clock just before the cut; only a label."""
+
+
+class _NotConsistentError(RetriableError):
+    """An attempt to cut did not meet one of the proofs."""
+
+
+class Cutter:
+    """Takes cuts of one cluster."""
+
+    def __init__(self, leaders: Leaders) -> None:
+        self._leaders = leaders
+        self._session = leaders.session
+        self._metadata_offset = 0
+        """The latest that any broker has reported."""
+        self._has_old_brokers = False
+
+    async def export(self) -> Metadata:
+        """Return the latest metadata."""
+        request = ExportMetadataRequest(min_metadata_offset=self._metadata_offset)
+        try:
+            response = await self._session.call_any(lambda b: b.backups.ExportMetadata, request)
+        except UnsupportedVersionError as error:
+            raise _too_old(error) from error
+        image = decode_metadata(response.snapshot).image
+        self._metadata_offset = image.metadata_offset
+        return Metadata(response.snapshot, image, frozenset(response.compacted_topics))
+
+    async def cut(self, known: Metadata, with_gaps: Collection[TopicPartition]) -> ClusterCut:
+        """Return a cut; raise :exc:`BackupError` if attempts fail for the request timeout.
+
+        ``known`` serves as step 1 of the first attempt. Partitions ``with_gaps`` are counted like
+        compacted ones.
+        """
+        connections, timeout_ms = (
+            self._session.connections,
+            self._session.settings.request_timeout_ms,
+        )
+        backoff, deadline_ms = connections.backoff(), None
+        while True:
+            try:
+                return await self._attempt(known, with_gaps)
+            except OttlaError as error:
+                if not error.retriable:
+                    raise
+                deadline_ms = deadline_ms or connections.now_ms() + timeout_ms
+                if connections.now_ms() >= deadline_ms:
+                    raise BackupError(
+                        f"found no consistent state of the cluster in {timeout_ms} ms: {error}"
+                    ) from error
+            await asyncio.sleep(backoff.next_delay_ms() / 1000)
+            await self._session.metadata.renew()
+            known = await self.export()
+
+    async def _attempt(self, before: Metadata, with_gaps: Collection[TopicPartition]) -> ClusterCut:
+        self._leaders.learn(before.image)
+        partitions = [each for each in before.partitions() if each.topic != TRANSACTION_STATE]
+        await self._settle(before, hold_ms=0)
+        starts = await self._leaders.offsets(partitions, EARLIEST)
+        counted = [p for p in partitions if p.topic in before.compacted or p in with_gaps]
+        first_ends = await self._leaders.offsets(counted, LATEST)
+        records = await self._leaders.count({p: range(starts[p], first_ends[p]) for p in counted})
+        try:
+            time_ms = await self._settle(before, hold_ms=HOLD_MS)
+            ends = await self._ends_between_commits(before, partitions)
+        finally:
+            await self._release(before)
+        return ClusterCut(
+            metadata=await self._same_leaders_as(before),
+            offsets={each: range(starts[each], ends[each]) for each in partitions},
+            counts={each: Counted(records[each], first_ends[each]) for each in counted},
+            time_ms=time_ms,
+        )
+
+    async def _same_leaders_as(self, before: Metadata) -> Metadata:
+        after = await self.export()
+        if differences := before.leaderships().items() ^ after.leaderships().items():
+            changed = sorted({partition for partition, _ in differences})
+            raise _NotConsistentError(
+                f"{named(changed)} changed leaders, or were created or deleted; retry when the "
+                "cluster changes less often"
+            )
+        return after
+
+    async def _ends_between_commits(
+        self, metadata: Metadata, partitions: Collection[TopicPartition]
+    ) -> dict[TopicPartition, int]:
+        coordinators = [each for each in metadata.partitions() if each.topic == TRANSACTION_STATE]
+        decided = await self._leaders.offsets(coordinators, LATEST)
+        await self._settle(metadata, hold_ms=HOLD_MS)
+        ends = await self._ends(partitions)
+        if await self._leaders.offsets(coordinators, LATEST) != decided:
+            raise _NotConsistentError(
+                "transactions continued while the ends of the logs were read; "
+                + (
+                    "brokers of 0.3.0 cannot hold them, so finish the upgrade, or use the command "
+                    "of that version"
+                    if self._has_old_brokers
+                    else "run the command closer to the brokers, or when they have less load"
+                )
+            )
+        return ends
+
+    async def _ends(self, partitions: Collection[TopicPartition]) -> dict[TopicPartition, int]:
+        ends: dict[TopicPartition, int] = {}
+        for topic in READ_FIRST:
+            ends |= await self._leaders.offsets([p for p in partitions if p.topic == topic], LATEST)
+        return ends | await self._leaders.offsets([p for p in partitions if p not in ends], LATEST)
+
+    async def _settle(self, metadata: Metadata, *, hold_ms: int) -> int:
+        """Wait until every commit that is decided has its markers; return the brokers' time."""
+        responses = await self._ask_leaders(metadata, SettleTransactionsRequest(hold_ms=hold_ms))
+        time_ms = max((each.now_ms for each in responses), default=0)
+        self._has_old_brokers = not all(each.has_settled_all for each in responses)
+        if self._has_old_brokers:
+            request = SettleTransactionsRequest(time_ms=time_ms, hold_ms=hold_ms)
+            responses = await self._ask_leaders(metadata, request)
+        topic = metadata.image.topics.get(TRANSACTION_STATE)
+        left = set(range(len(topic.partitions) if topic else 0))
+        if left := left.difference(*(each.partitions for each in responses)):
+            raise _NotConsistentError(
+                f"{TRANSACTION_STATE}-{min(left)} has no coordinator; start a broker that has a "
+                "replica of it"
+            )
+        if any(each.metadata_offset < metadata.image.metadata_offset for each in responses):
+            raise _NotConsistentError("a broker lags behind the controller; run `ottla doctor`")
+        return time_ms
+
+    async def _release(self, metadata: Metadata) -> None:
+        with suppress(OttlaError):  # the hold expires
+            await self._ask_leaders(metadata, SettleTransactionsRequest(hold_ms=0))
+
+    async def _ask_leaders(
+        self, metadata: Metadata, request: SettleTransactionsRequest
+    ) -> list[SettleTransactionsResponse]:
+        image = metadata.image
+        leaders = {each.leader for topic in metadata.topics() for each in topic.partitions}
+        serving = [each for each, broker in image.brokers.items() if not broker.fenced]
+        try:
+            responses = await self._leaders.call_brokers(
+                sorted(leaders - {NO_BROKER}) or serving[:1],
+                lambda broker: broker.backups.SettleTransactions,
+                request,
+            )
+        except UnsupportedVersionError as error:
+            raise _too_old(error) from error
+        self._metadata_offset = max(
+            [self._metadata_offset, *(r.metadata_offset for r in responses)]
+        )
+        return responses
+
+
+def _too_old(error: OttlaError) -> BackupError:
+    return BackupError(
+        f"a broker does not support backups ({error}); upgrade all to 0.3.0 or later"
+    )

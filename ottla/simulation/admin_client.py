@@ -1,0 +1,82 @@
+"""The production admin client, and the gRPC services that it calls, on the simulated network."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any, Final, cast
+
+import grpc
+
+from ottla.client.addresses import Address
+from ottla.client.admin.admin import Admin
+from ottla.client.admin.session import AdminSession
+from ottla.client.backoff import Backoff
+from ottla.client.connections import Connections
+from ottla.client.settings import ConnectionSettings
+from ottla.cluster.api.services import Services
+from ottla.grpc_api.backups import BackupsServicer
+from ottla.grpc_api.calls import Calls
+from ottla.grpc_api.cluster import ClusterServicer
+from ottla.grpc_api.configs import ConfigsServicer
+from ottla.grpc_api.log import LogServicer
+from ottla.grpc_api.topics import TopicsServicer
+from ottla.model.replacing import replace
+from ottla.runtime.clock import Clock
+from ottla.simulation.network import Network
+from ottla.simulation.process import Process
+from ottla.simulation.rpc import PORT, SimulatedChannel, address_of
+from ottla.v1.cluster_pb2_grpc import add_ClusterServicer_to_server
+from ottla.v1.configs_pb2_grpc import add_ConfigsServicer_to_server
+from ottla.v1.log_pb2_grpc import add_LogServicer_to_server
+from ottla.v1.topics_pb2_grpc import add_TopicsServicer_to_server
+
+TIMEOUT_MS: Final = 3_000
+"""Of a request with its retries: about one fail-over, so that some requests fail."""
+
+
+def for_admin_clients(
+    services: Services, clock: Clock, calls: Calls
+) -> Sequence[Callable[[Any], None]]:
+    """Return functions that add the services to a server."""
+    assert services.backups is not None
+    return (
+        lambda server: add_LogServicer_to_server(LogServicer(services, clock, calls), server),
+        lambda server: add_TopicsServicer_to_server(TopicsServicer(services, calls), server),
+        lambda server: add_ConfigsServicer_to_server(ConfigsServicer(services, calls), server),
+        lambda server: add_ClusterServicer_to_server(ClusterServicer(services, calls), server),
+        BackupsServicer(services.backups, calls).add_to,
+    )
+
+
+class _SimulatedConnections(Connections):
+    def __init__(self, settings: ConnectionSettings, network: Network, process: Process) -> None:
+        super().__init__(settings)
+        self._network = network
+        self._process = process
+
+    def now_ms(self) -> float:
+        return self._process.clock.now_ms()
+
+    def backoff(self) -> Backoff:
+        return replace(super().backoff(), random_source=self._process.world.random)
+
+    def proxy_to(self, address: Address) -> None:
+        """Ignore the environment of the real process."""
+
+    def _channel(self, address: Address) -> grpc.aio.Channel:
+        channel = SimulatedChannel(self._network, self._process, address.port - PORT)
+        return cast("grpc.aio.Channel", channel)
+
+
+class SimulatedAdmin(Admin):
+    """Runs in ``process``. It connects with its first request, and needs no :meth:`start`."""
+
+    def __init__(self, network: Network, process: Process, brokers: Sequence[int]) -> None:
+        super().__init__(
+            [str(address_of(each)) for each in brokers],
+            request_timeout_ms=TIMEOUT_MS,
+            connect_timeout_ms=TIMEOUT_MS,
+            retry_backoff_max_ms=300,
+        )
+        connections = _SimulatedConnections(self._settings, network, process)
+        self._session = AdminSession(self._settings, connections)

@@ -1,0 +1,193 @@
+"""An operator who keeps creating backups with the production code, and restores each of them.
+
+The operator's process stalls at random, so that anything can happen between two of its requests.
+A backup may fail while there are faults; once they are over, one must succeed. Chunks have a few
+hundred bytes, so that later backups reuse them. :mod:`ottla.simulation.restored` has the checks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import Executor, Future
+from pathlib import Path
+from typing import Any, Final
+
+from ottla.backup.capture import Capture
+from ottla.backup.maintenance import prune
+from ottla.backup.restore_topic import restore_topic
+from ottla.backup.selection import Selection
+from ottla.backup.store import BackupStore
+from ottla.controller.requests import CreateTopics, NewTopic, Request
+from ottla.model.errors import OttlaError
+from ottla.model.ids import Offset, TopicPartition
+from ottla.simulation.admin_client import SimulatedAdmin
+from ottla.simulation.applications import CoroutineClient
+from ottla.simulation.changers import Changes, Eraser, Mover, Relay, changed_topics
+from ottla.simulation.checker import committed_values
+from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.queue_workload import QueueWorkload
+from ottla.simulation.restored import (
+    KEEP_RECORDS,
+    RESTORED_PREFIX,
+    Beginning,
+    RestoredCluster,
+    Source,
+)
+from ottla.simulation.schedules import ScheduleWorkload
+from ottla.simulation.service_workload import Plan
+from ottla.simulation.workload import Site
+from ottla.simulation.world import Violation
+
+CHUNK_BYTES: Final = 400
+RUNNING_MS: Final = (1, 60)
+STALL_MAX_MS: Final = (0, 30, 150, 400)
+PAUSE_MAX_MS: Final = (300, 1_000, 3_000)
+"""Between two backups."""
+
+
+class _AtOnce(Executor):
+    """Threads that finish their work before the caller continues."""
+
+    def __init__(self, _count: int, _name: str) -> None:
+        """Start none."""
+
+    def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:  # noqa: ANN401
+        future: Future[Any] = Future()
+        try:
+            future.set_result(fn(*args, **kwargs))
+        except OttlaError as error:
+            future.set_exception(error)
+        return future
+
+
+def _unreported(_records: int, _size_bytes: int) -> None:
+    """Show no progress."""
+
+
+class BackupOperator(CoroutineClient):
+    """See the module."""
+
+    def __init__(self, site: Site, source: Source, capture: type[Capture]) -> None:
+        super().__init__(site.world, site.network, next(site.numbers), site.brokers)
+        self._admin = SimulatedAdmin(site.network, self, site.brokers)
+        self._source = source
+        self._capture = capture
+        self._disk = SimulatedDisk(seed=self.world.random.getrandbits(32))
+        self._store = BackupStore(
+            Path("/backups"), file_system=self._disk, threads=_AtOnce, chunk_bytes=CHUNK_BYTES
+        )
+        self._stall_max_ms = self.world.random.choice(STALL_MAX_MS)
+        self._restores_topic = self.world.chance(1 / 3)
+        self.last_error: OttlaError | None = None
+
+    async def live(self) -> None:
+        pause_max_ms, is_last = self.world.random.choice(PAUSE_MAX_MS), False
+        self._stall_soon()
+        while not is_last:
+            await self.wait(1, 200 if self.ending else pause_max_ms)
+            beginning, is_last = Beginning(self._source), self.ending
+            self.note("begins a backup")
+            try:
+                await self._capture(self._admin, self._store, _unreported).run(full=False)
+            except OttlaError as error:
+                self._failed("failed backups", error)
+                is_last = False
+                continue
+            self.world.counts["backups"] += 1
+            self.note(f"has created backup {self._store.numbers()[-1]}")
+            prune(self._store, keep=1, since_ms=None, advance=_unreported)
+            self._disk.crash()
+            restored = RestoredCluster(
+                self._source, beginning, Selection(self._store, configs=KEEP_RECORDS)
+            )
+            restored.check()
+            if self._restores_topic and self.world.chance(1 / 2):
+                self._restores_topic = False
+                await self._restore_topic(restored.values)
+
+    def _failed(self, kind: str, error: OttlaError) -> None:
+        self.last_error = error
+        self.world.counts[kind] += 1
+        self.world.note(self.name, "fails:", str(error))
+
+    def _stall_soon(self) -> None:
+        def stall() -> None:
+            self.pause()
+            self.world.after(self.world.between(0, self._stall_max_ms), "operator", go_on)
+
+        def go_on() -> None:
+            self.resume()
+            self._stall_soon()
+
+        if self._stall_max_ms and not self.ending:
+            self.world.after(self.world.between(*RUNNING_MS), "operator", stall)
+
+    async def _restore_topic(self, values: Mapping[TopicPartition, Mapping[Offset, bytes]]) -> None:
+        """Restore a topic into the source, and compare it with that of the restored cluster."""
+        topic = self.world.random.choice(sorted({each.topic for each in values}))
+        name, ledger = RESTORED_PREFIX + topic, self._source.plan.invariants.ledger
+        selection = Selection(self._store, topic=topic, configs=KEEP_RECORDS)
+        (backup,) = selection.topics
+        for number, partition in enumerate(backup.partitions):
+            ledger(TopicPartition(name, number)).deleted(Offset(partition.start_offset))
+        try:
+            await restore_topic(self._admin, selection, name, advance=_unreported)
+        except OttlaError as error:
+            self._failed("failed restores", error)
+            return
+        self.world.counts["restored topics"] += 1
+        for number in range(len(backup.partitions)):
+            found = committed_values(ledger(TopicPartition(name, number)).committed_batches)
+            if found != (wanted := values[TopicPartition(topic, number)]):
+                raise Violation("RestoredIsTheLog", f"{name}-{number} has {found}, not {wanted}")
+
+
+class BackupWorkload:
+    """Implements :class:`~ottla.simulation.service_workload.ServiceWorkload`."""
+
+    def __init__(self, plan: Plan, capture: type[Capture] = Capture) -> None:
+        self._capture = capture
+        self._plan = plan
+        self._queue = QueueWorkload(plan) if plan.world.chance(1 / 2) else None
+        self._schedule = ScheduleWorkload(plan) if plan.world.chance(1 / 2) else None
+        self._services = [each for each in (self._queue, self._schedule) if each is not None]
+        self.topics: Sequence[NewTopic] = [t for each in self._services for t in each.topics]
+        self.requests: Sequence[Request] = [
+            CreateTopics(topics=tuple(changed_topics(plan))),
+            *(request for each in self._services for request in each.requests),
+        ]
+        self._clients: list[CoroutineClient] = []
+
+    def start(self, site: Site) -> None:
+        plan, changes = self._plan, Changes()
+        source = Source(plan, site.history, changes, self._queue, self._schedule)
+        self._operator = BackupOperator(site, source, self._capture)
+        kinds = [kind for kind in (Mover, Relay, Eraser) if plan.world.chance(2 / 3)]
+        self._clients = [*(kind(site, plan, changes) for kind in kinds), self._operator]
+        for service in self._services:
+            service.start(site)
+        for client in self._clients:
+            client.start()
+
+    def end(self) -> None:
+        for service in self._services:
+            service.end()
+        for client in self._clients:
+            client.ending = True
+
+    def missing(self) -> str | None:
+        if not self._operator.has_ended:
+            return f"no backup succeeds; the last error was: {self._operator.last_error}"
+        busy = (f"{each.name} waits for a response" for each in self._clients if not each.has_ended)
+        missing = (each.missing() for each in self._services)
+        return next(busy, None) or next(filter(None, missing), None)
+
+    def check(self, values: Mapping[TopicPartition, Mapping[Offset, bytes]]) -> None:
+        for service in self._services:
+            service.check(values)
+
+    def close(self) -> None:
+        for service in self._services:
+            service.close()
+        for client in self._clients:
+            client.die()

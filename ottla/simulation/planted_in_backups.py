@@ -1,0 +1,78 @@
+"""Planted bugs of backups; see :mod:`ottla.simulation.planted_faults`."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from ottla.backup.capture import Capture
+from ottla.backup.copying import PartitionCopier
+from ottla.backup.cut import ClusterCut, Cutter, Metadata
+from ottla.backup.manifest import Chunk, Manifest, StoredFile
+from ottla.client.offset_lookup import LATEST
+from ottla.model.ids import TopicPartition
+from ottla.model.replacing import replace
+from ottla.model.topic_names import INTERNAL_TOPICS
+
+
+class _IgnoresCommits(Cutter):
+    async def _ends_between_commits(
+        self, metadata: Metadata, partitions: Collection[TopicPartition]
+    ) -> dict[TopicPartition, int]:
+        await self._release(metadata)
+        return await self._ends(partitions)
+
+
+class _KeepsFirstMetadata(Cutter):
+    async def _same_leaders_as(self, before: Metadata) -> Metadata:
+        return before
+
+
+class _ReadsOffsetsLast(Cutter):
+    async def _ends(self, partitions: Collection[TopicPartition]) -> dict[TopicPartition, int]:
+        ends = await self._leaders.offsets(partitions, LATEST)
+        internal = [each for each in partitions if each.topic in INTERNAL_TOPICS]
+        return ends | await self._leaders.offsets(internal, LATEST)
+
+
+class _TrustsChunks(PartitionCopier):
+    async def _unchanged(self, partition: TopicPartition, chunks: list[Chunk]) -> list[Chunk]:
+        del partition
+        return chunks
+
+
+class LetsTransactionsCommit(Capture):
+    """Reads the ends of the logs while transactions commit."""
+
+    cutter_type = _IgnoresCommits
+
+
+class MissesNewPartitions(Capture):
+    """Does not read the metadata again after the ends of the logs."""
+
+    cutter_type = _KeepsFirstMetadata
+
+
+class ReadsOffsetsLast(Capture):
+    """Reads the ends of the internal topics after those of the others."""
+
+    cutter_type = _ReadsOffsetsLast
+
+
+class ReusesCompactedChunks(Capture):
+    """Reuses chunks without comparing them with the log."""
+
+    copier_type = _TrustsChunks
+
+
+class SkipsDeletedRecords(Capture):
+    """Leaves out the records that are deleted before they are copied."""
+
+    def _overtaken(self, partition: TopicPartition) -> None:
+        del partition
+
+
+class OrdersCommitsByTime(Capture):
+    """Lets a restore abort the commits whose timestamps are later than the backup's."""
+
+    def _manifest(self, number: int, cut: ClusterCut, metadata: StoredFile) -> Manifest:
+        return replace(super()._manifest(number, cut, metadata), has_whole_commits=False)
