@@ -107,7 +107,7 @@ class NewPartitions:
             ]
             if begun:
                 request = CommitOffsets(group_id=group.group_id, offsets=begun)
-                self._offsets.commit(request, (), lambda _: None, now_ms, effects)
+                self._offsets.commit(request, (), after, now_ms, effects)
 
     def complete(
         self, group: Group | None, found: Sequence[CommittedOffset]

@@ -44,12 +44,18 @@ _NO_METADATA: Final = b"\x01"
 """Its length."""
 _TOPIC_ID_FOLLOWS: Final = bytes((1, 0, 16))
 """One tagged field, the one with tag 0, in 16 bytes."""
+_TOPIC_ID_AND_MORE_FOLLOW: Final = bytes((2, 0, 16))
+_LOG_EPOCH_FOLLOWS: Final = bytes((100, 4))
+_LOG_EPOCH: Final = Struct(">2si")
+"""The second tagged field, if there is one."""
 is_usual: Final = re.compile(
-    b"%b.{12}+%b.{8}+%b.{16}+"
+    b"%b.{12}+%b.{8}+(?:%b.{16}+|%b.{16}+%b.{4}+)"
     % (
         re.escape(OffsetCommitValue.VERSION_WRITTEN.to_bytes(2, "big")),
         re.escape(_NO_METADATA),
         re.escape(_TOPIC_ID_FOLLOWS),
+        re.escape(_TOPIC_ID_AND_MORE_FOLLOW),
+        re.escape(_LOG_EPOCH_FOLLOWS),
     ),
     re.DOTALL,
 ).fullmatch
@@ -67,6 +73,8 @@ class StoredOffset(NamedTuple):
     """``None``: it was not known which topic of that name was meant."""
     expire_timestamp_ms: int | None = None
     """When it expires, if its commit set that."""
+    log_epoch: LeaderEpoch = _NO_LEADER_EPOCH
+    """For a commit without ``leader_epoch``: the partition's leader epoch at that time."""
 
 
 class StoredMember(msgspec.Struct, frozen=True, kw_only=True):
@@ -108,9 +116,11 @@ def offset_record(
             stored.leader_epoch,
             _NO_METADATA,
             stored.commit_timestamp_ms,
-            _TOPIC_ID_FOLLOWS,
+            _TOPIC_ID_FOLLOWS if stored.log_epoch < 0 else _TOPIC_ID_AND_MORE_FOLLOW,
             stored.topic_id.bytes,
         )
+        if stored.log_epoch >= 0:
+            content += _LOG_EPOCH.pack(_LOG_EPOCH_FOLLOWS, stored.log_epoch)
         return GroupRecord(key, content)
     value = OffsetCommitValue(
         offset=stored.offset,
@@ -118,6 +128,7 @@ def offset_record(
         metadata=stored.metadata,
         commit_timestamp_ms=stored.commit_timestamp_ms,
         topic_id=NO_UUID if stored.topic_id is None else stored.topic_id,
+        log_epoch=stored.log_epoch if stored.expire_timestamp_ms is None else _NO_LEADER_EPOCH,
     )
     version = None
     if stored.expire_timestamp_ms is not None:
@@ -165,9 +176,11 @@ def read_offset_names(start_of_key: bytes) -> tuple[str, str]:
 def read_offset(content: bytes) -> StoredOffset:
     """Read the value of a commit. Raises :exc:`~ottla.wire.malformed.MalformedError`."""
     if is_usual(content):
-        _, offset, leader_epoch, _, committed_ms, _, topic_id = _USUAL.unpack(content)
-        epoch = max(leader_epoch, _NO_LEADER_EPOCH)
-        return StoredOffset(offset, epoch, "", committed_ms, _topic_id(topic_id))
+        _, offset, leader_epoch, _, committed_ms, _, topic_id = _USUAL.unpack_from(content)
+        epoch, log_epoch = max(leader_epoch, _NO_LEADER_EPOCH), _NO_LEADER_EPOCH
+        if len(content) > _USUAL.size:
+            _, log_epoch = _LOG_EPOCH.unpack_from(content, _USUAL.size)
+        return StoredOffset(offset, epoch, "", committed_ms, _topic_id(topic_id), None, log_epoch)
     value = read_record_value(OffsetCommitValue, content)
     return StoredOffset(
         offset=Offset(value.offset),
@@ -176,6 +189,7 @@ def read_offset(content: bytes) -> StoredOffset:
         commit_timestamp_ms=value.commit_timestamp_ms,
         expire_timestamp_ms=value.expire_timestamp_ms if value.expire_timestamp_ms >= 0 else None,
         topic_id=None if value.topic_id == NO_UUID else TopicId(value.topic_id),
+        log_epoch=LeaderEpoch(value.log_epoch),
     )
 
 

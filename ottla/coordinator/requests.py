@@ -279,6 +279,8 @@ class CommittedOffset(Struct, frozen=True, kw_only=True):
     metadata: str = ""
     commit_timestamp_ms: int = -1
     error: OttlaError | None = None
+    log_epoch: LeaderEpoch = NO_LEADER_EPOCH
+    """See :mod:`ottla.cluster.coordinator.diverged_offsets`."""
 
 
 class FetchOffsets(GroupRequest["Sequence[CommittedOffset]"], frozen=True, kw_only=True):

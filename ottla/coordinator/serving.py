@@ -78,7 +78,6 @@ from ottla.model.errors import (
     OttlaError,
     UnknownMemberIdError,
 )
-from ottla.model.ids import TopicId
 from ottla.model.image import ClusterImage
 
 
@@ -222,7 +221,7 @@ class GroupServing:
             refused = group.check_commit(request)
         else:
             classic_requests.check_commit(group, request, now_ms)
-        outcomes = self._offsets.commit(request, refused, self._topic_id_of, now_ms, effects)
+        outcomes = self._offsets.commit(request, refused, self.image, now_ms, effects)
         effects.answer(token, outcomes)
 
     def _fetch(self, token: Token, request: FetchOffsets, effects: Effects) -> None:
@@ -253,10 +252,6 @@ class GroupServing:
                 self._offsets.delete(group.group_id, [topic_partition], effects)
                 outcomes.append(None)
         effects.answer(token, outcomes)
-
-    def _topic_id_of(self, topic: str) -> TopicId | None:
-        image = self.image.topics.get(topic)
-        return None if image is None else image.topic_id
 
     # --- Groups ---
 

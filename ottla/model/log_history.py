@@ -23,6 +23,13 @@ History = Sequence[tuple[LeaderEpoch, Offset]]
 NO_DIVERGENCE: Final = Offset(2**63 - 1)
 
 
+def leader_history(written: History, leader_epoch: LeaderEpoch, log_end_offset: Offset) -> History:
+    """Return the epochs that wrote a leader's log, and its own even if that has no records yet."""
+    if written and written[-1][0] >= leader_epoch:
+        return written
+    return (*written, (leader_epoch, log_end_offset))
+
+
 def history_up_to(leader_epoch: LeaderEpoch) -> History:
     """Return the history of a log of which only the leader epoch is known."""
     return ((leader_epoch, NO_DIVERGENCE),)
@@ -31,7 +38,7 @@ def history_up_to(leader_epoch: LeaderEpoch) -> History:
 def first_divergence(stored: History, log: History) -> Offset:
     """Return the first offset at which ``log`` may have other records than the ``stored`` log had.
 
-    ``log`` ends with its leader's epoch, even if that has no records yet.
+    ``log`` is a :func:`leader_history`.
     """
     offset = NO_DIVERGENCE
     for epoch, start_offset in reversed(stored):

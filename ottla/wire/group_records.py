@@ -93,6 +93,7 @@ class OffsetCommitValue(RecordValue):
         Field("commit_timestamp_ms", "int64", "0+"),
         Field("expire_timestamp_ms", "int64", "1"),
         Field("topic_id", "uuid", "4+", tag=0, tagged="4+"),
+        Field("log_epoch", "int32", "4+", tag=100, tagged="4+"),
     )
     offset: int = 0
     leader_epoch: int = -1
@@ -100,6 +101,8 @@ class OffsetCommitValue(RecordValue):
     commit_timestamp_ms: int = 0
     expire_timestamp_ms: int = -1
     topic_id: UUID = NO_UUID
+    log_epoch: int = -1
+    """Ottla's own, with a tag far above Kafka's; Kafka's tools skip it."""
 
 
 # --- Classic groups -------------------------------------------------------------------

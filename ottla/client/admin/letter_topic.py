@@ -3,7 +3,9 @@
 A log cannot delete single records. So the resolved offsets are stored in a companion topic,
 ``TOPIC.resolved``, whose last committed record has all of them. That record is written in the same
 transaction as the resent records. It names the topic's id, so it does not apply to a later topic
-of the same name. Committed offsets would not do, because they expire.
+of the same name. It also has each partition's leader epoch, so it does not apply to later letters
+that got the same offsets after an unclean election. Committed offsets would not do, because they
+expire.
 """
 
 from __future__ import annotations
@@ -45,6 +47,8 @@ class LetterTopic(NamedTuple):
 class _Stored(msgspec.Struct):
     topic_id: str
     resolved: list[str]
+    leader_epochs: dict[int, int] = {}
+    """By partition. 0.3.0 ignores them, and writes none."""
 
 
 class LetterState(NamedTuple):
@@ -56,6 +60,8 @@ class LetterState(NamedTuple):
     written: OffsetSet
     """From 0 to each partition's end."""
     resolved: OffsetSet
+    leader_epochs: dict[int, int]
+    """By partition; no letter in :attr:`written` has a later one."""
 
     @property
     def pending(self) -> OffsetSet:
@@ -68,7 +74,9 @@ class LetterState(NamedTuple):
 
     def encode(self) -> bytes:
         """Return the value of the companion topic's record."""
-        return msgspec.json.encode(_Stored(self.topic_id, self.resolved.texts()))
+        return msgspec.json.encode(
+            _Stored(self.topic_id, self.resolved.texts(), self.leader_epochs)
+        )
 
 
 async def read_state(admin: ShareGroupAdmin, topic: LetterTopic) -> LetterState:
@@ -76,32 +84,57 @@ async def read_state(admin: ShareGroupAdmin, topic: LetterTopic) -> LetterState:
     (described,) = await admin.describe_topics([topic.name])
     logs = Logs(admin, [described])
     bounds = await logs.bounds(logs.partitions(topic.name))
+    epochs = await logs.epochs_at({each: at.stop for each, at in bounds.items()})
     logs.check()
     topic_id = described.topic_id.hex
+    stored = await _read_stored(admin, topic, topic_id)
+    resolved = OffsetSet.parse(stored.resolved)
+    for each, offsets in bounds.items():
+        epoch = stored.leader_epochs.get(each.partition)
+        if epoch is not None and epoch < epochs[each]:
+            end_offset = await _end_of_epoch(logs, each, offsets, epoch)
+            resolved -= OffsetSet([Span(each.partition, end_offset, _ANY_END)])
     return LetterState(
         topic_id,
         present=OffsetSet(Span(each.partition, at.start, at.stop) for each, at in bounds.items()),
         written=OffsetSet(Span(each.partition, 0, at.stop) for each, at in bounds.items()),
-        resolved=await read_resolved(admin, topic, topic_id),
+        resolved=resolved,
+        leader_epochs={each.partition: epoch for each, epoch in epochs.items()},
     )
 
 
+async def _end_of_epoch(logs: Logs, partition: TopicPartition, offsets: range, epoch: int) -> int:
+    """Return the first of ``offsets`` with a later leader epoch, or their end; by bisection."""
+    low, high = offsets.start, offsets.stop
+    while low < high:
+        middle = (low + high) // 2
+        found = await logs.epochs_at({partition: middle})
+        logs.check()
+        low, high = (low, middle) if found[partition] > epoch else (middle + 1, high)
+    return low
+
+
 async def read_resolved(admin: ShareGroupAdmin, topic: LetterTopic, topic_id: str) -> OffsetSet:
-    """Return the resolved offsets."""
+    """Return the resolved offsets as they were stored last."""
+    return OffsetSet.parse((await _read_stored(admin, topic, topic_id)).resolved)
+
+
+async def _read_stored(admin: ShareGroupAdmin, topic: LetterTopic, topic_id: str) -> _Stored:
     last = None
     if await topic_exists(admin, topic.companion.topic):
         async for record in read_records(admin, topic.companion, 0, _ANY_END):
             last = record
     if last is None:
-        return OffsetSet()
+        return _Stored(topic_id, [])
     try:
         stored = msgspec.json.decode(last.value or b"", type=_Stored)
-        return OffsetSet.parse(stored.resolved if stored.topic_id == topic_id else ())
+        OffsetSet.parse(stored.resolved)
     except (msgspec.DecodeError, InvalidRequestError) as error:
         raise InvalidRecordError(
             f"the last record of topic {topic.companion.topic} is not a list of resolved dead "
             f"letters ({error}); delete that topic, and check for letters that are listed again"
         ) from None
+    return stored if stored.topic_id == topic_id else _Stored(topic_id, [])
 
 
 async def read_records(

@@ -119,6 +119,11 @@ class Logs:
         ends = await self._find(dict.fromkeys(starts, LATEST))
         return {each: range(starts[each], max(starts[each], end)) for each, end in ends.items()}
 
+    async def epochs_at(self, offsets: Mapping[TopicPartition, int]) -> dict[TopicPartition, int]:
+        """Return the leader epoch of the first record from each offset on, or else the current."""
+        requests = {each: question_message(each, FirstFrom(at)) for each, at in offsets.items()}
+        return {each: found.leader_epoch for each, found in (await self._ask(requests)).items()}
+
     async def offsets_at(
         self, bounds: Mapping[TopicPartition, range], timestamp_ms: int
     ) -> dict[TopicPartition, int]:

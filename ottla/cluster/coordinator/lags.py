@@ -113,7 +113,7 @@ async def _measured(
         *(measure(broker, list(set(positions.values()))) for broker, positions in asked.items())
     )
     return [
-        GroupLagSample(each.group_id, *each.topic_partition, *lag)
+        GroupLagSample(each.group_id, *each.topic_partition, lag.records, lag.seconds)
         for positions, lags in zip(asked.values(), answers, strict=True)
         async for each, position in paced(positions.items())
         if (lag := lags.get(position)) is not None

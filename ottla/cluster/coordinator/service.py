@@ -15,6 +15,7 @@ from contextlib import suppress
 from typing import TypeVar, cast
 
 from ottla.cluster.coordinator.coordinator_topic import CoordinatorTopic
+from ottla.cluster.coordinator.diverged_offsets import rewound
 from ottla.cluster.coordinator.find_coordinator import find_coordinator
 from ottla.cluster.coordinator.group_partitions import group_partition
 from ottla.cluster.coordinator.group_shard import HostedGroups
@@ -28,6 +29,7 @@ from ottla.cluster.services.transaction_verification import TransactionVerifier
 from ottla.coordinator.requests import (
     CommitOffsets,
     DeleteOffsets,
+    FetchOffsets,
     GroupListing,
     GroupRequest,
     Heartbeat,
@@ -97,6 +99,10 @@ class BrokerGroupsService:
                 with suppress(CoordinatorLoadInProgressError):
                     await self._shard(request.group_id).submit(request)
                 return cast("T", None)
+            case FetchOffsets() if self._measure is not None:
+                committed = await self._shard(request.group_id).submit(request)
+                image, stable = self._metadata.image, request.require_stable
+                return cast("T", await rewound(committed, image, self._measure, is_strict=stable))
             case DescribeShareOffsets() if self._measure is not None:
                 offsets = await self._shard(request.group_id).submit(request)
                 return cast("T", await with_lags(offsets, self._metadata.image, self._measure))

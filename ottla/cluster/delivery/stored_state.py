@@ -30,7 +30,8 @@ from ottla.model.errors import (
     RequestTimedOutError,
     Result,
 )
-from ottla.model.ids import NO_OFFSET, LeaderEpoch, Offset
+from ottla.model.ids import NO_OFFSET, Offset
+from ottla.model.log_history import leader_history
 from ottla.model.share_state import SharePartitionId, ShareState, ShareStateRead, ShareStateWrite
 from ottla.runtime.deadline_timer import DeadlineTimer
 from ottla.runtime.logging import Event, Severity, emit
@@ -222,9 +223,7 @@ class StoredState:
             return None
         self._in_call, self._waiting = self._waiting, []
         log = self._partition.log
-        history: list[tuple[LeaderEpoch, Offset]] = [*log.leader_epochs.entries]
-        if not history or history[-1][0] < self._leader_epoch:
-            history.append((self._leader_epoch, log.log_end_offset))
+        history = leader_history(log.leader_epochs.entries, self._leader_epoch, log.log_end_offset)
         return ShareStateRead(self._id, self._leader_epoch, history[-HISTORY_EPOCHS_MAX:])
 
     def finish_read(self, result: Result[ShareState]) -> None:

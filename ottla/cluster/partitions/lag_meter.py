@@ -16,8 +16,9 @@ from typing import Final, NamedTuple, TypeVar
 from ottla.cluster.partitions.partition import Partition
 from ottla.model.ages import age_seconds
 from ottla.model.errors import OttlaError
-from ottla.model.ids import Offset, TopicId
+from ottla.model.ids import LeaderEpoch, Offset, TopicId
 from ottla.model.limits import GROUP_LAG_SERIES_MAX, LAG_READING_MAX_MS, LAGS_AT_ONCE_MAX
+from ottla.model.log_history import first_divergence, history_up_to, leader_history
 from ottla.runtime.clock import Clock
 from ottla.storage.log.counting import RecordCount
 from ottla.storage.log.log import PartitionLog
@@ -42,6 +43,8 @@ class Position(NamedTuple):
     topic_id: TopicId
     partition: int
     offset: int
+    log_epoch: LeaderEpoch | None = None
+    """Asks the leader whether its log is still that of this epoch, up to the offset."""
 
 
 class Lag(NamedTuple):
@@ -50,6 +53,8 @@ class Lag(NamedTuple):
     records: int
     seconds: int | None
     """``None``: the first record could not be read in time."""
+    valid_offset: int | None = None
+    """For a position with a log epoch: its offset, or the earlier one where the log differs."""
 
 
 _Record = tuple[Position, int]
@@ -107,10 +112,20 @@ class LagMeter:
                 async with asyncio.timeout(LAG_READING_TIMEOUT_MS / 1000):
                     read = await self._read_in_turn(unknown)
         lags = {position: self._lag(each, read) async for position, each in paced(backlogs.items())}
+        for position in [each for each in lags if each.log_epoch is not None]:
+            lags[position] = lags[position]._replace(valid_offset=self._valid_offset(position))
         for cache in (self._counts, self._written_ms):
             while len(cache) > GROUP_LAG_SERIES_MAX:
                 cache.popitem(last=False)
         return lags
+
+    def _valid_offset(self, position: Position) -> int | None:
+        partition = self._find(position.topic_id, position.partition)
+        if partition is None or partition.leadership is None or position.log_epoch is None:
+            return None
+        log, leader_epoch = partition.log, partition.leadership.leader_epoch
+        history = leader_history(log.leader_epochs.entries, leader_epoch, log.log_end_offset)
+        return min(position.offset, first_divergence(history_up_to(position.log_epoch), history))
 
     def _backlog(self, position: Position) -> _Backlog | None:
         partition = self._find(position.topic_id, position.partition)

@@ -14,7 +14,7 @@ from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.config.addresses import Address
 from ottla.grpc_common.errors import abort
 from ottla.model.errors import InvalidRequestError, OttlaError
-from ottla.model.ids import BrokerId, TopicId
+from ottla.model.ids import BrokerId, LeaderEpoch, TopicId
 from ottla.model.limits import GROUP_LAG_SERIES_MAX
 from ottla.security.identity import check_broker
 from ottla.v1 import lags_pb2 as pb
@@ -32,8 +32,10 @@ async def measure_remotely(
 ) -> dict[Position, Lag]:
     """Return the lags that another broker knows; none if it does not answer in time."""
     request = pb.MeasureLagsRequest(broker_id=asker)
-    for topic_id, partition, offset in positions:
-        request.positions.add(topic_id=topic_id.bytes, partition=partition, offset=offset)
+    for topic_id, partition, offset, log_epoch in positions:
+        request.positions.add(
+            topic_id=topic_id.bytes, partition=partition, offset=offset, log_epoch=log_epoch
+        )
     timeout_s = LAG_ANSWER_TIMEOUT_MS / 1000
     try:
         async with asyncio.timeout(timeout_s):  # includes resolving the name
@@ -42,7 +44,11 @@ async def measure_remotely(
     except (grpc.aio.AioRpcError, TimeoutError):
         return {}
     return {
-        position: Lag(lag.records, lag.seconds if lag.HasField("seconds") else None)
+        position: Lag(
+            lag.records,
+            lag.seconds if lag.HasField("seconds") else None,
+            lag.valid_offset if lag.HasField("valid_offset") else None,
+        )
         for position, lag in zip(positions, response.lags, strict=True)
         if lag.HasField("records")
     }
@@ -69,8 +75,8 @@ class LagsServicer(pb_grpc.LagsServicer):
         lags = await self._meter.measure(positions)
         response = pb.MeasureLagsResponse()
         for position in positions:
-            records, seconds = lags.get(position, (None, None))
-            response.lags.add(records=records, seconds=seconds)
+            records, seconds, valid_offset = lags.get(position, (None, None, None))
+            response.lags.add(records=records, seconds=seconds, valid_offset=valid_offset)
         return response
 
 
@@ -79,7 +85,12 @@ def _positions(request: pb.MeasureLagsRequest) -> list[Position]:
         raise InvalidRequestError(f"request the lags of at most {GROUP_LAG_SERIES_MAX} positions")
     try:
         return [
-            Position(TopicId(UUID(bytes=each.topic_id)), each.partition, each.offset)
+            Position(
+                TopicId(UUID(bytes=each.topic_id)),
+                each.partition,
+                each.offset,
+                LeaderEpoch(each.log_epoch) if each.HasField("log_epoch") else None,
+            )
             for each in request.positions
         ]
     except ValueError:

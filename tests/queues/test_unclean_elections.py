@@ -1,0 +1,103 @@
+"""Records that get the offsets of lost ones are not taken for finished, whoever stored them."""
+
+from contextlib import contextmanager
+
+import pytest
+
+from ottla.client import ConfigChange, ConfigResource, NewTopic, TopicPartition
+from ottla.client.blocking import Admin, Consumer, Producer
+from ottla.model import dead_letters
+from ottla.testing.sandbox import OttlaCluster
+from tests.queues.programs import wait_until
+
+pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(180)]
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with OttlaCluster(size=3) as started:
+        yield started
+
+
+@pytest.fixture
+def admin(cluster):
+    with Admin(cluster.direct_grpc) as connected:
+        yield connected
+
+
+def send(cluster, topic, *values, **options):
+    with Producer(cluster.direct_grpc) as producer:
+        for value in values:
+            producer.send_and_wait(topic, value, **options)
+
+
+@contextmanager
+def losing_records(cluster, admin, topic):
+    """Whatever is written to the topic's two replicas meanwhile is lost by an election."""
+
+    def partition():
+        return admin.describe_topics([topic])[0].partitions[0]
+
+    admin.alter_configs({ConfigResource.topic(topic): [ConfigChange("min.insync.replicas", "1")]})
+    wait_until(lambda: len(partition().in_sync_replicas) == 2)
+    leader = cluster.leader_of(topic)
+    (follower,) = (cluster.brokers[each] for each in partition().replicas if each != leader.id)
+    follower.stop()
+    yield
+    leader.stop()
+    follower.start()
+    wait_until(lambda: partition().leader < 0)
+    admin.elect_leaders([TopicPartition(topic, 0)], unclean=True)
+    wait_until(lambda: partition().leader == follower.id)
+    leader.start()
+
+
+def test_queue_runs_exactly_the_new_jobs(cluster, admin):
+    admin.create_queue("jobs", partitions=1, replication_factor=2)
+    queue, ran = cluster.queue("jobs"), []
+
+    def note(value):
+        ran.append(value)
+
+    queue.send(b"kept")
+    queue.run(note)
+    with losing_records(cluster, admin, "jobs"):
+        queue.send(b"lost", b"lost")
+        queue.run(note)
+
+    queue.send(b"new", b"new", b"new")
+    queue.run(note)
+
+    assert ran == [b"kept", b"lost", b"lost", b"new", b"new", b"new"]
+
+
+def test_consumer_group_continues_where_the_log_was_truncated(cluster, admin):
+    admin.create_topics([NewTopic("events", 1, 2)])
+    send(cluster, "events", b"kept")
+    with losing_records(cluster, admin, "events"):
+        send(cluster, "events", b"lost", b"lost")
+        for group in "abcdef":  # so that some coordinator is not the leader
+            admin.alter_group_offsets(group, {TopicPartition("events", 0): 3})
+
+    send(cluster, "events", b"first", b"second", b"third")
+
+    for group in "abcdef":
+        with Consumer("events", group_id=group, bootstrap_servers=cluster.direct_grpc) as consumer:
+            assert consumer.getone().value == b"first"
+
+
+def test_new_dead_letters_are_not_taken_for_discarded_ones(cluster, admin):
+    headers = {dead_letters.GROUP: "mail"}
+    admin.create_queue("mail", partitions=1, replication_factor=2)
+    send(cluster, "dlq.mail", b"kept", b"discarded", headers=headers)
+    admin.discard_dead_letters("mail", ["1"])
+    admin.alter_configs(
+        {ConfigResource.topic("dlq.mail.resolved"): [ConfigChange("min.insync.replicas", "1")]}
+    )
+    with losing_records(cluster, admin, "dlq.mail"):
+        send(cluster, "dlq.mail", b"lost", b"lost", headers=headers)
+        admin.discard_dead_letters("mail", ["2-3"])
+
+    send(cluster, "dlq.mail", b"new", headers=headers)
+
+    assert [each.value for each in admin.dead_letters("mail")] == [b"kept", b"new"]
