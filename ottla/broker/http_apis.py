@@ -28,6 +28,7 @@ from ottla.runtime.posix import open_files_limit
 if TYPE_CHECKING:
     from ottla.cluster.api.schemas import SchemaService
     from ottla.http.api import Api
+    from ottla.http_api.converting import Converting
     from ottla.security.tokens import TokenVerifier
 
 T = TypeVar("T")
@@ -49,6 +50,8 @@ class HttpApis:
         self._calls = calls
         self._instruments = instruments
         self._opened: tuple[Services, MetadataCache, TokenVerifier | None] | None = None
+        self.converting: Callable[[], Converting] | None = None
+        """Set by the owner of the schemas."""
 
     @property
     def requests_max(self) -> int:
@@ -79,11 +82,16 @@ class HttpApis:
         memory, limits = self._calls.memory, self._config.connections
         publishing = Publishing(
             lambda: _wired(self._served()[0].publish),
+            access=lambda: _wired(self._served()[0].access),
+            converting=_wired(self.converting),
             body_bytes_max=min(limits.request_bytes_max, memory.budget.grpc_message_bytes),
             memory=memory,
         )
         subscribing = Subscribing(
-            lambda: _wired(self._served()[0].subscribe), guard=self._guard, memory=memory.responses
+            lambda: _wired(self._served()[0].subscribe),
+            converting=_wired(self.converting),
+            guard=self._guard,
+            memory=memory.responses,
         )
         config = self._config
         login = self._login(config.listeners.http, is_enabled=config.http_api.is_enabled)

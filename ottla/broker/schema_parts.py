@@ -19,6 +19,8 @@ from ottla.schemas.model import SchemaChecker
 
 if TYPE_CHECKING:
     from ottla.cluster.api.schemas import SchemaService
+    from ottla.http_api.converting import Converting
+    from ottla.schemas.worker_process import WorkerProcess
 
 REGISTRY_REQUESTS_MAX: Final = 256
 """Concurrent requests to the registry. Clients cache schemas, so they come in bursts at most."""
@@ -36,6 +38,8 @@ class SchemaParts:
         self._control: ControlParts | None = None
         self._checker: SchemaChecker | None = None
         self._server: HttpServer | None = None
+        self._worker: WorkerProcess | None = None
+        apis.converting = lambda: self.converting
 
     @property
     def url(self) -> str | None:
@@ -53,6 +57,15 @@ class SchemaParts:
         self._checker = control.surroundings.schema_checker()
         rights = SubjectRights(authorizer_of(self._config, control.metadata))
         return BrokerSchemaService(control.controller, control.catch_up, self._checker, rights)
+
+    @cached_property
+    def converting(self) -> Converting:
+        """What encodes and decodes records for the HTTP API."""
+        from ottla.http_api.converting import Converting  # noqa: PLC0415
+        from ottla.http_api.schema_worker import SchemaWorker  # noqa: PLC0415
+
+        self._worker = worker = SchemaWorker()
+        return Converting(self.service, worker)
 
     async def start(
         self, control: ControlParts, new_server: Callable[..., HttpServer], grpc: GrpcListeners
@@ -72,8 +85,10 @@ class SchemaParts:
         self.urls = registry_urls(self._config, listen, lambda one: grpc.addresses_of(one)[1])
 
     async def stop(self) -> None:
-        """Close the port, and end the checker's process."""
+        """Close the port, and end the worker processes."""
         if self._server is not None:
             await self._server.stop()
         if self._checker is not None:
             await self._checker.stop()
+        if self._worker is not None:
+            await self._worker.stop()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import codecs
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import Final, TypeVar
 from urllib.parse import parse_qsl
 
@@ -30,7 +30,7 @@ REPEATED_BYTES_MAX: Final = 4 * MIB
 _BYTES_PARAMETERS: Final = ("key", "header")
 _FIELDS_OF_COPIES: Final = (
     "topic", "partition", "ack_id", "delivery_count",
-    "key_schema_id", "key_decoded", "value_schema_id", "value_decoded",
+    "key_schema_id", "key_decoded", "value_schema_id", "value_decoded", "schema_error",
 )  # fmt: skip
 _ANY_JSON: Final = msgspec.json.Decoder(Raw)
 
@@ -121,8 +121,8 @@ def line_records(body: bytes, query: RecordQuery) -> Iterator[RecordToPublish]:
         yield RecordToPublish(key, line.removesuffix(b"\r"), headers, timestamp_ms)
 
 
-def batch_records(body: bytes) -> Iterator[RecordToPublish]:
-    """Yield the records of a JSON batch."""
+def batch_records(body: bytes, with_schemas: Collection[str] = ()) -> Iterator[RecordToPublish]:
+    """Yield the records of a JSON batch; of the parts ``with_schemas``, any decoded form."""
     for index, record in enumerate(decode_body(body, Batch).records):
         headers = [
             (
@@ -135,6 +135,10 @@ def batch_records(body: bytes) -> Iterator[RecordToPublish]:
         value = _one_form(
             index, "value", _json_value(index, record), record.value_text, record.value_base64
         )
+        if "key" in with_schemas and record.key_decoded:
+            key = bytes(record.key_decoded)
+        if "value" in with_schemas and record.value_decoded:
+            value = bytes(record.value_decoded)
         timestamp_ms = record.timestamp_ms
         if record.offset is None:
             _check_is_new(index, record)

@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from typing import Final
+from itertools import count
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 from msgspec import UNSET, Raw, UnsetType
@@ -18,6 +19,9 @@ from ottla.cluster.api.subscribe import Delivery
 from ottla.http.events import event
 from ottla.http_api.decoding import why_not_json
 from ottla.http_api.messages import Format, Header, PollResponse, ReceivedRecord
+
+if TYPE_CHECKING:
+    from ottla.http_api.converting import DecodedParts
 
 EVENT_ID_CHARACTERS_MAX: Final = 512
 """A position grows with the partitions of its topic. If it is longer than this, only the last event
@@ -32,9 +36,9 @@ _LINE_BREAKS_TO_SPACES: Final = bytes.maketrans(b"\r\n", b"  ")
 _encode: Final = msgspec.json.Encoder().encode
 
 
-def poll_response(delivery: Delivery, form: Format) -> bytes:
+def poll_response(delivery: Delivery, form: Format, decoded: DecodedParts | None = None) -> bytes:
     """Return the body of the response to a poll."""
-    records = list(_records(delivery, form))
+    records = list(_records(delivery, form, decoded))
     return _encode(PollResponse(records, delivery.position, delivery.ack_id or UNSET)) + b"\n"
 
 
@@ -44,7 +48,7 @@ def subscribed_event(delivery: Delivery) -> bytes:
     return event(data, name="subscribed", event_id=delivery.position)
 
 
-def record_events(delivery: Delivery, form: Format) -> bytes:
+def record_events(delivery: Delivery, form: Format, decoded: DecodedParts | None = None) -> bytes:
     """Return an event for each record, whose id is the position after it."""
     ids = [""] * (delivery.record_count - 1)
     if len(delivery.position) <= EVENT_ID_CHARACTERS_MAX:
@@ -52,14 +56,16 @@ def record_events(delivery: Delivery, form: Format) -> bytes:
     events = [
         event(_encode(record), event_id=event_id)
         for record, event_id in zip(
-            _records(delivery, form), [*ids, delivery.position], strict=False
+            _records(delivery, form, decoded), [*ids, delivery.position], strict=False
         )
     ]
     return b"".join(events) or event(None, event_id=delivery.position)
 
 
-def _records(delivery: Delivery, form: Format) -> Iterator[ReceivedRecord]:
-    ack_ids = iter(delivery.ack_ids())
+def _records(
+    delivery: Delivery, form: Format, decoded: DecodedParts | None
+) -> Iterator[ReceivedRecord]:
+    ack_ids, indexes = iter(delivery.ack_ids()), count()
     for part in delivery.parts:
         for record in part.records:
             key, key_base64 = _text_or_bytes(record.key, form)
@@ -76,7 +82,27 @@ def _records(delivery: Delivery, form: Format) -> Iterator[ReceivedRecord]:
                 delivery_count=part.delivery_count or UNSET,
             )
             _set_value(received, record.value, form)
+            if decoded:
+                _set_decoded(received, decoded, next(indexes))
             yield received
+
+
+def _set_decoded(received: ReceivedRecord, decoded: DecodedParts, index: int) -> None:
+    problems = []
+    for part in ("key", "value"):
+        if (found := decoded.get((index, part))) is None:
+            continue
+        if found.json is None:
+            problems.append(f"the {part} names schema {found.schema_id}: {found.problem}")
+        else:
+            is_number = isinstance(found.schema_id, int)
+            setattr(
+                received,
+                f"{part}_schema_id",
+                found.schema_id if is_number else str(found.schema_id),
+            )
+            setattr(received, f"{part}_decoded", Raw(found.json))
+    received.schema_error = "; ".join(problems) or UNSET
 
 
 def _set_value(received: ReceivedRecord, value: bytes | None, form: Format) -> None:

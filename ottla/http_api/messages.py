@@ -24,6 +24,7 @@ POLL_WAIT_DEFAULT_MS: Final = 20_000
 
 Int32 = Annotated[int, Meta(ge=0, le=2**31 - 1)]
 Int64 = Annotated[int, Meta(ge=0, le=2**63 - 1)]
+Part = Literal["key", "value"]
 Format = Literal["auto", "text", "base64"]
 AckIds = Annotated[tuple[str, ...], Meta(max_length=ACK_IDS_MAX)]
 
@@ -32,6 +33,12 @@ def _described(description: str) -> Meta:
     return Meta(description=description)
 
 
+def _parts(*, has_key: bool, has_value: bool) -> list[Part]:
+    parts: dict[Part, bool] = {"key": has_key, "value": has_value}
+    return [part for part, is_chosen in parts.items() if is_chosen]
+
+
+_DECODED: Final = _described("Only in a copy. With a schema, it is encoded in place of the bytes.")
 _IGNORED: Final = _described("Only in a copy, which has an `offset`; it is ignored.")
 
 
@@ -49,6 +56,21 @@ class PublishQuery(Struct, kw_only=True, forbid_unknown_fields=True):
         Int32, _described("From the last response, so that a repeat chooses the same partitions.")
     ] = 0
     timeout_ms: Annotated[Int32, _described("How long the broker retries; 0 means 30,000.")] = 0
+    schema: Annotated[
+        bool, _described("Encode JSON values by the latest version of the subject `TOPIC-value`.")
+    ] = False
+    key_schema: Annotated[bool, _described("Encode keys by the subject `TOPIC-key`.")] = False
+    subject: Annotated[str, _described("Like `schema`, with this subject.")] = ""
+    schema_version: Annotated[Int32, _described("Like `schema`, with this version.")] = 0
+    message: Annotated[
+        str, _described("Like `schema`, with this Protobuf message instead of the first.")
+    ] = ""
+
+    @property
+    def parts_with_schema(self) -> list[Part]:
+        """What is to be encoded."""
+        has_schema = bool(self.schema or self.subject or self.schema_version or self.message)
+        return _parts(has_key=self.key_schema, has_value=has_schema)
 
 
 class RecordQuery(PublishQuery, kw_only=True, forbid_unknown_fields=True):
@@ -92,6 +114,13 @@ class SubscribeQuery(Struct, kw_only=True, forbid_unknown_fields=True):
     ack_timeout_ms: Annotated[
         Int32, _described("With a group: the time to acknowledge a record; 0 means 300,000.")
     ] = 0
+    schema: Annotated[bool, _described("Add `value_decoded` to values that have a schema.")] = False
+    key_schema: Annotated[bool, _described("Add `key_decoded` to keys that have one.")] = False
+
+    @property
+    def parts_with_schema(self) -> list[Part]:
+        """What is to be decoded."""
+        return _parts(has_key=self.key_schema, has_value=self.schema)
 
 
 class PollQuery(SubscribeQuery, kw_only=True, forbid_unknown_fields=True):
@@ -147,9 +176,10 @@ class NewRecord(_Counted):
     ack_id: Annotated[str | None, _IGNORED] = None
     delivery_count: Annotated[int | None, _IGNORED] = None
     key_schema_id: Annotated[int | str | None, _IGNORED] = None
-    key_decoded: Annotated[Raw, _IGNORED] = UNSET  # type: ignore[assignment]
+    key_decoded: Annotated[Raw, _DECODED] = UNSET  # type: ignore[assignment]
     value_schema_id: Annotated[int | str | None, _IGNORED] = None
-    value_decoded: Annotated[Raw, _IGNORED] = UNSET  # type: ignore[assignment]
+    value_decoded: Annotated[Raw, _DECODED] = UNSET  # type: ignore[assignment]
+    schema_error: Annotated[str | None, _IGNORED] = None
 
 
 class Batch(Struct, forbid_unknown_fields=True):
@@ -191,6 +221,13 @@ class ReceivedRecord(Struct, kw_only=True, gc=False):
     value: Annotated[Raw, _described("The value if it is JSON; null for a null value.")] = UNSET  # type: ignore[assignment]
     value_text: str | UnsetType = UNSET
     value_base64: bytes | UnsetType = UNSET
+    key_schema_id: int | str | UnsetType = UNSET
+    key_decoded: Annotated[Raw, _described("With `key_schema`.")] = UNSET  # type: ignore[assignment]
+    value_schema_id: int | str | UnsetType = UNSET
+    value_decoded: Annotated[Raw, _described("With `schema`.")] = UNSET  # type: ignore[assignment]
+    schema_error: Annotated[
+        str | UnsetType, _described("Why a key or value that names a schema is not decoded.")
+    ] = UNSET
     headers: list[Header]
     ack_id: Annotated[str | UnsetType, _described("With a group.")] = UNSET
     delivery_count: Annotated[int | UnsetType, _described("In a queue: 1 at first.")] = UNSET

@@ -3,20 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 from msgspec import UNSET
 
+from ottla.cluster.api.access import AccessService
 from ottla.cluster.api.publish import Publication, PublishService, RecordToPublish
 from ottla.http.api import Session
 from ottla.http.errors import JSON, HttpRequestError
 from ottla.http.request import Request
 from ottla.http_api.decoding import batch_records, decode_query, line_records, single_record
 from ottla.http_api.messages import PublishedRecord, PublishQuery, PublishResponse, RecordQuery
+from ottla.model.acls import Operation, Resource, ResourceType
 from ottla.model.errors import MessageTooLargeError, ThrottlingQuotaExceededError
 from ottla.model.limits import ORDINARY_REQUEST_BYTES
 from ottla.runtime.broker_memory import BrokerMemory
+
+if TYPE_CHECKING:
+    from ottla.http_api.converting import Converting
 
 NDJSON: Final = "application/x-ndjson"
 
@@ -28,9 +33,17 @@ class Publishing:
     """The routes that write."""
 
     def __init__(
-        self, service: Callable[[], PublishService], *, body_bytes_max: int, memory: BrokerMemory
+        self,
+        service: Callable[[], PublishService],
+        *,
+        access: Callable[[], AccessService],
+        converting: Callable[[], Converting],
+        body_bytes_max: int,
+        memory: BrokerMemory,
     ) -> None:
-        """``service`` is called only for requests that have been admitted."""
+        """The functions are called only for requests that have been admitted."""
+        self._access = access
+        self._converting = converting
         self._service = service
         self._body_bytes_max = body_bytes_max
         self._memory = memory
@@ -44,6 +57,11 @@ class Publishing:
                 f"content type {kind} is not accepted; specify {JSON}, {NDJSON}, text/plain or "
                 f"application/octet-stream, in curl with -H 'content-type: {JSON}'",
             )
+        is_json = kind == JSON or kind.endswith("+json")
+        if "value" in query.parts_with_schema and not (is_json or kind in _LINES):
+            raise HttpRequestError(
+                415, f"only JSON can be encoded by a schema; specify {JSON} or {NDJSON}"
+            )
         body = await request.read_body(self._body_bytes_max)
         if not body and not kind:
             raise HttpRequestError(
@@ -53,8 +71,8 @@ class Publishing:
             self._check_memory(body, copies=1)
             records = line_records(body, query)
         else:
-            records = single_record(body, query, is_json=kind == JSON or kind.endswith("+json"))
-        await self._append(request, topic, records, query)
+            records = single_record(body, query, is_json=is_json)
+        await self._append(request, topic, await self._encoded(topic, body, records, query), query)
 
     async def publish_batch(self, request: Request, _session: Session, topic: str) -> None:
         """Append records that each have their own key and headers."""
@@ -68,7 +86,18 @@ class Publishing:
                 "time, or use value_base64"
             )
         self._check_memory(body, copies=2)
-        await self._append(request, topic, batch_records(body), query)
+        records = batch_records(body, query.parts_with_schema)
+        await self._append(request, topic, await self._encoded(topic, body, records, query), query)
+
+    async def _encoded(
+        self, topic: str, body: bytes, records: Iterable[RecordToPublish], query: PublishQuery
+    ) -> Iterable[RecordToPublish]:
+        if not query.parts_with_schema:
+            return records
+        # Publishing checks this too, but only after the work of encoding.
+        self._access().check(Operation.WRITE, Resource(ResourceType.TOPIC, topic))
+        self._check_memory(body, copies=3)
+        return await self._converting().encode(topic, records, query)
 
     def _check_memory(self, body: bytes, *, copies: int) -> None:
         """Reject a large body if the copies that decoding makes would exceed the limit."""

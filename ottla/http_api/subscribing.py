@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Coroutine
 from contextlib import closing
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 from msgspec import UNSET
@@ -18,6 +18,7 @@ from msgspec import UNSET
 from ottla.cluster.api.access import CLIENT_ID
 from ottla.cluster.api.subscribe import (
     Acknowledgements,
+    Delivery,
     FromOffsets,
     FromTime,
     Start,
@@ -34,7 +35,6 @@ from ottla.http_api.encoding import poll_response, record_events, subscribed_eve
 from ottla.http_api.messages import (
     AcknowledgeRequest,
     AcknowledgeResponse,
-    Format,
     PollQuery,
     SubscribeQuery,
 )
@@ -42,6 +42,9 @@ from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.limits import KIB
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.response_memory import Reservation, ResponseMemory
+
+if TYPE_CHECKING:
+    from ottla.http_api.converting import Converting, DecodedParts
 
 KEEP_ALIVE_S: Final = 15.0
 """An idle stream gets a comment this often. That keeps proxies from closing it, and reveals a
@@ -62,12 +65,14 @@ class Subscribing:
         self,
         service: Callable[[], SubscribeService],
         *,
+        converting: Callable[[], Converting],
         guard: CrossSiteGuard,
         memory: ResponseMemory,
         keep_alive_s: float = KEEP_ALIVE_S,
     ) -> None:
-        """``service`` is called only for requests that have been admitted."""
+        """``service`` and ``converting`` are called only for requests that have been admitted."""
         self._service = service
+        self._converting = converting
         self._guard = guard
         self._memory = memory
         self._keep_alive_s = keep_alive_s
@@ -84,7 +89,7 @@ class Subscribing:
         query.position = request.headers.get("last-event-id") or query.position
         wanted = await self._wanted(request, topic, query)
         try:
-            await _while_open(request, session, self._stream(request, wanted, query.format))
+            await _while_open(request, session, self._stream(request, wanted, query))
         except OttlaError as error:
             if request.has_responded and not request.is_writing:
                 await request.write(events.failure_event(error), is_last=True)
@@ -137,13 +142,16 @@ class Subscribing:
                 idle_timeout_ms=query.idle_timeout_ms,
                 reservation=reservation,
             )
-            body = _charged(poll_response(delivery, query.format), reservation, request)
-            del delivery  # a slow reader holds only the JSON
+            decoded = await self._decoded(delivery, query, reservation)
+            body = _charged(poll_response(delivery, query.format, decoded), reservation, request)
+            del delivery, decoded  # a slow reader holds only the JSON
             await request.respond(200, body)
         finally:
             reservation.release()
 
-    async def _stream(self, request: Request, wanted: SubscribeRequest, form: Format) -> None:
+    async def _stream(
+        self, request: Request, wanted: SubscribeRequest, query: SubscribeQuery
+    ) -> None:
         reservation = self._memory.reservation(copies=_RESPONSE_COPIES)
         with closing(await self._service().subscribe(wanted)) as subscription:
             first = subscribed_event(await subscription.receive())
@@ -151,19 +159,30 @@ class Subscribing:
             await request.write(events.RETRY + first)
             while True:
                 try:
-                    await request.write(await self._next(request, subscription, reservation, form))
+                    await request.write(await self._next(request, subscription, reservation, query))
                 finally:
                     reservation.release()
 
     async def _next(
-        self, request: Request, subscription: Subscription, reservation: Reservation, form: Format
+        self,
+        request: Request,
+        subscription: Subscription,
+        reservation: Reservation,
+        query: SubscribeQuery,
     ) -> bytes:
         try:
             async with asyncio.timeout(self._keep_alive_s):
                 delivery = await subscription.receive(reservation=reservation)
         except TimeoutError:
             return events.KEEP_ALIVE
-        return _charged(record_events(delivery, form), reservation, request)
+        decoded = await self._decoded(delivery, query, reservation)
+        return _charged(record_events(delivery, query.format, decoded), reservation, request)
+
+    async def _decoded(
+        self, delivery: Delivery, query: SubscribeQuery, reservation: Reservation
+    ) -> DecodedParts | None:
+        parts = query.parts_with_schema
+        return await self._converting().decode(delivery, parts, reservation) if parts else None
 
 
 def _charged(body: bytes, reservation: Reservation, request: Request) -> bytes:

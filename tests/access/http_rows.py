@@ -30,7 +30,8 @@ def row(route: str, requires: str, variant: str = "", /, *, query: str = "", bod
                 method, target, body, authorization=broker.authorization, ottla_client_id="a"
             )
             status = (await client.head()).status
-        assert status in (200, 204, 403), (route, status)
+        # The topic has no schema, so a request to encode is rejected after the check of rights.
+        assert status in (400 if variant == "encoded" else 200, 204, 403), (route, status)
         return status != 403
 
     return Row(route, requires, is_served, variant)
@@ -41,6 +42,8 @@ HTTP_ROWS = [
     row("POST /v1/topics/{topic}/batch", "write topic", body={"records": [{}]}),
     row("GET /v1/topics/{topic}/records", "read topic", query="wait_ms=0"),
     row("GET /v1/topics/{topic}/events", "read topic"),
+    row("GET /v1/topics/{topic}/records", "read topic", "decoded", query="wait_ms=0&schema=true"),
+    row("POST /v1/topics/{topic}/records", "write topic", "encoded", query="schema=true", body=1),
     row(
         "GET /v1/topics/{topic}/records",
         "read topic and read group",

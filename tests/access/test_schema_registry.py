@@ -82,6 +82,27 @@ async def test_schemas_of_other_topics_are_hidden(broker):
 
 @pytest.mark.slow
 @in_module_loop
+async def test_http_api_neither_encodes_nor_decodes_by_a_hidden_schema(broker):
+    hidden = await add(broker, "bonuses-value", avro("bonus"))
+    await broker.grant(holding("write topic", "read topic"))
+
+    async def ask_records(method, query, body=None, **headers):
+        path, port = f"/v1/topics/{TOPIC}/records?{query}", broker.broker.http_address.port
+        return await request(
+            port, method, path, body, authorization=broker.authorization, **headers
+        )
+
+    assert (await ask_records("POST", "subject=bonuses-value", {"bonus": 1})).status == 403
+    framed = hidden.schema_id.to_bytes(5) + b"\2"
+    written = await ask_records("POST", "partition=0", framed, content_type="image/png")
+    start = f"offsets=0:{written.json['records'][0]['offset']}"
+    (record,) = (await ask_records("GET", f"{start}&schema=true")).json["records"]
+    assert "may not read" in record["schema_error"]
+    assert "value_decoded" not in record
+
+
+@pytest.mark.slow
+@in_module_loop
 async def test_producer_may_register_a_shared_schema_only_if_it_exists(broker):
     path = "/subjects/shared/versions"
     await broker.grant(holding("write topic"))

@@ -72,9 +72,9 @@ class Registry:
 
 
 @asynccontextmanager
-async def served(settings=None, disk=None):
+async def served(settings=None, disk=None, kind=BrokerWithoutProcesses):
     config = broker_config(SETTINGS | (settings or {}))
-    broker = BrokerWithoutProcesses(config, file_system=disk or SlowDisk(seed=0))
+    broker = kind(config, file_system=disk or SlowDisk(seed=0))
     try:
         async with Admin(str((await broker.start()).grpc)) as admin:
             yield Registry(broker, admin)

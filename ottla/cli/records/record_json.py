@@ -46,7 +46,7 @@ PARTITION_MAX: Final = 2**31 - 1
 _FIELDS: Final = frozenset({
     "topic", "partition", "offset", "timestamp_ms", "key", "key_base64", "value", "value_base64",
     "headers", "key_schema_id", "key_decoded", "value_schema_id", "value_decoded",
-    "value_text", "ack_id", "delivery_count",
+    "value_text", "ack_id", "delivery_count", "schema_error",
 })  # fmt: skip
 _HEADER_FIELDS: Final = frozenset({"key", "name", "value", "value_base64"})
 _TEXTS: Final = dict[str, msgspec.Raw]

@@ -10,7 +10,7 @@ authorization errors, and retriable errors. In place of a subject, ``None`` mean
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple, Protocol
 from uuid import UUID
 
@@ -82,6 +82,11 @@ class SchemaService(Protocol):
 
     async def schema(self, key: int | UUID) -> RegisteredSchema:
         """Return a schema by id or GUID, even if all its versions are soft-deleted."""
+
+    async def readable_schemas(
+        self, keys: Collection[int | UUID]
+    ) -> Mapping[int | UUID, RegisteredSchema]:
+        """Return those of these schemas that exist, and that the caller may read."""
 
     async def ids_of(self, guid: UUID) -> Sequence[int]:
         """Return the ids of the schemas with this GUID; imports may give it to several."""

@@ -10,7 +10,16 @@ changed meanwhile (:mod:`ottla.controller.schemas`). If it has, the comparison i
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
+from collections.abc import (
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Collection,
+    Iterable,
+    Iterator,
+    Mapping,
+    Sequence,
+)
 from contextlib import asynccontextmanager
 from functools import partial
 from typing import Final, TypeVar
@@ -134,13 +143,21 @@ class BrokerSchemaService:
             found = self._find_readable(key)
         if found is not None:
             return found
-        if ids := _ids_for(self._registry, key):
-            self._rights.check_read(self._registry.users[ids[0]][0])
+        if ids := _ids_for(self._registry, [key]):
+            self._rights.check_read(self._registry.users[ids[0][1]][0])
         raise RegistryError(Code.SCHEMA_NOT_FOUND, f"Schema {key} not found")
+
+    async def readable_schemas(
+        self, keys: Collection[int | UUID]
+    ) -> Mapping[int | UUID, RegisteredSchema]:
+        if len(found := self._find_all_readable(keys)) < len(keys):
+            await self._catch_up.wait()
+            found = self._find_all_readable(keys)
+        return found
 
     async def ids_of(self, guid: UUID) -> Sequence[int]:
         await self.schema(guid)
-        return [each for each in _ids_for(self._registry, guid) if self._find_readable(each)]
+        return [each for _, each in _ids_for(self._registry, [guid]) if self._find_readable(each)]
 
     async def uses(self, schema_id: int, *, deleted: bool = False) -> Sequence[SubjectVersion]:
         await self.schema(schema_id)
@@ -220,11 +237,17 @@ class BrokerSchemaService:
         )
 
     def _find_readable(self, key: int | UUID) -> RegisteredSchema | None:
+        return self._find_all_readable([key]).get(key)
+
+    def _find_all_readable(
+        self, keys: Collection[int | UUID]
+    ) -> dict[int | UUID, RegisteredSchema]:
         registry, may_read = self._registry, self._rights.readable()
-        for schema_id in _ids_for(registry, key):
-            if any(map(may_read, registry.users[schema_id])):
-                return registered_in(registry, schema_id)
-        return None
+        return {
+            key: registered_in(registry, schema_id)
+            for key, schema_id in reversed(_ids_for(registry, keys))  # The lowest id remains.
+            if any(map(may_read, registry.users[schema_id]))
+        }
 
     async def _having(self, check: Callable[[Registry], object]) -> Registry:
         """Return a state that passes ``check``."""
@@ -446,11 +469,17 @@ def _described(registry: Registry, subject: str, version: StoredVersion) -> Subj
     return SubjectVersion(subject, version.number, registered, version.is_deleted)
 
 
-def _ids_for(registry: Registry, key: int | UUID) -> Sequence[int]:
-    if isinstance(key, int):
-        return () if registry.schemas.find(key) is None else (key,)
-    guid = key.bytes
-    return sorted(number for number, each in registry.schemas.pairs() if each.guid_bytes == guid)
+def _ids_for(registry: Registry, keys: Collection[int | UUID]) -> list[tuple[int | UUID, int]]:
+    """Return the keys with the ids of their schemas, lowest first. GUIDs need one search."""
+    found: list[tuple[int | UUID, int]] = [
+        (key, key)
+        for key in keys
+        if isinstance(key, int) and registry.schemas.find(key) is not None
+    ]
+    if guids := {key.bytes: key for key in keys if isinstance(key, UUID)}:
+        pairs = registry.schemas.pairs()
+        found += [(guids[each.guid_bytes], n) for n, each in pairs if each.guid_bytes in guids]
+    return sorted(found, key=lambda pair: pair[1])
 
 
 def _check_range(name: str, number: int | None, code: Code) -> None:

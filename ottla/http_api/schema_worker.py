@@ -1,0 +1,105 @@
+"""The worker process in which the HTTP API encodes and decodes keys and values by their schemas.
+
+It is separate from those of the registry and the console, so none of them waits for another.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Final, TypeVar
+
+from msgspec import Struct
+
+from ottla.model.limits import MIB
+from ottla.runtime.futures import may_go_unretrieved
+from ottla.schemas.cache import SchemaCache
+from ottla.schemas.codec.base import Codec, SchemaMismatchError
+from ottla.schemas.codec.conversion import TURN_BYTES, TURN_S, Converted, JsonConverter
+from ottla.schemas.codec.formats import codec_for
+from ottla.schemas.model import ResolvedSchema
+from ottla.schemas.worker import serve
+from ottla.schemas.worker_process import WorkerProcess
+
+T = TypeVar("T")
+
+CONVERTED_BYTES_MAX: Final = 8 * MIB
+"""One key or value, as JSON or encoded. Decoding has this budget too: about 100,000 values."""
+
+
+class Encoded(Struct, array_like=True, gc=False):
+    """The body of a frame, or why the JSON has none."""
+
+    body: bytes | None
+    problem: str = ""
+
+
+class _Decode(Struct, tag=True):
+    schema: ResolvedSchema
+    bodies: Sequence[bytes]
+
+
+class _Encode(Struct, tag=True):
+    schema: ResolvedSchema
+    message: str | None
+    is_key: bool
+    texts: Sequence[bytes]
+
+
+class SchemaWorker(WorkerProcess):
+    """The handle on the process. A call converts the first of its items, for one turn."""
+
+    module = __name__
+
+    async def decode(self, schema: ResolvedSchema, bodies: Sequence[bytes]) -> list[Converted]:
+        """Return the JSON of bodies; raises as :meth:`WorkerProcess.call`."""
+        return await self._finished(_Decode(schema, bodies), list[Converted])
+
+    async def encode(
+        self, schema: ResolvedSchema, texts: Sequence[bytes], *, message: str | None, is_key: bool
+    ) -> list[Encoded]:
+        """Return the bodies of JSON texts; raises as :meth:`WorkerProcess.call`."""
+        return await self._finished(_Encode(schema, message, is_key, texts), list[Encoded])
+
+    async def _finished(self, request: Struct, result: type[T]) -> T:
+        # Cancelling the call would kill the process, whenever any client disconnects.
+        call = may_go_unretrieved(asyncio.ensure_future(self.call(request, result)))
+        return await asyncio.shield(call)
+
+
+def _encode(codec: Codec, text: bytes, *, is_key: bool) -> Encoded:
+    try:
+        body = codec.from_json(text)
+    except SchemaMismatchError as error:
+        if is_key:  # A string needs no quotes here.
+            with suppress(SchemaMismatchError, UnicodeDecodeError):
+                return Encoded(codec.encode(text.decode()))
+        return Encoded(None, str(error))
+    if len(body) > CONVERTED_BYTES_MAX:
+        return Encoded(None, f"the encoded data would exceed {CONVERTED_BYTES_MAX} bytes")
+    return Encoded(body)
+
+
+def _respond(
+    converter: JsonConverter, codecs: SchemaCache[object, Codec], request: _Decode | _Encode
+) -> object:
+    if isinstance(request, _Decode):
+        return converter.convert(request.schema, request.bodies)
+    key = request.schema, request.message
+    if (codec := codecs.get(key)) is None:
+        codec = codec_for(*key)
+        codecs.put_for(request.schema, key, codec)
+    results, size_bytes, deadline_s = [], 0, time.monotonic() + TURN_S
+    for text in request.texts:
+        results.append(encoded := _encode(codec, text, is_key=request.is_key))
+        size_bytes += len(encoded.body or b"")
+        if encoded.body is None or size_bytes > TURN_BYTES or time.monotonic() > deadline_s:
+            break
+    return results
+
+
+if __name__ == "__main__":
+    serve(_Decode | _Encode, partial(_respond, JsonConverter(CONVERTED_BYTES_MAX), SchemaCache()))
