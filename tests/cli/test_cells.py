@@ -126,6 +126,20 @@ def test_row_that_python_writes_is_what_the_avro_library_reads(row):
     assert DatumReader(parse(ROW.schema.text)).read(BinaryDecoder(body)) == row
 
 
+def test_column_fits_a_field_whose_name_is_spelled_differently():
+    (record,) = records_of("Order ID,x,X\n7,a,b\n", avro(order_id="long", x="string"))
+
+    assert json.loads(record.value) == {"order_id": 7, "x": "a", "X": "b"}
+
+
+def test_skipped_column_still_gives_the_key():
+    options = CsvOptions(skipped_columns=("id", "column 1"))
+
+    (record,) = records_of(",id,name\n0,7,ann\n", csv=options, key_field="id")
+
+    assert (record.key, record.value) == (b"7", b'{"name": "ann"}')
+
+
 def test_protobuf_fields_give_types():
     text = """syntax = "proto3"; package shop; import "google/protobuf/timestamp.proto";
         message Other { string id = 1; }

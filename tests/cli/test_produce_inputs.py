@@ -116,6 +116,12 @@ def test_tsv_with_or_without_quoting_is_read_as_written_or_rejected(cells, is_qu
             assert parse_all("a.tsv", lines, csv=CsvOptions(delimiter="\t"))[0] == expected
 
 
+def test_row_of_units_is_pointed_out():
+    _, description = parse_all("a.csv", [b"item,weight", b",kg", b"tea,1.5"])
+
+    assert "line 2 looks like units" in description
+
+
 def test_quotes_that_join_possible_rows_of_csv_are_pointed_out():
     _, description = parse_all("a.csv", [b"id,text", b'1,"Best', b'2,12"'])
 

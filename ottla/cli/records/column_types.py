@@ -6,7 +6,9 @@ The result only guides the conversion. The schema's codec still validates every 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping
+import re
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, Literal, TypeAlias
 from urllib.parse import unquote
 
@@ -31,6 +33,8 @@ class ColumnType(Struct, frozen=True):
     kinds: tuple[Kind, ...]
     is_nullable: bool = False
     may_be_omitted: bool = False
+    needs_exact_name: bool = False
+    """Whether a column with a similar name is valid as a field of its own."""
 
 
 ColumnTypes: TypeAlias = Mapping[str, ColumnType]
@@ -67,6 +71,22 @@ def column_types(schema: ResolvedSchema, message: str | None = None) -> ColumnTy
     if schema.schema.type is SchemaType.PROTOBUF:
         return _of_protobuf(parsing.parse_protobuf(schema), message)
     return _JsonSchema(schema).columns()
+
+
+def field_names(columns: Sequence[str], types: ColumnTypes) -> list[str]:
+    """Return the field of each column: ``Order ID`` is ``order_id``, if nothing else could be."""
+
+    def plain(name: str) -> str:
+        return re.sub(r"[\s_-]", "", name).casefold()
+
+    fields = [name for name, each in types.items() if not each.needs_exact_name]
+    claims = Counter(map(plain, columns))
+    names = []
+    for column in columns:
+        similar = [each for each in fields if plain(each) == plain(column)]
+        is_clear = column not in types and len(similar) == claims[plain(column)] == 1
+        names.append(similar[0] if column and is_clear else column)
+    return names
 
 
 def _of_avro(schema: ResolvedSchema) -> ColumnTypes:
@@ -106,8 +126,7 @@ def _of_protobuf(file: Node, message: str | None) -> ColumnTypes:
         # The attribute that tells this varies with the library's version.
         is_repeated = isinstance(field.default_value, list)
         kind = "json" if is_repeated else _protobuf_kind(field)
-        column = ColumnType((kind,), may_be_omitted=is_repeated or field.has_presence)
-        columns[field.json_name] = columns[field.name] = column
+        columns[field.name] = ColumnType((kind,), may_be_omitted=is_repeated or field.has_presence)
     return columns
 
 
@@ -169,4 +188,4 @@ def _json_column(nodes: list[Node], may_be_omitted: bool) -> ColumnType:  # noqa
         if not constants:
             kinds += map(_JSON.get, [names] if isinstance(names, str) else names)
     found = tuple(dict.fromkeys(each for each in kinds if each is not None))
-    return ColumnType(found or ("text",), None in kinds, may_be_omitted)
+    return ColumnType(found or ("text",), None in kinds, may_be_omitted, may_be_omitted)

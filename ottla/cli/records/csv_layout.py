@@ -36,6 +36,7 @@ class CsvOptions:
     header_line: int | None = None
     columns: tuple[str, ...] = ()
     """Without ``header_line``, the input has no header; with it, these replace its names."""
+    skipped_columns: tuple[str, ...] = ()
     has_quotes: bool | None = None
     """False: a quote is an ordinary character, as in the TSV that databases write."""
 
@@ -58,6 +59,8 @@ class Layout(NamedTuple):
     lines_before_data: int
     is_padded: bool
     """Whether the first row has spaces after its delimiters, so that spaces are not data."""
+    units_line: int = 0
+    """The line of the first row of data, if it looks like a part of the header."""
 
 
 class _Row(NamedTuple):
@@ -109,7 +112,20 @@ def detect_layout(lines: Sequence[str], options: CsvOptions) -> Layout | None:
         header.line,
         header.last_line,
         _is_padded(lines, header, delimiter),
+        _units_line(rows[rows.index(header) + 1 :]),
     )
+
+
+def _units_line(rows: Sequence[_Row]) -> int:
+    """Return the line of the first row if it has no digits, and words above a column of numbers."""
+    if not rows or any(map(str.isdigit, "".join(rows[0].cells))):
+        return 0
+    columns = zip(*(row.cells for row in rows), strict=False)
+    return rows[0].line * any(first and _are_numbers(others) for first, *others in columns)
+
+
+def _are_numbers(cells: Sequence[str]) -> bool:
+    return any(cells) and all(map(_NUMBER_OR_DATE.fullmatch, filter(None, cells)))
 
 
 def _is_padded(lines: Sequence[str], row: _Row, delimiter: str) -> bool:
@@ -204,10 +220,7 @@ def _check_title(lines: Sequence[str], rows: Sequence[_Row], header: _Row) -> No
         return
     title, data = rows[index - 1], rows[index + 1 :]
     is_set_apart = title.last_line + 1 < header.line or len(title.cells) >= len(header.cells)
-    names_numbers = any(
-        any(cells) and all(map(_NUMBER_OR_DATE.fullmatch, filter(None, cells)))
-        for cells in zip(*(row.cells for row in data), strict=False)
-    )
+    names_numbers = any(map(_are_numbers, zip(*(row.cells for row in data), strict=False)))
     if not (is_set_apart or names_numbers or _is_preamble(title)):
         unused = next((each for each in DELIMITERS if each not in "".join(lines)), "^")
         raise BadLineError(

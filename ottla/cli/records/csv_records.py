@@ -15,7 +15,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from ottla.cli.records.cells import CellFormat, Cells
-from ottla.cli.records.column_types import ColumnTypes
+from ottla.cli.records.column_types import ColumnTypes, field_names
 from ottla.cli.records.csv_layout import CsvOptions, Layout, detect_layout, shown
 from ottla.cli.records.line_records import BadLineError, LineRecords, timestamp_in
 from ottla.cli.records.record_json import InputRecord
@@ -101,6 +101,8 @@ class CsvRecords(LineRecords):
         self._deletes = deletes
         self._decoder = _Decoder()
         self._layout: Layout | None = None
+        self._fields: dict[int, str] = {}
+        """The name in the record of each column that is sent, by index."""
         self._key_index: int | None = None
         self._timestamp_index: int | None = None
         self._is_quoting_known = options.has_quotes is not None
@@ -136,6 +138,18 @@ class CsvRecords(LineRecords):
                 f"{', '.join(filter(None, layout.columns))}"
             )
         ]
+        renamed = [
+            f"{layout.columns[index]} is {name}"
+            for index, name in self._fields.items()
+            if name != layout.columns[index]
+        ]
+        missing = [name for name in self._types if name not in self._fields.values()]
+        for words, names in (
+            ("In the schema,", renamed),
+            ("Not in the schema:", self._unknown_columns()),
+            ("Fields without a column:", missing),
+        ):
+            sentences += [f"{words} {', '.join(names)}"] * bool(names)
         if self._repeated_headers:
             sentences.append(
                 f"Skipped {counted(self._repeated_headers, 'row')} equal to the header"
@@ -144,6 +158,11 @@ class CsvRecords(LineRecords):
             sentences.append(
                 f"Warning: the quotes in line {self._doubtful_line:,} joined lines that could each "
                 "be a row; --no-quotes reads them that way"
+            )
+        if layout.units_line:
+            sentences.append(
+                f"Warning: line {layout.units_line:,} looks like units or a second header, and was "
+                f"sent too; --header-line {layout.units_line} with --columns skips it"
             )
         if self._total_line:
             sentences.append(
@@ -201,6 +220,22 @@ class CsvRecords(LineRecords):
                 self._total_line = number if _looks_like_a_total(stripped) else 0
         return records
 
+    def _finished(self, record: InputRecord, number: int) -> InputRecord:
+        try:
+            return super()._finished(record, number)
+        except BadLineError as error:
+            if not (unknown := self._unknown_columns()):
+                raise
+            raise BadLineError(
+                number,
+                f"{error}. The schema has no field for the column {unknown[0]!r}; leave it out "
+                "with --skip-column, or rename the columns with --header-line and --columns",
+            ) from None
+
+    def _unknown_columns(self) -> list[str]:
+        names = self._fields.values() if self._types else ()
+        return [name for name in names if name and name not in self._types]
+
     def _detect(self) -> None:
         sample_lines = (self._options.header_line or 0) + SAMPLE_LINES
         layout = detect_layout(self._pending[:sample_lines], self._options)
@@ -215,6 +250,9 @@ class CsvRecords(LineRecords):
         if _has_quoted_field(header.split(layout.delimiter)):
             self._is_quoting_known = True
         del self._pending[: layout.lines_before_data]
+        skipped = {_column(layout, each, "--skip-column") for each in self._options.skipped_columns}
+        names = enumerate(field_names(layout.columns, self._types))
+        self._fields = {index: name for index, name in names if index not in skipped}
         if self._key_field is not None:
             self._key_index = _column(layout, self._key_field, "--key-field")
         if self._timestamp_field is not None:
@@ -290,9 +328,9 @@ class CsvRecords(LineRecords):
         if index is not None and (cells[index].strip() or not is_tombstone):
             timestamp_ms = timestamp_in(columns[index], cells[index], self._spelling.times)
         fields = {
-            name or f"column {index}": cell
-            for index, (name, cell) in enumerate(zip(columns, cells, strict=False), start=1)
-            if name or cell
+            name or f"column {index + 1}": cells[index]
+            for index, name in self._fields.items()
+            if name or (index < len(cells) and cells[index])
         }
         value = None if is_tombstone else converter.as_json(fields)
         return InputRecord(value, None if key is None else key.encode(), (), None, timestamp_ms)
@@ -308,14 +346,13 @@ def _looks_like_a_total(cells: Sequence[str]) -> bool:
 
 def _column(layout: Layout, name: str, option: str) -> int:
     """Return the index of a column; letter case matters only between names that need it."""
-    columns = list(layout.columns)
+    columns = [each or f"column {index}" for index, each in enumerate(layout.columns, start=1)]
     if name in columns:
         return columns.index(name)
     similar = [index for index, each in enumerate(columns) if each.casefold() == name.casefold()]
     if len(similar) != 1:
         raise BadLineError(
             max(1, layout.header_line),
-            f"has no column {name!r}; specify one of {', '.join(filter(None, columns))} with "
-            f"{option}",
+            f"has no column {name!r}; specify one of {', '.join(columns)} with {option}",
         )
     return similar[0]

@@ -293,6 +293,14 @@ def _parse_time_zone(
     "names.",
 )
 @click.option(
+    "--skip-column",
+    "skipped_columns",
+    metavar="NAME",
+    multiple=True,
+    help="CSV: leave this column out of the value; it can still give the key or the timestamp. Can "
+    "be repeated.",
+)
+@click.option(
     "--quotes/--no-quotes",
     "has_quotes",
     default=None,
@@ -381,6 +389,7 @@ def _input_format(
     delimiter: str | None,
     header_line: int | None,
     columns: tuple[str, ...],
+    skipped_columns: tuple[str, ...],
     has_quotes: bool | None,
     nulls: tuple[str, ...],
     decimal_separator: str | None,
@@ -393,13 +402,16 @@ def _input_format(
             raise click.UsageError("--input-format cannot be combined with --csv or --no-csv")
         syntax = "csv" if is_csv else "lines"
     csv = CsvOptions(
-        delimiter=delimiter, header_line=header_line, columns=columns, has_quotes=has_quotes
+        delimiter=delimiter,
+        header_line=header_line,
+        columns=columns,
+        skipped_columns=skipped_columns,
+        has_quotes=has_quotes,
     )
     if csv != CsvOptions() or nulls or decimal_separator:
         if syntax not in {None, "csv"}:
             raise click.UsageError(
-                "--delimiter, --header-line, --columns, --quotes, --null and --decimal-separator "
-                "apply only to CSV"
+                f"options for CSV, such as --delimiter and --null, do not apply to {syntax}"
             )
         syntax = "csv"
     times = TimeFormat(formats=time_formats, zone=time_zone)
