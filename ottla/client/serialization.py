@@ -3,26 +3,23 @@
 Without a serializer, bytes are sent as they are, text as UTF-8, and everything else as JSON. A
 consumer's ``key_type`` and ``value_type`` reverse that, and validate each record against the type.
 
-msgspec does the work, except for pydantic's models, which have their own rules. They are recognised
-by their attributes, so pydantic is imported only by applications that use it.
+A value that would not arrive as it was sent is rejected.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
-from datetime import date, datetime, time
-from decimal import Decimal
-from functools import partial
-from importlib import import_module
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from enum import Enum
 from types import NoneType, UnionType
-from typing import Any, Final, Union, get_args, get_origin
-from uuid import UUID
-
-import msgspec
+from typing import Any, Union, get_args, get_origin
 
 from ottla.client.settings import Deserializer, Serializer
 from ottla.model.errors import InvalidConfigError
 from ottla.record.builder import Headers
+from ottla.schemas.codec import shapes
+from ottla.schemas.codec.base import SchemaMismatchError
+from ottla.schemas.codec.json_values import json_reader, write_json
 
 GivenHeaders = Mapping[str, bytes | str | None] | Iterable[tuple[str, bytes | str | None]]
 """Headers as an application passes them. Text is sent as UTF-8."""
@@ -52,9 +49,9 @@ def to_bytes(name: str, content: object, serializer: Serializer | None) -> bytes
 def to_json(content: object, name: str = "value") -> bytes:
     """Return a key or a value as JSON; raises :exc:`TypeError`."""
     try:
-        if _is_pydantic(type(content)):
-            return _pydantic_json(content)
-        return (_KEY_ENCODER if name == "key" else _ENCODER).encode(content)
+        return write_json(content, is_key=name == "key")
+    except SchemaMismatchError as error:
+        raise TypeError(f"{name} cannot be sent as JSON: {error}") from None
     except TypeError as error:
         remedy = (
             f"give the producer {name}_schema='protobuf'"
@@ -62,31 +59,6 @@ def to_json(content: object, name: str = "value") -> bytes:
             else f"convert it, or give the producer a {name}_serializer"
         )
         raise TypeError(f"{name} cannot be sent as JSON: {error}; {remedy}") from None
-
-
-def to_plain(content: object, name: str = "value") -> object:
-    """Return a key or a value as dictionaries, lists and scalars; raises :exc:`TypeError`."""
-    return msgspec.to_builtins(
-        content,
-        builtin_types=_SCALARS,
-        str_keys=True,
-        enc_hook=_pydantic_plain,
-        order="deterministic" if name == "key" else None,
-    )
-
-
-def converter_for(kind: Any) -> Callable[[object], object]:  # noqa: ANN401 -- any annotation
-    """Return the function that reverses :func:`to_plain`, and validates against ``kind``."""
-    if _mentions_pydantic(kind):
-        return partial(import_module("pydantic").TypeAdapter(kind).validate_python, strict=False)
-    return partial(msgspec.convert, type=kind, str_keys=True, dec_hook=_convert_nested)
-
-
-def json_schema_of(kind: Any) -> dict[str, Any]:  # noqa: ANN401 -- any class
-    """Return the JSON Schema of what :func:`to_json` writes for a class."""
-    if _is_pydantic(kind):
-        return dict(import_module("pydantic").TypeAdapter(kind).json_schema())
-    return msgspec.json.schema(kind, schema_hook=_nested_schema)
 
 
 def protobuf_class(kind: object) -> Any:  # noqa: ANN401 -- generated classes
@@ -102,8 +74,8 @@ def protobuf_class(kind: object) -> Any:  # noqa: ANN401 -- generated classes
 def deserializer_for(kind: object, name: str = "value_type") -> Deserializer | None:
     """Return the function that converts bytes to ``kind``; ``None`` if they stay bytes.
 
-    ``str`` is UTF-8, and a Protobuf class parses itself. Every other type is JSON: ``dict``,
-    ``list[int]``, a dataclass, a ``msgspec.Struct``, a pydantic model, or ``object`` for any JSON.
+    Any kind of ``str`` is UTF-8, and a Protobuf class parses itself. Every other type is JSON:
+    ``dict``, ``list[int]``, a dataclass, a ``msgspec.Struct``, a pydantic model, or ``object``.
     Raises :exc:`InvalidConfigError`, naming the setting ``name``, if no record can have that type.
     """
     if kind in (None, bytes, bytes | None):
@@ -114,12 +86,7 @@ def deserializer_for(kind: object, name: str = "value_type") -> Deserializer | N
         parse: Deserializer = message.FromString
         return parse
     try:
-        if _mentions_pydantic(kind):
-            validate: Deserializer = import_module("pydantic").TypeAdapter(kind).validate_json
-            return validate
-        # A decoder accepts any class and then fails on every record; a schema fails at once.
-        msgspec.json.schema(kind, schema_hook=_nested_schema)
-        return msgspec.json.Decoder(kind, dec_hook=_decode_nested).decode
+        return _reader(kind)
     except (TypeError, NameError) as error:
         raise InvalidConfigError(
             f"{name} is {kind!r}, which cannot be read from JSON ({error}); use bytes, str, dict, "
@@ -127,53 +94,47 @@ def deserializer_for(kind: object, name: str = "value_type") -> Deserializer | N
         ) from None
 
 
-def _is_pydantic(kind: object) -> bool:
-    return hasattr(kind, "__pydantic_validator__")
+def _reader(kind: object) -> Deserializer:
+    """Return the reverse of :func:`to_bytes`, which sends text and bytes without JSON's quotes."""
+    if isinstance(kind, type) and issubclass(kind, str) and not issubclass(kind, Enum):
+        return lambda content: kind(content.decode())
+    read_json = json_reader(kind)
+    try:
+        members = [
+            one for one in shapes.members_of(shapes.shape_of(kind)) if one.cls is not NoneType
+        ]
+    except NameError:  # pydantic has resolved its annotations in another way
+        return read_json
+    bare = {each: one for each in members if (one := _bare_reader(each))}
+    if not bare:
+        return read_json
+    reads = list(bare.values())
+    if len(bare) < len(members):
+        reads.insert(
+            0, json_reader(Union[*(each.annotation for each in members if each not in bare)])
+        )
+    elif all(isinstance(each, shapes.Choice) for each in members):
+        reads.append(read_json)  # other producers quote them
+
+    def read(content: bytes) -> object:
+        for each in reads[:-1]:
+            with suppress(ValueError):
+                return each(content)
+        return reads[-1](content)
+
+    return read
 
 
-def _mentions_pydantic(kind: object) -> bool:
-    return _is_pydantic(kind) or any(map(_mentions_pydantic, get_args(kind)))
-
-
-def _pydantic_json(model: Any) -> bytes:  # noqa: ANN401  # pydantic is not a dependency
-    # By alias, because that is what the model's validator expects.
-    return bytes(model.__pydantic_serializer__.to_json(model, by_alias=True, round_trip=True))
-
-
-def _encode_nested(content: object) -> msgspec.Raw:
-    if not _is_pydantic(type(content)):
-        raise TypeError(f"{type(content).__name__} is not supported")
-    return msgspec.Raw(_pydantic_json(content))
-
-
-def _decode_nested(kind: Any, content: object) -> object:  # noqa: ANN401
-    if kind is object:
-        return content
-    return kind.__pydantic_validator__.validate_json(_ENCODER.encode(content))
-
-
-def _pydantic_plain(model: Any) -> object:  # noqa: ANN401
-    if not _is_pydantic(type(model)):
-        raise TypeError(f"{type(model).__name__} is not supported")
-    return model.__pydantic_serializer__.to_python(model, by_alias=True, round_trip=True)
-
-
-def _convert_nested(kind: Any, content: object) -> object:  # noqa: ANN401
-    if kind is object:
-        return content
-    return kind.__pydantic_validator__.validate_python(content, strict=False)
-
-
-def _nested_schema(kind: type) -> dict[str, Any]:
-    if kind is not object and not _is_pydantic(kind):
-        raise TypeError(f"{getattr(kind, '__name__', kind)} is not supported")
-    return {"title": kind.__name__}
-
-
-_SCALARS: Final = (bytes, bytearray, memoryview, datetime, date, time, UUID, Decimal)
-_ENCODER: Final = msgspec.json.Encoder(enc_hook=_encode_nested)
-_KEY_ENCODER: Final = msgspec.json.Encoder(enc_hook=_encode_nested, order="deterministic")
-"""Equal keys must have equal bytes, or they would go to different partitions."""
+def _bare_reader(shape: shapes.Shape) -> Deserializer | None:
+    if shape.cls in (bytes, bytearray, memoryview):
+        return shape.cls  # type: ignore[no-any-return]
+    if shape.cls is str or (
+        isinstance(shape, shapes.Choice)
+        and any(isinstance(each, str) for each in shape.values.values())
+    ):
+        convert = shapes.from_plain(shape.annotation)
+        return lambda content: convert(content.decode())
+    return None
 
 
 def checked_headers(headers: object) -> Headers:

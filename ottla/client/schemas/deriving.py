@@ -7,27 +7,25 @@ named after their classes, without the module, so moving a class does not change
 
 from __future__ import annotations
 
-import dataclasses
 import json
 import re
-from collections.abc import Iterator, Mapping, Sequence
-from collections.abc import Set as AbstractSet
+from collections.abc import Mapping
 from datetime import date, datetime, time
 from decimal import Decimal
-from enum import Enum
-from types import NoneType, UnionType
-from typing import Annotated, Any, Final, Literal, Union, get_args, get_origin, get_type_hints
+from importlib import import_module
+from types import NoneType
+from typing import Any, Final, get_args
 from uuid import UUID
 
 import msgspec
 
-from ottla.client.serialization import json_schema_of, to_plain
+from ottla.schemas.codec import shapes
 from ottla.schemas.codec.avro_logical_types import CONVERSION_ERRORS, logical_type
+from ottla.schemas.codec.json_values import nested_schema, renames_fields
 from ottla.schemas.errors import InvalidSchemaError
 from ottla.schemas.model import Schema, SchemaType
 
 _SCALARS: Final[Mapping[object, Any]] = {
-    None: "null",
     NoneType: "null",
     bool: "boolean",
     int: "long",
@@ -40,21 +38,25 @@ _SCALARS: Final[Mapping[object, Any]] = {
     UUID: {"type": "string", "logicalType": "uuid"},
     Decimal: {"type": "bytes", "logicalType": "decimal", "precision": 38, "scale": 9},
 }
-_OF_PYDANTIC: Final[Mapping[str, type]] = {"AwareDatetime": datetime, "EmailStr": str}
+_LOCAL_TIMESTAMP: Final = {"type": "long", "logicalType": "local-timestamp-micros"}
 _NAME: Final = re.compile("[A-Za-z_][A-Za-z0-9_]*")
-_NO_DEFAULT: Final = object()
+_NO_DEFAULT: Final = msgspec.NODEFAULT
 _DRAFT: Final = "https://json-schema.org/draft/2020-12/schema"
 
 
 def avro_schema(kind: type) -> Schema:
     """Return the Avro schema of a class; raises :exc:`InvalidSchemaError`, naming the field."""
-    return Schema(SchemaType.AVRO, json.dumps(_Avro().of(kind, kind.__name__)))
+    try:
+        shape = shapes.shape_of(kind)
+    except (TypeError, NameError) as error:
+        raise InvalidSchemaError(f"{kind.__name__} has no Avro type: {error}") from None
+    return Schema(SchemaType.AVRO, json.dumps(_Avro().of(shape, kind.__name__)))
 
 
 def json_schema(kind: type) -> Schema:
     """Return the JSON Schema of a class; raises :exc:`InvalidSchemaError`."""
     try:
-        document = json_schema_of(kind)
+        document = _json_document(kind)
     except (TypeError, NameError) as error:
         raise InvalidSchemaError(f"{kind.__name__} has no JSON Schema: {error}") from None
     definitions = document.pop("$defs", {})
@@ -65,23 +67,42 @@ def json_schema(kind: type) -> Schema:
     for each in (document, *definitions.values()):
         if "properties" in each:
             each.setdefault("additionalProperties", False)
-    _relax_tagged_unions([document, definitions])
+    _relax([document, definitions], definitions)
     document = {"$schema": _DRAFT, **document, **({"$defs": definitions} if definitions else {})}
     return Schema(SchemaType.JSON, json.dumps(document))
 
 
-def _relax_tagged_unions(document: object) -> None:
-    """Replace ``oneOf`` with ``anyOf`` where a tag selects the branch.
+def _json_document(kind: type) -> dict[str, Any]:
+    if not shapes.is_pydantic(kind):
+        return msgspec.json.schema(kind, schema_hook=nested_schema)
+    adapter = import_module("pydantic").TypeAdapter(kind)
+    if not renames_fields(shapes.shape_of(kind)):
+        return dict(adapter.json_schema())
+    document = dict(adapter.json_schema(mode="serialization"))
+    for each in (document, *document.get("$defs", {}).values()):
+        if "required" in each:  # computed fields are not sent
+            fields = each["properties"]
+            each["required"] = [name for name in each["required"] if "readOnly" not in fields[name]]
+    return document
+
+
+def _relax(document: object, definitions: Mapping[str, Any]) -> None:
+    """Remove what would make valid values, or compatible changes, invalid.
 
     A tag with a default is not required, so a new branch of ``oneOf`` could overlap with others.
+    And a key is text, also if its class is an enum of numbers.
     """
     if isinstance(document, dict):
         if "discriminator" in document and isinstance(document.get("oneOf"), list):
             document["anyOf"] = document.pop("oneOf")
+        if isinstance(keys := document.get("propertyNames"), dict):
+            keys = definitions.get(keys.get("$ref", "").rpartition("/")[2], keys)
+            if not all(isinstance(each, str) for each in keys.get("enum", ())):
+                del document["propertyNames"]
         document = list(document.values())
     if isinstance(document, list):
         for each in document:
-            _relax_tagged_unions(each)
+            _relax(each, definitions)
 
 
 class _Avro:
@@ -90,119 +111,106 @@ class _Avro:
         self._definitions: dict[str, Any] = {}
         """The records and enums that are complete, by name."""
 
-    def of(self, kind: Any, path: str) -> Any:  # noqa: ANN401, PLR0911 -- a type, to JSON
-        kind = _unwrapped(kind)
-        origin, arguments = get_origin(kind), get_args(kind)
-        if origin in (Union, UnionType):
-            return _union([self.of(each, path) for each in arguments])
-        if origin is Literal:
-            return _union([self.of(type(each), path) for each in arguments])
-        if isinstance(origin, type) and issubclass(origin, Mapping) and arguments:
-            return {"type": "map", "values": self.of(arguments[-1], path)}
-        if isinstance(origin, type) and issubclass(origin, Sequence | AbstractSet) and arguments:
-            items = dict.fromkeys(each for each in arguments if each is not Ellipsis)
-            return {"type": "array", "items": _union([self.of(each, path) for each in items])}
-        if kind in _SCALARS:
-            return _SCALARS[kind]
-        if kind in self._names:
-            return self._names[kind]
-        if isinstance(kind, type) and issubclass(kind, Enum):
-            return self._enum(kind, path)
-        return self._record(kind, path)
+    def of(self, shape: shapes.Shape, path: str) -> Any:  # noqa: ANN401, PLR0911 -- JSON
+        if _is_naive(shape):
+            return _LOCAL_TIMESTAMP
+        match shape:
+            case shapes.Wrapper():
+                return self.of(shape.inner, path)
+            case shapes.Either():
+                return _union([self.of(each, path) for each in shape.members], path)
+            case shapes.Entries():
+                return {"type": "map", "values": self.of(shape.value, path)}
+            case shapes.Items() | shapes.Row():
+                distinct = {each.annotation: each for each in shapes.contents_of(shape)}
+                items = [self.of(each, path) for each in distinct.values()]
+                return {"type": "array", "items": _union(items, path)}
+            case shapes.Scalar() if shape.cls in _SCALARS:
+                return _SCALARS[shape.cls]
+            case shapes.Choice() | shapes.Class() if _identity(shape) in self._names:
+                return self._names[_identity(shape)]
+            case shapes.Choice():
+                return self._choice(shape, path)
+            case shapes.Class(is_array=False):
+                return self._record(shape, path)
+        name = getattr(shape.annotation, "__name__", shape.annotation)
+        raise InvalidSchemaError(
+            f"{path} has no Avro type: {name} is not supported; annotate it with a more specific "
+            "type, or use JSON Schema"
+        )
 
-    def _enum(self, kind: type[Enum], path: str) -> Any:  # noqa: ANN401
-        values = [member.value for member in kind]
-        if all(isinstance(value, str) and _NAME.fullmatch(value) for value in values):
-            return self._define({"type": "enum", "name": self._name(kind), "symbols": values})
-        return _union([self.of(type(value), path) for value in values])
+    def _choice(self, shape: shapes.Choice, path: str) -> Any:  # noqa: ANN401
+        values = [value for _, value in shape.values]
+        if shape.cls and all(isinstance(each, str) and _NAME.fullmatch(each) for each in values):
+            return self._define({"type": "enum", "name": self._name(shape), "symbols": values})
+        # The members of a Literal may be those of an enum.
+        kinds = [type(each) for each in (values if shape.cls else shape.values.values())]
+        return _union([self.of(shapes.shape_of(each), path) for each in kinds], path)
 
-    def _record(self, kind: Any, path: str) -> dict[str, Any]:  # noqa: ANN401
-        try:
-            members = list(_fields_of(kind))
-        except (TypeError, NameError) as error:
-            raise InvalidSchemaError(f"{path} has no Avro type: {error}") from None
-        name, fields = self._name(kind), []
-        for member, annotation, default in members:
-            field = {"name": member, "type": self.of(annotation, f"{path}.{member}")}
-            if default is not _NO_DEFAULT:
-                field |= _with_default(field["type"], to_plain(default), self._definitions)
-            fields.append(field)
+    def _record(self, shape: shapes.Class, path: str) -> dict[str, Any]:
+        name, fields = self._name(shape), []
+        for member in shape.members:
+            if not member.is_excluded:
+                own = member.names[0]
+                field = {"name": own, "type": self.of(member.shape, f"{path}.{own}")}
+                if (default := _default(member)) is not _NO_DEFAULT:
+                    field |= _with_default(field["type"], default, self._definitions)
+                fields.append(field)
         return self._define({"type": "record", "name": name, "fields": fields})
 
     def _define(self, schema: dict[str, Any]) -> dict[str, Any]:
         self._definitions[schema["name"]] = schema
         return schema
 
-    def _name(self, kind: type) -> str:
-        name = re.sub("[^A-Za-z0-9_]", "_", kind.__name__)
+    def _name(self, shape: shapes.Shape) -> str:
+        name = shapes.name_of(shape.annotation if shape.cls is dict else shape.cls)
         while name in self._names.values():
             name += "_"
-        self._names[kind] = name
+        self._names[_identity(shape)] = name
         return name
 
 
-def _unwrapped(kind: Any) -> Any:  # noqa: ANN401
-    """Return the type behind annotations, aliases and new types."""
-    if get_origin(kind) is Annotated:
-        return _unwrapped(get_args(kind)[0])
-    for attribute in ("__supertype__", "__value__"):
-        if hasattr(kind, attribute):
-            return _unwrapped(getattr(kind, attribute))
-    if getattr(kind, "__pydantic_root_model__", False):
-        return _unwrapped(kind.model_fields["root"].annotation)
-    if getattr(kind, "__module__", "").startswith("pydantic."):
-        return _OF_PYDANTIC.get(getattr(kind, "__name__", ""), kind)
-    return kind
+def _identity(shape: shapes.Shape) -> object:
+    return shape.annotation if isinstance(shape, shapes.Class) else shape.cls
 
 
-def _fields_of(kind: Any) -> Iterator[tuple[str, object, object]]:  # noqa: ANN401
-    """Yield the name, type and default of each field."""
-    if dataclasses.is_dataclass(kind):
-        hints = get_type_hints(kind)
-        for field in dataclasses.fields(kind):
-            has_default = field.default is not dataclasses.MISSING
-            yield field.name, hints[field.name], _default(field, has_default=has_default)
-    elif hasattr(kind, "__struct_config__") and not kind.__struct_config__.array_like:
-        if (tag := kind.__struct_config__.tag) is not None:
-            yield kind.__struct_config__.tag_field, type(tag), _NO_DEFAULT
-        for info in msgspec.structs.fields(kind):
-            has_default = info.default is not msgspec.NODEFAULT
-            yield info.encode_name, info.type, _default(info, has_default=has_default)
-    elif hasattr(kind, "model_fields"):
-        for name, each in kind.model_fields.items():
-            if not each.exclude:
-                has_default = not each.is_required() and each.default_factory is None
-                default = _default(each, has_default=has_default)
-                yield each.serialization_alias or name, each.annotation, default
-    else:
-        raise TypeError(
-            f"{getattr(kind, '__name__', kind)} is not supported; annotate it with a more specific "
-            "type, or use JSON Schema"
-        )
+def _is_naive(shape: shapes.Shape) -> bool:
+    """Return whether the annotation allows only a ``datetime`` without a time zone."""
+    parts = (shape.annotation, *get_args(shape.annotation))
+    return shape.cls is datetime and any(
+        getattr(each, "__name__", "") == "NaiveDatetime" or getattr(each, "tz", None) is False
+        for each in parts
+    )
 
 
-def _default(field: Any, *, has_default: bool) -> object:  # noqa: ANN401
+def _default(member: shapes.Member) -> object:
     """Return a field's default. Factories such as ``uuid4`` would change the schema each time."""
-    if has_default:
-        return field.default
-    factory = field.default_factory
+    factory = member.default_factory
+    if member.default is not _NO_DEFAULT:
+        return shapes.to_plain(member.default)
     if factory in (list, dict, set, frozenset, tuple):
-        return factory()
-    try:
-        defaults = {name: default for name, _, default in _fields_of(factory)}
-    except (TypeError, NameError):  # it is not a class with fields
+        return shapes.to_plain(factory())
+    shape = shapes.shape_of(factory) if isinstance(factory, type) else None
+    if not isinstance(shape, shapes.Class):
         return _NO_DEFAULT
+    defaults = {each.names[0]: _default(each) for each in shape.members if not each.is_excluded}
     return _NO_DEFAULT if any(each is _NO_DEFAULT for each in defaults.values()) else defaults
 
 
-def _union(branches: list[Any]) -> Any:  # noqa: ANN401
+def _union(branches: list[Any], path: str) -> Any:  # noqa: ANN401
     """Return a flat union without duplicates, with null first; or its only branch."""
-    flat: list[Any] = []
+    flat: dict[str, Any] = {}
     for branch in branches:
-        flat += [
-            each for each in (branch if isinstance(branch, list) else [branch]) if each not in flat
-        ]
-    return sorted(flat, key=lambda each: each != "null") if len(flat) > 1 else flat[0]
+        for each in branch if isinstance(branch, list) else [branch]:
+            name = each if isinstance(each, str) else each.get("name", each["type"])
+            known = flat.setdefault(name, each)
+            if known != each and not (isinstance(known, dict) and "name" in known):
+                raise InvalidSchemaError(
+                    f"{path} has no Avro type: two members of its union are written as {name}; "
+                    "put one of them into a class, or use JSON Schema"
+                )
+    ordered = sorted(flat.values(), key=lambda each: each != "null")
+    return ordered if len(ordered) > 1 else ordered[0]
 
 
 def _with_default(schema: Any, value: Any, named: Mapping[str, Any]) -> dict[str, Any]:  # noqa: ANN401

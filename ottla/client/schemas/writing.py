@@ -10,9 +10,8 @@ from __future__ import annotations
 import asyncio
 import base64
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any, Final, TypeAlias
-
-from google.protobuf.json_format import MessageToDict
 
 from ottla.client.schemas.deriving import avro_schema, json_schema
 from ottla.client.schemas.errors import (
@@ -20,14 +19,16 @@ from ottla.client.schemas.errors import (
     SchemaRegistryUnavailableError,
 )
 from ottla.client.schemas.reading import registry_of
-from ottla.client.serialization import deserializer_for, protobuf_class, to_json, to_plain
+from ottla.client.serialization import protobuf_class
 from ottla.client.settings import ProducerSettings
 from ottla.model.errors import InvalidConfigError
 from ottla.schemas.cache import Cache
 from ottla.schemas.codec.base import SchemaMismatchError
 from ottla.schemas.codec.formats import codec_for
 from ottla.schemas.codec.framing import Part, encode_message_path, prefix_of
-from ottla.schemas.codec.protobuf import Descriptor, messages_of
+from ottla.schemas.codec.json_values import write_json
+from ottla.schemas.codec.protobuf import path_of
+from ottla.schemas.codec.protobuf_types import Descriptor
 from ottla.schemas.model import Reference, ResolvedSchema, Schema, SchemaType
 from ottla.schemas.parsing import is_built_in_import
 
@@ -112,14 +113,8 @@ class SchemaWriter:
                 "first",
                 error.error_code,
             ) from None
-        prefix, message = prefix_of(latest.id), protobuf_class(kind)
-        if message is not None:
-            codec = await self._registry.codec(latest.id, message=message.DESCRIPTOR.full_name)
-            return lambda each: prefix + codec.encode(MessageToDict(each))
         codec = await self._registry.codec(latest.id)
-        if codec.type is SchemaType.AVRO:
-            return lambda each: prefix + codec.encode(to_plain(each, part))
-        return lambda each: prefix + codec.from_json(to_json(each, part))
+        return _framed(latest.id, codec.writer(kind, is_key=part == "key"))
 
     async def _own(self, subject: str, part: Part, kind: type) -> Encode:
         chosen, message = self._formats[part], protobuf_class(kind)
@@ -131,21 +126,15 @@ class SchemaWriter:
         if message is not None:
             descriptor = message.DESCRIPTOR
             schema_id = await self._register(subject, await self._file_schema(descriptor.file, {}))
-            path = next(
-                path
-                for path, each in messages_of(descriptor.file)
-                if each.full_name == descriptor.full_name
-            )
-            prefix = prefix_of(schema_id) + encode_message_path(path)
+            prefix = prefix_of(schema_id) + encode_message_path(path_of(descriptor))
             return lambda each: prefix + each.SerializeToString(deterministic=part == "key")
         if chosen == "json":
-            validate = None if kind is str else deserializer_for(kind)
-            prefix = prefix_of(await self._register(subject, json_schema(kind)))
-            return lambda each: prefix + _validated(to_json(each, part), validate)
+            schema_id = await self._register(subject, json_schema(kind))
+            return _framed(schema_id, partial(write_json, is_key=part == "key"))
         schema = avro_schema(kind)
         codec = await asyncio.to_thread(codec_for, ResolvedSchema(schema))
-        prefix = prefix_of(await self._register(subject, schema))
-        return lambda each: prefix + codec.encode(to_plain(each, part))
+        write = codec.writer(kind, is_key=part == "key")
+        return _framed(await self._register(subject, schema), write)
 
     async def _file_schema(self, file: Descriptor, registered: dict[str, Reference]) -> Schema:
         """Return a Protobuf file's schema, after registering each import under its path."""
@@ -171,11 +160,6 @@ def _unchanged(content: object) -> object:
     return content
 
 
-def _validated(text: bytes, validate: Callable[[bytes], object] | None) -> bytes:
-    """Check JSON against the class's annotations, which a dataclass does not enforce."""
-    try:
-        if validate is not None:
-            validate(text)
-    except ValueError as error:
-        raise SchemaMismatchError(str(error)) from None
-    return text
+def _framed(schema_id: int, write: Encode) -> Encode:
+    prefix = prefix_of(schema_id)
+    return lambda content: prefix + write(content)

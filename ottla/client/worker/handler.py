@@ -58,9 +58,9 @@ class Handler:
         value, self._takes_job = _parameters(function)
         self._lookups = SchemaLookups(settings)
         self._loop: asyncio.AbstractEventLoop | None = None
-        self._decode: Callable[[bytes, Headers], Any] | None = None
+        self._decode: Callable[[bytes, Headers, str], Any] | None = None
         if (own := settings.value_deserializer) is not None:
-            self._decode = lambda content, _: own(content)
+            self._decode = lambda content, *_: own(content)
         else:
             kind, name = settings.value_type, "value_type"
             if kind is None:
@@ -142,7 +142,7 @@ class Handler:
         value = delivery.record.value
         if self._decode is not None and value is not None:
             try:
-                value = self._decode(value, delivery.record.headers)
+                value = self._decode(value, delivery.record.headers, delivery.record.topic)
             except SchemaPendingError:
                 raise
             except Exception as error:  # noqa: BLE001 -- the application's deserializer

@@ -7,6 +7,7 @@ string, or from the underlying value itself. Data that Python cannot represent, 
 
 from __future__ import annotations
 
+import re
 import struct
 from collections.abc import Callable, Mapping
 from datetime import UTC, date, datetime, time, timedelta
@@ -23,6 +24,8 @@ _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _LOCAL_EPOCH: Final = _EPOCH.replace(tzinfo=None)
 _MILLISECOND: Final = timedelta(milliseconds=1)
 _MICROSECOND: Final = timedelta(microseconds=1)
+_PRECISION: Final = {_MILLISECOND: ", in whole milliseconds", _MICROSECOND: ""}
+_BEYOND_MICROSECONDS: Final = re.compile(r"[.,]\d{6}0*[1-9]")
 _DURATION: Final = struct.Struct("<III")
 _DURATION_FIELDS: Final = ("months", "days", "milliseconds")
 _UUID_BYTES: Final = 16
@@ -35,6 +38,7 @@ class LogicalType(Struct, frozen=True):
 
     expected: str
     """What to write, for error messages."""
+    python: type
     to_python: Callable[[Any], object]
     to_avro: Callable[[Any], object]
 
@@ -62,7 +66,7 @@ def _decimal(precision: int, scale: int, size_bytes: int | None) -> LogicalType:
     def to_avro(value: object) -> bytes:
         if isinstance(value, bytes):
             return value
-        number = Decimal(str(value))
+        number = value if type(value) is Decimal else Decimal(str(value))
         if not number.is_finite() or (
             number and not -scale <= number.adjusted() < precision - scale
         ):
@@ -77,22 +81,22 @@ def _decimal(precision: int, scale: int, size_bytes: int | None) -> LogicalType:
     expected = (
         f"a number with at most {precision - scale} digits before the point and {scale} after"
     )
-    return LogicalType(expected, to_python, to_avro)
+    return LogicalType(expected, Decimal, to_python, to_avro)
 
 
 def _timestamp(epoch: datetime, unit: timedelta) -> LogicalType:
-    def to_avro(value: Any) -> int:  # noqa: ANN401 -- subtraction rejects other types
+    def to_avro(value: Any) -> int:
         if type(value) is int:
             return value
-        moment: datetime = datetime.fromisoformat(value) if isinstance(value, str) else value
-        return (moment - epoch) // unit
+        moment = value if type(value) is datetime else _parsed(datetime, value)
+        return _whole(moment - epoch, unit)
 
     expected = (
         "a timestamp with a time zone, such as 2026-01-31T12:00:00Z"
         if epoch.tzinfo
         else "a timestamp without a time zone, such as 2026-01-31T12:00:00"
     )
-    return LogicalType(expected, lambda count: epoch + count * unit, to_avro)
+    return LogicalType(expected + _PRECISION[unit], datetime, lambda n: epoch + n * unit, to_avro)
 
 
 def _time(unit: timedelta) -> LogicalType:
@@ -101,16 +105,32 @@ def _time(unit: timedelta) -> LogicalType:
             raise ValueError
         return (_LOCAL_EPOCH + count * unit).time()
 
-    def to_avro(value: Any) -> int:  # noqa: ANN401 -- combine rejects other types
+    def to_avro(value: Any) -> int:
         if type(value) is int:
             return value
-        of_day = time.fromisoformat(value) if isinstance(value, str) else value
-        return (datetime.combine(_LOCAL_EPOCH, of_day) - _LOCAL_EPOCH) // unit
+        of_day = _parsed(time, value)
+        return _whole(datetime.combine(_LOCAL_EPOCH, of_day) - _LOCAL_EPOCH, unit)
 
-    return LogicalType("a time without a time zone, such as 12:30:00", to_python, to_avro)
+    expected = f"a time without a time zone, such as 12:30:00{_PRECISION[unit]}"
+    return LogicalType(expected, time, to_python, to_avro)
 
 
-def _days(value: Any) -> int:  # noqa: ANN401 -- subtraction rejects other types
+def _whole(span: timedelta, unit: timedelta) -> int:
+    if unit is _MILLISECOND and span.microseconds % 1000:
+        raise ValueError
+    return span // unit
+
+
+def _parsed(cls: Any, value: object) -> Any:
+    """Return a time, which Python would truncate if its text had nanoseconds."""
+    if not isinstance(value, str):
+        return value
+    if _BEYOND_MICROSECONDS.search(value):
+        raise ValueError
+    return cls.fromisoformat(value)
+
+
+def _days(value: Any) -> int:
     if type(value) is int:
         return value
     day: date = date.fromisoformat(value) if isinstance(value, str) else value
@@ -132,7 +152,7 @@ def _duration(value: object) -> bytes:
 
 _SIMPLE: Final[Mapping[tuple[str, object], LogicalType]] = {
     ("date", "int"): LogicalType(
-        "a date such as 2026-01-31", lambda days: _EPOCH.date() + timedelta(days), _days
+        "a date such as 2026-01-31", date, lambda days: _EPOCH.date() + timedelta(days), _days
     ),
     ("time-millis", "int"): _time(_MILLISECOND),
     ("time-micros", "long"): _time(_MICROSECOND),
@@ -140,14 +160,16 @@ _SIMPLE: Final[Mapping[tuple[str, object], LogicalType]] = {
     ("timestamp-micros", "long"): _timestamp(_EPOCH, _MICROSECOND),
     ("local-timestamp-millis", "long"): _timestamp(_LOCAL_EPOCH, _MILLISECOND),
     ("local-timestamp-micros", "long"): _timestamp(_LOCAL_EPOCH, _MICROSECOND),
-    ("uuid", "string"): LogicalType("a UUID", str, _uuid_text),
+    ("uuid", "string"): LogicalType("a UUID", str, str, _uuid_text),
     ("uuid", _UUID_BYTES): LogicalType(
         "a UUID",
+        UUID,
         lambda data: UUID(bytes=data),
         lambda value: value if isinstance(value, bytes) else UUID(str(value)).bytes,
     ),
     ("duration", _DURATION.size): LogicalType(
         "an object with months, days and milliseconds",
+        dict,
         lambda data: dict(zip(_DURATION_FIELDS, _DURATION.unpack(data), strict=True)),
         _duration,
     ),

@@ -10,11 +10,15 @@ from __future__ import annotations
 import math
 import reprlib
 import struct
-from typing import Final, Protocol, Self
+from collections.abc import Callable, Sequence
+from typing import Any, Final, NoReturn, Protocol, Self, TypeAlias
 
 from ottla.model.errors import RefusedError
 from ottla.model.limits import KIB, MIB
 from ottla.schemas.model import SchemaType
+
+Write: TypeAlias = Callable[[Any], bytes]
+Read: TypeAlias = Callable[[bytes], Any]
 
 DEPTH_MAX: Final = 100
 """Nested records, messages, arrays and maps. Protobuf's own parsers have the same limit."""
@@ -57,6 +61,10 @@ class DecodingLimitError(SchemaMismatchError):
     """Data would decode to too many values, or is nested too deeply."""
 
 
+class VersionsNeededError(Exception):
+    """A class differs from the writer's schema, so the subject's other versions must be given."""
+
+
 class Codec(Protocol):
     """Converts between values and the body of a frame. It is immutable and thread-safe.
 
@@ -78,6 +86,19 @@ class Codec(Protocol):
 
     def from_json(self, text: bytes) -> bytes:
         """Return the body for JSON like that of :meth:`to_json`."""
+
+    def writer(self, cls: Any, *, is_key: bool = False) -> Write:
+        """Return the function that encodes the instances of a class, so that they arrive unchanged.
+
+        Equal keys get equal bytes.
+        """
+
+    def reader(self, kind: object, versions: Sequence[Codec] | None = ()) -> Read:
+        """Return the function that decodes bodies as an application's type.
+
+        ``versions`` are the subject's other schemas, newest first. With ``None``, this method or
+        the function raises :exc:`VersionsNeededError` if they would make a difference.
+        """
 
 
 class Budget:
@@ -109,8 +130,26 @@ def check_depth(depth: int) -> None:
 
 def unexpected(expected: str, value: object) -> SchemaMismatchError:
     """Return the error for a value of the wrong type."""
-    shown = "null" if value is None else _SHORT.repr(value)
-    return SchemaMismatchError(f"expected {expected}, but got {shown}")
+    return SchemaMismatchError(f"expected {expected}, but got {shown(value)}")
+
+
+def failing(reason: str) -> Callable[[object], NoReturn]:
+    """Return the conversion that rejects every value."""
+
+    def fail(_: object) -> NoReturn:
+        raise SchemaMismatchError(reason)
+
+    return fail
+
+
+def shown(value: object) -> str:
+    """Return a value for an error message."""
+    return "null" if value is None else _SHORT.repr(value)
+
+
+def listed(names: Sequence[str], count_max: int = 20) -> str:
+    """Return names for an error message."""
+    return ", ".join(names[:count_max]) + (", ..." if len(names) > count_max else "")
 
 
 def json_number(number: float, *, is_single: bool) -> float | str:

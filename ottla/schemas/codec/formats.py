@@ -24,7 +24,8 @@ def codec_for(schema: ResolvedSchema, message: str | None = None) -> Codec:
             f"the schema has the type {kind}, and only Protobuf has messages; omit {message!r}"
         )
     if kind is SchemaType.AVRO:
-        from ottla.schemas.codec.avro import AvroCodec  # noqa: PLC0415
+        with parsing.requiring_libraries():
+            from ottla.schemas.codec.avro import AvroCodec  # noqa: PLC0415
 
         return AvroCodec(parsing.parse_avro(schema))
     from ottla.schemas.codec.json_schema import JsonCodec  # noqa: PLC0415

@@ -97,4 +97,4 @@ def split_message_path(body: bytes) -> tuple[Sequence[int], bytes]:
         indexes = []
     if not indexes or min(indexes) < 0:
         raise SchemaMismatchError("the data does not begin with a valid Protobuf message path")
-    return indexes, body[position:]
+    return tuple(indexes), body[position:]

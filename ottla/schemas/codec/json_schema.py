@@ -8,14 +8,24 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import cached_property
 from typing import Any, Final
 
 import msgspec
 
 from ottla.schemas import parsing
-from ottla.schemas.codec.base import VALUE_BYTES, Budget, DecodingLimitError, SchemaMismatchError
+from ottla.schemas.codec import shapes
+from ottla.schemas.codec.base import (
+    VALUE_BYTES,
+    Budget,
+    Codec,
+    DecodingLimitError,
+    Read,
+    SchemaMismatchError,
+    Write,
+)
+from ottla.schemas.codec.json_values import json_reader, write_json
 from ottla.schemas.errors import VALIDATION_ERRORS, InvalidSchemaError, abbreviated
 from ottla.schemas.model import ResolvedSchema, SchemaType
 
@@ -40,7 +50,24 @@ class JsonCodec:
         return msgspec.json.format(body, indent=-1)  # numbers keep their spelling
 
     def encode(self, value: object) -> bytes:
-        return self.from_json(json_of(value))
+        try:
+            return self.from_json(write_json(value))
+        except SchemaMismatchError:
+            raise
+        except (TypeError, ValueError, RecursionError) as error:
+            raise _not_json(error) from None
+
+    def writer(self, cls: Any, *, is_key: bool = False) -> Write:  # noqa: ARG002
+        return lambda value: self.from_json(write_json(value, is_key=is_key))
+
+    def reader(self, kind: object, versions: Sequence[Codec] | None = ()) -> Read:  # noqa: ARG002
+        """Of a union, the class that has the schema's title is read."""
+        members = shapes.members_of(shapes.shape_of(kind))
+        if len(members) > 1 and isinstance(document := json.loads(self._schema.schema.text), dict):
+            title = document.get("title")
+            named = [each for each in members if each.cls and each.cls.__name__ == title]
+            kind = named[0].annotation if len(named) == 1 else kind
+        return json_reader(kind)
 
     def from_json(self, text: bytes) -> bytes:
         value = parse_json(text)
@@ -67,7 +94,7 @@ class JsonCodec:
         raise mismatch
 
     @cached_property
-    def _validator(self) -> Any:  # noqa: ANN401 -- the library has no types
+    def _validator(self) -> Any:
         return parsing.parse_json(self._schema)
 
 
@@ -88,4 +115,8 @@ def json_of(value: object) -> bytes:
     try:
         return msgspec.json.encode(value)
     except (TypeError, ValueError, RecursionError) as error:
-        raise SchemaMismatchError(f"the value cannot be written as JSON ({error})") from None
+        raise _not_json(error) from None
+
+
+def _not_json(error: Exception) -> SchemaMismatchError:
+    return SchemaMismatchError(f"the value cannot be written as JSON ({error})")

@@ -1,7 +1,8 @@
 """The codec of Protobuf: the body is a message path and a serialized message.
 
 The ``protobuf`` library parses and serializes. It allocates space for all fields of every message,
-however few bytes the message has, so the data is first scanned to charge that to the budget.
+however few bytes the message has, so the data is first scanned to charge that to the budget. A
+reader with a class needs that only if the schema has very wide messages.
 
 Values follow Protobuf's JSON mapping, with three differences that help to search and to convert
 them: fields keep the names that the schema gives them, 64-bit integers are numbers, and a field
@@ -10,8 +11,8 @@ without presence is included even if it has its default.
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cached_property, partial
 from typing import Any, Final, TypeAlias
 
 from google.protobuf import json_format
@@ -19,42 +20,48 @@ from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import DecodeError, EncodeError
 from google.protobuf.message_factory import GetMessageClass
 
+from ottla.schemas.codec import shapes
 from ottla.schemas.codec.base import (
+    DEPTH_MAX,
     VALUE_BYTES,
     Budget,
+    Codec,
+    Read,
     SchemaMismatchError,
+    Write,
     check_depth,
     json_number,
-    unexpected,
 )
+from ottla.schemas.codec.binding import class_writer, plain_writer
 from ottla.schemas.codec.framing import encode_message_path, split_message_path
 from ottla.schemas.codec.json_schema import REASON_CHARACTERS_MAX, json_of, parse_json
+from ottla.schemas.codec.loading import loader
+from ottla.schemas.codec.protobuf_types import (
+    ANY,
+    LIBRARY_ERRORS,
+    MAPPED_BY_LIBRARY,
+    WRAPPERS,
+    Descriptor,
+    ProtobufTypes,
+    builder,
+    is_map,
+    is_repeated,
+)
+from ottla.schemas.codec.scalars import JsonFraction
+from ottla.schemas.codec.schema_types import Record, Single, Type, is_shallow, reachable
 from ottla.schemas.errors import InvalidSchemaError
 from ottla.schemas.model import SchemaType
 
-Descriptor: TypeAlias = Any
-"""Of a file, message or field. Their classes and attributes vary with the library's version."""
 Message: TypeAlias = Any
+Path: TypeAlias = tuple[int, ...]
+
+NARROW_FIELDS_MAX: Final = 64
+"""Two bytes can stand for a message. With at most this many fields, that is within the budget."""
 
 _VARINT, _FIXED64, _LENGTH, _GROUP_START, _GROUP_END, _FIXED32 = range(6)
 _FIXED_BYTES: Final = {_FIXED64: 8, _FIXED32: 4}
 _TEXT_TYPES: Final = (FieldDescriptor.TYPE_STRING, FieldDescriptor.TYPE_BYTES)
 _FLOAT_TYPES: Final = (FieldDescriptor.TYPE_FLOAT, FieldDescriptor.TYPE_DOUBLE)
-
-_ANY: Final = "google.protobuf.Any"
-_WRAPPERS: Final = "google/protobuf/wrappers.proto"
-_MAPPED_BY_LIBRARY: Final = frozenset(
-    f"google/protobuf/{name}.proto" for name in ("timestamp", "duration", "field_mask", "struct")
-)
-_FAILED_FIELD: Final = re.compile(r"Failed to parse (\w+) field: ")
-_LIBRARY_ERRORS: Final = (
-    json_format.Error,
-    ValueError,
-    TypeError,
-    AttributeError,
-    LookupError,
-    OverflowError,
-)
 
 
 class ProtobufCodec:
@@ -69,9 +76,8 @@ class ProtobufCodec:
             path: each for path, each in messages_of(file) if not each.GetOptions().map_entry
         }
         self._sizes_bytes: dict[Descriptor, int] = {}
-        self._path: tuple[int, ...] = (0,)
-        if message is not None:
-            self._path = self._path_of(message)
+        self._types = ProtobufTypes(self._to_plain)
+        self._chosen = None if message is None else self._path_of(message)
 
     def decode(self, body: bytes) -> object:
         return self._read(body, _Reading(Budget(body), self._sizes_bytes, as_json=False))
@@ -81,31 +87,124 @@ class ProtobufCodec:
         return json_of(self._read(body, reading))
 
     def encode(self, value: object) -> bytes:
-        return self.from_json(json_of(value))
+        return self._plain_writer(value)
 
     def from_json(self, text: bytes) -> bytes:
-        descriptor, value = self._message_at(self._path), parse_json(text)
-        if not isinstance(value, dict):
-            raise unexpected(f"an object ({descriptor.name})", value)
-        message = GetMessageClass(descriptor)()
-        try:
-            json_format.ParseDict(value, message, descriptor_pool=self._file.pool)
-            return encode_message_path(self._path) + message.SerializeToString()
-        except (*_LIBRARY_ERRORS, EncodeError) as error:
-            reason = " ".join(_FAILED_FIELD.sub("", str(error)).split()).rstrip(".")
-            field = ".".join(_FAILED_FIELD.findall(str(error)))
-            raise SchemaMismatchError(reason[:REASON_CHARACTERS_MAX], field) from None
+        return self.encode(parse_json(text, JsonFraction))
+
+    def writer(self, cls: Any, *, is_key: bool = False) -> Write:
+        """A class is written as the message of its name, if there is one."""
+        if hasattr(cls, "DESCRIPTOR"):
+            return self._message_writer(cls.DESCRIPTOR, is_key=is_key)
+        named = (path for path, each in self._messages.items() if each.name == cls.__name__)
+        path = self._chosen or next(named, (0,))
+        serialize, reader = self._serializer(path, is_key=is_key), partial(self.reader, cls)
+        return class_writer(cls, self._type_at(path), serialize, reader, is_key=is_key)
+
+    def reader(self, kind: object, versions: Sequence[Codec] | None = ()) -> Read:
+        shape, readers = shapes.shape_of(kind), dict[Sequence[int], Read]()
+
+        def read(body: bytes) -> object:
+            path, data = split_message_path(body)
+            if path not in readers:
+                readers[path] = self._reader_at(tuple(path), shape, versions)
+            return readers[path](data)
+
+        return read
+
+    def check_message(self, body: bytes, expected: Descriptor) -> None:
+        """Raise a mismatch if the schema has this message, but the body is another one."""
+        found = self._message_at(tuple(split_message_path(body)[0]))
+        if found.name != expected.name and self._named(expected.full_name) is not None:
+            raise SchemaMismatchError(f"expected {expected.full_name}, but got {found.full_name}")
+
+    def _named(self, name: str) -> Type | None:
+        found = (path for path, each in self._messages.items() if each.full_name == name)
+        return next(map(self._type_at, found), None)
+
+    def _type_at(self, path: Path) -> Type:
+        return self._types.of_message(self._message_at(path))
+
+    def _reader_at(self, path: Path, shape: shapes.Shape, versions: Sequence[Codec] | None) -> Read:
+        descriptor, written = self._message_at(path), self._type_at(path)
+        others: list[Type] | None = None
+        if versions is not None:
+            same = (each for each in versions if isinstance(each, ProtobufCodec))
+            others = [one for each in same if (one := each._named(descriptor.full_name))]  # noqa: SLF001
+        rivals = [each.name for each in self._messages.values() if each.name != descriptor.name]
+        load, parse = loader(shape, written, others, rivals), GetMessageClass(descriptor).FromString
+        is_narrow = all(
+            len(each.fields) <= NARROW_FIELDS_MAX
+            if isinstance(each, Record)
+            else not isinstance(each, Single) or each.python is not object
+            for each in reachable(written)
+        )
+
+        def read(data: bytes) -> object:
+            if not is_narrow:
+                self._scan(descriptor, data)
+            try:
+                message = parse(data)
+            except (DecodeError, UnicodeDecodeError):
+                self._scan(descriptor, data)  # which names the field
+                raise _invalid(descriptor) from None
+            return load(message)
+
+        return read
+
+    @cached_property
+    def _plain_writer(self) -> Write:
+        path = self._chosen or (0,)
+        return plain_writer(self._type_at(path), self._serializer(path), is_json=True)
+
+    def _message_writer(self, descriptor: Descriptor, *, is_key: bool) -> Write:
+        """Return the writer of a generated class, whose file may be another version."""
+        path = self._path_of(descriptor.full_name)
+        if _has_same_fields(descriptor, self._message_at(path), set()):
+            prefix = encode_message_path(path)
+            return lambda each: prefix + each.SerializeToString(deterministic=is_key)
+        serialize = self._serializer(path, is_key=is_key)
+        write = plain_writer(self._type_at(path), serialize, is_json=True)
+        return lambda each: write(json_format.MessageToDict(each))
+
+    def _serializer(self, path: Path, *, is_key: bool = False) -> Write:
+        descriptor, prefix = self._message_at(path), encode_message_path(path)
+        build, may_be_deep = builder(descriptor), not is_shallow(self._type_at(path), DEPTH_MAX)
+
+        def serialize(raw: object) -> bytes:
+            try:
+                message = build(raw)
+                data: bytes = (
+                    message.SerializeToString(deterministic=True)
+                    if is_key
+                    else message.SerializeToString()
+                )
+            except (*LIBRARY_ERRORS, EncodeError, DecodeError) as error:
+                raise SchemaMismatchError(str(error)[:REASON_CHARACTERS_MAX]) from None
+            if may_be_deep and len(data) > 2 * DEPTH_MAX:
+                self._scan(descriptor, data)  # readers have the same limits
+            return prefix + data
+
+        return serialize
+
+    def _scan(self, descriptor: Descriptor, data: bytes) -> None:
+        reading = _Reading(Budget(data), self._sizes_bytes, as_json=False)
+        reading.scan(descriptor, memoryview(data), 0, 0)
+
+    def _to_plain(self, message: Message) -> object:
+        budget = Budget(message.SerializePartialToString())
+        return _Reading(budget, self._sizes_bytes, as_json=False).message(message, 0)
 
     def _read(self, body: bytes, reading: _Reading) -> object:
         path, data = split_message_path(body)
         return reading.parse(self._message_at(tuple(path)), data, 0)
 
-    def _message_at(self, path: tuple[int, ...]) -> Descriptor:
+    def _message_at(self, path: Path) -> Descriptor:
         if path not in self._messages:
             raise SchemaMismatchError(f"the schema has no message at the path {list(path)}")
         return self._messages[path]
 
-    def _path_of(self, name: str) -> tuple[int, ...]:
+    def _path_of(self, name: str) -> Path:
         names = {message.full_name: path for path, message in self._messages.items()}
         path = names.get(name) or names.get(f"{self._file.package}.{name}")
         if path is None:
@@ -125,6 +224,13 @@ def messages_of(file: Descriptor) -> Iterator[tuple[tuple[int, ...], Descriptor]
         found += [((*path, index), each) for index, each in enumerate(message.nested_types)]
 
 
+def path_of(message: Descriptor) -> Path:
+    """Return the path of a message in its own file."""
+    return next(
+        path for path, each in messages_of(message.file) if each.full_name == message.full_name
+    )
+
+
 class _Reading:
     """Decodes one key or value."""
 
@@ -136,16 +242,16 @@ class _Reading:
         self._as_json = as_json
 
     def parse(self, descriptor: Descriptor, data: bytes, depth: int) -> object:
-        self._scan(descriptor, memoryview(data), 0, depth)
+        self.scan(descriptor, memoryview(data), 0, depth)
         try:
             message = GetMessageClass(descriptor).FromString(data)
         except (DecodeError, UnicodeDecodeError):
-            raise SchemaMismatchError(f"the data is not a valid {descriptor.full_name}") from None
-        return self._message(message, depth)
+            raise _invalid(descriptor) from None
+        return self.message(message, depth)
 
     # --- Before parsing ---------------------------------------------------------------------
 
-    def _scan(self, descriptor: Descriptor, data: memoryview, position: int, depth: int) -> int:
+    def scan(self, descriptor: Descriptor, data: memoryview, position: int, depth: int) -> int:
         """Charge for a message, or an unknown group if there is no descriptor; return its end."""
         check_depth(depth)
         self._budget.spend(VALUE_BYTES if descriptor is None else self._size_of(descriptor))
@@ -168,7 +274,7 @@ class _Reading:
         if wire_type == _VARINT:
             return _unsigned(data, position)[1]
         if wire_type == _GROUP_START:
-            return self._scan(inner, data, position, depth + 1)
+            return self.scan(inner, data, position, depth + 1)
         if wire_type == _LENGTH:
             length, position = _unsigned(data, position)
         elif wire_type in _FIXED_BYTES:
@@ -181,7 +287,7 @@ class _Reading:
                 f"the length is {length}, but {len(data) - position} bytes are left"
             )
         if wire_type == _LENGTH and inner is not None:
-            self._scan(inner, data[position:end], 0, depth + 1)
+            self.scan(inner, data[position:end], 0, depth + 1)
         elif wire_type == _LENGTH and field is not None and field.type not in _TEXT_TYPES:
             self._budget.spend(length * VALUE_BYTES)  # packed: up to one number per byte
         return end
@@ -200,14 +306,14 @@ class _Reading:
 
     # --- After parsing ----------------------------------------------------------------------
 
-    def _message(self, message: Message, depth: int) -> object:
+    def message(self, message: Message, depth: int) -> object:
         descriptor = message.DESCRIPTOR
-        if descriptor.file.name == _WRAPPERS and "value" in descriptor.fields_by_name:
+        if descriptor.file.name == WRAPPERS and "value" in descriptor.fields_by_name:
             return self._field(descriptor.fields_by_name["value"], message.value, depth)
-        if descriptor.file.name in _MAPPED_BY_LIBRARY:
+        if descriptor.file.name in MAPPED_BY_LIBRARY:
             try:
                 return json_format.MessageToDict(message)
-            except _LIBRARY_ERRORS as error:
+            except LIBRARY_ERRORS as error:
                 raise SchemaMismatchError(str(error)[:REASON_CHARACTERS_MAX]) from None
         present = dict(message.ListFields())
         values = {}
@@ -220,7 +326,7 @@ class _Reading:
                     values[name] = self._absent(field, depth)
             except SchemaMismatchError as error:
                 raise error.inside(name) from None
-        if descriptor.full_name == _ANY:
+        if descriptor.full_name == ANY:
             return self._unpacked(descriptor, values, depth)
         return values
 
@@ -235,28 +341,28 @@ class _Reading:
             return {"@type": url, "value": data}
         self._budget.spend(len(data))
         content = self.parse(inner, data, depth + 1)
-        is_mapped = inner.full_name == _ANY or inner.file.name in {_WRAPPERS, *_MAPPED_BY_LIBRARY}
+        is_mapped = inner.full_name == ANY or inner.file.name in {WRAPPERS, *MAPPED_BY_LIBRARY}
         if isinstance(content, dict) and not is_mapped:
             return {"@type": url, **content}
         return {"@type": url, "value": content}
 
     def _absent(self, field: Descriptor, depth: int) -> object:
-        if _is_map(field):
+        if is_map(field):
             return {}
-        return [] if _is_repeated(field) else self._single(field, field.default_value, depth)
+        return [] if is_repeated(field) else self._single(field, field.default_value, depth)
 
-    def _field(self, field: Descriptor, value: Any, depth: int) -> object:  # noqa: ANN401
-        if _is_map(field):
+    def _field(self, field: Descriptor, value: Any, depth: int) -> object:
+        if is_map(field):
             of_values = field.message_type.fields_by_name["value"]
             return {_key_text(key): self._single(of_values, value[key], depth) for key in value}
-        if _is_repeated(field):
+        if is_repeated(field):
             return [self._single(field, each, depth) for each in value]
         return self._single(field, value, depth)
 
-    def _single(self, field: Descriptor, value: Any, depth: int) -> object:  # noqa: ANN401
+    def _single(self, field: Descriptor, value: Any, depth: int) -> object:
         if field.message_type is not None:
             check_depth(depth + 1)
-            return self._message(value, depth + 1)
+            return self.message(value, depth + 1)
         if field.enum_type is not None and value in field.enum_type.values_by_number:
             name = field.enum_type.values_by_number[value].name
             self._budget.spend(len(name))
@@ -264,6 +370,28 @@ class _Reading:
         if self._as_json and field.type in _FLOAT_TYPES:
             return json_number(value, is_single=field.type == FieldDescriptor.TYPE_FLOAT)
         return value
+
+
+def _invalid(descriptor: Descriptor) -> SchemaMismatchError:
+    return SchemaMismatchError(f"the data is not a valid {descriptor.full_name}")
+
+
+def _has_same_fields(first: Descriptor, second: Descriptor, seen: set[str]) -> bool:
+    """Return whether two versions of a message have the same encoding and meaning."""
+
+    def outline(field: Descriptor) -> object:
+        symbols = field.enum_type and [(each.name, each.number) for each in field.enum_type.values]
+        oneof = field.containing_oneof and field.containing_oneof.name
+        return field.name, field.number, field.type, is_repeated(field), oneof, symbols
+
+    if first.full_name in seen:
+        return True
+    seen.add(first.full_name)
+    return list(map(outline, first.fields)) == list(map(outline, second.fields)) and all(
+        _has_same_fields(one.message_type, other.message_type, seen)
+        for one, other in zip(first.fields, second.fields, strict=True)
+        if one.message_type is not None
+    )
 
 
 def _unsigned(data: memoryview, position: int) -> tuple[int, int]:
@@ -286,16 +414,6 @@ def _field_of(descriptor: Descriptor, number: int) -> Descriptor:
         except KeyError:
             return None
     return field
-
-
-def _is_map(field: Descriptor) -> bool:
-    return field.message_type is not None and bool(field.message_type.GetOptions().map_entry)
-
-
-def _is_repeated(field: Descriptor) -> bool:
-    if hasattr(field, "is_repeated"):
-        return bool(field.is_repeated)
-    return bool(field.label == field.LABEL_REPEATED)  # before protobuf 6
 
 
 def _key_text(key: object) -> str:

@@ -119,8 +119,8 @@ def test_unknown_message_is_rejected_with_the_known_ones():
     ("value", "message"),
     [
         ({"id": "x"}, "field id: "),
-        ({"items": [{"count": 1.5}]}, "field items.count: "),
-        ({"colour": 1}, 'no field named "colour"'),
+        ({"items": [{"count": 1.5}]}, r"field items\[0\].count: "),
+        ({"colour": 1}, "field colour: Order has no such field"),
         ({"at": "soon"}, "field at: "),
         ([1], "expected an object"),
     ],

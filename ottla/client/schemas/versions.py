@@ -1,0 +1,64 @@
+"""Loads the other versions of a writer's schema, for a reader whose class differs from it."""
+
+from __future__ import annotations
+
+import logging
+from contextlib import suppress
+from typing import Final
+
+from ottla.client.schemas.errors import (
+    SchemaNotFoundError,
+    SchemaRegistryAccessError,
+    UnknownRouteError,
+)
+from ottla.client.schemas.listing import for_each, summaries
+from ottla.client.schemas.registry import SchemaRegistry
+from ottla.schemas.codec.base import Codec
+from ottla.schemas.codec.framing import SchemaId
+from ottla.schemas.errors import InvalidSchemaError
+
+VERSIONS_MAX: Final = 200
+"""The latest versions that are loaded. Each takes two requests."""
+
+SUBJECTS_MAX: Final = 10
+"""The subjects that are searched if the topic's own does not have the schema."""
+
+_log = logging.getLogger(__name__)
+
+
+async def other_versions(
+    registry: SchemaRegistry, schema_id: SchemaId, subject: str
+) -> list[Codec]:
+    """Return the codecs, newest first. An outage is raised, so that the record waits.
+
+    They are those of ``subject``. A record that was copied from another topic, such as a dead
+    letter, or that follows another naming strategy, takes the subjects that have its schema.
+    """
+    try:
+        versions: list[tuple[str, int | str]] = []
+        for each in await _subjects(registry, schema_id, subject):
+            with suppress(SchemaNotFoundError):
+                numbers = sorted(await registry.versions(each, deleted=True), reverse=True)
+                versions += ((each, number) for number in numbers)
+        found = await summaries(registry, versions[:VERSIONS_MAX], deleted=True)
+    except SchemaRegistryAccessError as error:
+        if not error.is_forbidden:
+            raise
+        _log.warning("renamed fields of schema %s cannot be followed: %s", schema_id, error)
+        return []
+
+    async def load(other_id: int) -> Codec | None:
+        with suppress(SchemaNotFoundError, InvalidSchemaError):
+            return await registry.codec(other_id)
+        return None
+
+    ids = dict.fromkeys(each.id for each in found if each.id != schema_id)
+    return list(filter(None, await for_each(ids, load)))
+
+
+async def _subjects(registry: SchemaRegistry, schema_id: SchemaId, own: str) -> list[str]:
+    subjects: list[str] = []
+    if isinstance(schema_id, int):
+        with suppress(SchemaNotFoundError, UnknownRouteError):
+            subjects = sorted({each for each, _ in await registry.uses(schema_id, deleted=True)})
+    return [own] if own in subjects or not subjects else subjects[:SUBJECTS_MAX]

@@ -1,0 +1,70 @@
+"""Joins a schema's conversions with the library that writes its bytes, for Avro and Protobuf."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import cache, partial
+from typing import Any
+
+from ottla.schemas.codec import shapes
+from ottla.schemas.codec.base import DEPTH_MAX, DecodingLimitError, SchemaMismatchError, Write
+from ottla.schemas.codec.comparing import Comparison
+from ottla.schemas.codec.plain_storing import PlainStores, failed_branches
+from ottla.schemas.codec.schema_types import Type
+from ottla.schemas.codec.shapes import Convert
+from ottla.schemas.codec.storing import Stores, instance_store
+
+
+def plain_writer(target: Type, serialize: Write, *, is_json: bool, is_key: bool = False) -> Write:
+    """Return the function that encodes dictionaries, lists and scalars."""
+    stores = PlainStores(partial(instance_store, is_key=is_key), is_key=is_key, is_json=is_json)
+    return _writer(stores.of(target), serialize)
+
+
+def class_writer(
+    cls: type,
+    target: Type,
+    serialize: Write,
+    reader: Callable[[], Callable[[bytes], object]],
+    *,
+    is_key: bool,
+) -> Write:
+    """Return the function that encodes the instances of a class; ``reader`` decodes them again."""
+    shape = shapes.shape_of(cls)
+    is_plain = not isinstance(shape, shapes.Class | shapes.Wrapper | shapes.Choice)
+    if is_plain:
+        return plain_writer(target, serialize, is_json=False, is_key=is_key)
+    stores = Stores(is_key=is_key)
+    write = _writer(stores.build(shape, target), serialize)
+    lenient = cache(
+        lambda: _writer(Stores(is_key=is_key, is_lenient=True).build(shape, target), serialize)
+    )
+    cached_reader = cache(reader)
+
+    def proved(value: object, body: bytes) -> bytes:
+        Comparison().check(shape, value, cached_reader()(body))
+        return body
+
+    def write_instance(value: object) -> bytes:
+        try:
+            body = write(value)
+        except DecodingLimitError:
+            raise
+        except SchemaMismatchError:  # a value of another class may still be equal, as 5 and 5.0
+            return proved(value, lenient()(value))
+        return proved(value, body) if stores.needs_proof else body
+
+    return write_instance
+
+
+def _writer(store: Convert, serialize: Write) -> Write:
+    def write(value: Any) -> bytes:
+        failed_branches.count = 0
+        try:
+            return serialize(store(value))
+        except RecursionError:
+            raise DecodingLimitError(
+                f"the value is nested more than {DEPTH_MAX} levels deep"
+            ) from None
+
+    return write
