@@ -16,28 +16,12 @@ ANN = prefix_of(1) + b"\6ann\x3c"
 """A record of the first schema that is added, if that is ``USER``: Ann is 30."""
 
 
-class FakeRegistry:
-    def __init__(self, tls=None):
+class Subjects:
+    """The registry's contents and routes, without a server."""
+
+    def __init__(self):
         self.schemas = []
         self.subjects = {}
-        self.requests = []
-        """Method, path and Authorization header."""
-        self.failure = None
-        """The status and the JSON or bytes of every response; a status of 0 disconnects."""
-        self._server = ThreadingHTTPServer(("127.0.0.1", 0), _Handler)
-        self._server.registry = self
-        self._server.handle_error = lambda *_: None
-        if tls is not None:
-            self._server.socket = tls.wrap_socket(self._server.socket, server_side=True)
-        self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self._server.server_port}"
-
-    def __enter__(self):
-        threading.Thread(target=self._server.serve_forever, args=(0.002,), daemon=True).start()
-        return self
-
-    def __exit__(self, *_):
-        self._server.shutdown()
-        self._server.server_close()
 
     def add(self, subject, schema, kind="AVRO", references=()):
         text = schema if isinstance(schema, str) else json.dumps(schema)
@@ -49,12 +33,20 @@ class FakeRegistry:
             self.subjects[subject].append(schema_id)
         return schema_id
 
-    def respond(self, method, path, body):
+    def respond(self, method, path, body):  # noqa: PLR0911
         match method, [unquote(each) for each in path.split("/")[1:]]:
             case "GET", ["subjects"]:
                 return list(self.subjects)
             case "GET", ["schemas", "ids", number] if int(number) <= len(self.schemas):
                 return self.schemas[int(number) - 1]
+            case "GET", ["schemas", "ids", number, "versions"]:
+                return [
+                    {"subject": subject, "version": ids.index(int(number)) + 1}
+                    for subject, ids in self.subjects.items()
+                    if int(number) in ids
+                ]
+            case "GET", ["subjects", subject, "versions"] if subject in self.subjects:
+                return list(range(1, len(self.subjects[subject]) + 1))
             case "GET", ["subjects", subject, "versions", version] if subject in self.subjects:
                 count = len(self.subjects[subject])
                 return self._version(subject, count if version == "latest" else int(version))
@@ -73,6 +65,29 @@ class FakeRegistry:
         schema_id = self.subjects[subject][version - 1]
         place = {"subject": subject, "version": version, "id": schema_id}
         return {**place, **self.schemas[schema_id - 1]}
+
+
+class FakeRegistry(Subjects):
+    def __init__(self, tls=None):
+        super().__init__()
+        self.requests = []
+        """Method, path and Authorization header."""
+        self.failure = None
+        """The status and the JSON or bytes of every response; a status of 0 disconnects."""
+        self._server = ThreadingHTTPServer(("127.0.0.1", 0), _Handler)
+        self._server.registry = self
+        self._server.handle_error = lambda *_: None
+        if tls is not None:
+            self._server.socket = tls.wrap_socket(self._server.socket, server_side=True)
+        self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self._server.server_port}"
+
+    def __enter__(self):
+        threading.Thread(target=self._server.serve_forever, args=(0.002,), daemon=True).start()
+        return self
+
+    def __exit__(self, *_):
+        self._server.shutdown()
+        self._server.server_close()
 
 
 class _Handler(BaseHTTPRequestHandler):

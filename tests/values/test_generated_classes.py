@@ -1,0 +1,74 @@
+"""A value of a generated class arrives as it was sent, or sending fails; other libraries agree."""
+
+import io
+import json
+
+import fastavro
+import pytest
+from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSerializer
+
+from tests.values.classes import Classes
+from tests.values.topic import (
+    CONFLUENT,
+    CONTEXT,
+    REJECTIONS,
+    VALUES_PER_SEED,
+    Topic,
+    assert_same,
+    for_each_seed,
+)
+
+
+def through_fastavro(topic):
+    """Return the function that has fastavro read a record and write it again."""
+    schema = fastavro.parse_schema(json.loads(topic.schemas[0]["schema"]))
+
+    def relay(content):
+        source, output = io.BytesIO(content[5:]), io.BytesIO()
+        datum = fastavro.schemaless_reader(source, schema, return_named_type=True)
+        assert not source.read()
+        fastavro.schemaless_writer(output, schema, datum)
+        return content[:5] + output.getvalue()
+
+    return relay
+
+
+def through_confluent(topic):
+    """Return the function that has confluent-kafka validate a record and write it again."""
+    deserialize = JSONDeserializer(None, None, topic.confluent, CONFLUENT)
+    schema, options = topic.schemas[0]["schema"], {**CONFLUENT, "validate": False}
+    serialize = JSONSerializer(schema, topic.confluent, conf=options)
+    return lambda content: serialize(deserialize(content, CONTEXT), CONTEXT)
+
+
+@pytest.mark.parametrize(
+    ("schema", "library"), [(None, None), ("avro", through_fastavro), ("json", through_confluent)]
+)
+async def test_ordinary_value_arrives_also_through_another_library(schema, library):
+    async def check(chance):
+        topic, kind = Topic(), Classes(chance, is_awkward=False).record()
+        values = [kind.make() for _ in range(VALUES_PER_SEED)]
+        contents = [await topic.send(value, schema) for value in values]
+        relayed = map(library(topic), contents) if library else contents
+        for value, *records in zip(values, contents, relayed, strict=True):
+            for content in set(records):
+                assert_same(await topic.read(content, kind.annotation), value)
+        return VALUES_PER_SEED
+
+    await for_each_seed(check)
+
+
+@pytest.mark.parametrize("schema", [None, "avro", "json"])
+async def test_awkward_value_arrives_or_is_rejected(schema):
+    async def check(chance):
+        topic, kind, sent = Topic(), Classes(chance, is_awkward=True).record(), 0
+        for value in [kind.make() for _ in range(VALUES_PER_SEED)]:
+            try:
+                content = await topic.send(value, schema)
+            except REJECTIONS:
+                continue
+            assert_same(await topic.read(content, kind.annotation), value)
+            sent += 1
+        return sent
+
+    await for_each_seed(check)
