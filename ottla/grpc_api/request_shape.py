@@ -8,6 +8,7 @@ without building anything, and stops at the first limit. Small requests are pars
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Mapping
 from functools import cache
 from typing import Final, NamedTuple
@@ -22,7 +23,7 @@ from ottla.model.errors import (
     MessageTooLargeError,
     OttlaError,
 )
-from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX, RECORDS_PER_BATCH_MAX
+from ottla.model.limits import KIB, PARTITIONS_PER_REQUEST_MAX, RECORDS_PER_BATCH_MAX
 from ottla.model.memory_budget import GRPC_ITEM_BYTES, MemoryBudget
 from ottla.wire.malformed import MalformedError
 from ottla.wire.varint import read_uvarint
@@ -46,6 +47,11 @@ _LISTS: Final[Mapping[str, tuple[int, type[OttlaError]]]] = {
 }
 _LISTS_OF_PUBLISH: Final = {"headers": (PUBLISH_HEADERS_MAX, InvalidRecordError)}
 
+_LARGE_BYTES: Final = 64 * KIB
+_SHORT_BYTES: Final = 0x80
+"""A tag or a length below this takes one byte."""
+
+_RUN_ITEMS: Final = 32
 _VARINT, _FIXED_64, _DELIMITED, _FIXED_32 = 0, 1, 2, 5
 _ITEM_TYPES: Final = (
     FieldDescriptor.TYPE_MESSAGE,
@@ -62,6 +68,10 @@ class _Field(NamedTuple):
     is_text: bool
     is_number: bool
     shape: Shape | None
+
+    @property
+    def has_lists(self) -> bool:
+        return any(each.items_max or each.has_lists for each in (self.shape or {}).values())
 
 
 Shape = Mapping[int, _Field]
@@ -129,15 +139,19 @@ class _Walk:
 
     def run(self, shape: Shape) -> int:
         try:
-            # A list that is too long is found soonest without looking into its items.
-            self._message(shape, 0, len(self._view), descends=False)
-            self._items = self._text_bytes = 0
-            self._message(shape, 0, len(self._view), descends=True)
+            self._large_message(shape, 0, len(self._view))
         except (IndexError, MalformedError):
             raise InvalidRequestError(
                 f"the request of {len(self._view)} bytes is truncated, or is not valid protobuf"
             ) from None
         return self._items * GRPC_ITEM_BYTES
+
+    def _large_message(self, shape: Shape, start: int, end: int) -> None:
+        """A list that is too long is found soonest without looking into its items."""
+        before = self._items, self._text_bytes
+        self._message(shape, start, end, descends=False)
+        self._items, self._text_bytes = before
+        self._message(shape, start, end, descends=True)
 
     def _message(self, shape: Shape, position: int, end: int, *, descends: bool) -> None:
         view, others = self._view, 0
@@ -147,30 +161,53 @@ class _Walk:
             if self._fields_left < 0:
                 raise _TooManyFieldsError
             tag, start = read_uvarint(view, position)
-            if tag & 7 == _DELIMITED:
+            if is_delimited := tag & 7 == _DELIMITED:
                 size_bytes, start = read_uvarint(view, start)
                 position = start + size_bytes
             else:
                 position = _skipped(view, tag & 7, start)
-            field = shape.get(tag >> 3)
+            if position > end:
+                raise IndexError(position)
+            field = shape.get(number := tag >> 3)
+            if field is not None and is_delimited:
+                self._content(field, start, position, descends=descends)
             if field is None or not field.items_max:
                 if (others := others + 1) > _OTHER_FIELDS_MAX:
                     raise InvalidRequestError(
                         f"a message in the request has more than {_OTHER_FIELDS_MAX} fields that "
                         "are unknown or repeated; specify each field once"
                     )
-            else:
-                # A packed number takes at least one byte.
-                count = position - start if field.is_number and tag & 7 == _DELIMITED else 1
-                counts[tag >> 3] = self._counted(field, counts.get(tag >> 3, 0), count)
-            if field is None or tag & 7 != _DELIMITED:
                 continue
-            if field.is_text:
-                self._add_text(position - start)
-            elif descends and field.shape is not None and start < position <= end:
-                self._message(field.shape, start, position, descends=True)
-        if position > end:
-            raise IndexError(position)
+            # A packed number takes at least one byte.
+            count = position - start if field.is_number and is_delimited else 1
+            counts[number] = count = self._counted(field, counts.get(number, 0), count)
+            if count % _RUN_ITEMS == 1 and count > 1 and is_delimited:
+                position, counts[number] = self._runs(
+                    field, tag, range(position, end), count, descends=descends
+                )
+
+    def _content(self, field: _Field, start: int, end: int, *, descends: bool) -> None:
+        if field.is_text:
+            self._add_text(end - start)
+        elif descends and field.shape is not None:
+            if end - start > _LARGE_BYTES:
+                self._large_message(field.shape, start, end)
+            else:
+                self._message(field.shape, start, end, descends=True)
+
+    def _runs(
+        self, field: _Field, tag: int, rest: range, count: int, *, descends: bool
+    ) -> tuple[int, int]:
+        """Count the short items that follow, as text; return the position and count after them."""
+        position = rest.start
+        if field.is_number or tag >= _SHORT_BYTES or (descends and field.has_lists):
+            return position, count
+        while run := _run_of(tag).match(self._view, position, rest.stop):
+            count = self._counted(field, count, _RUN_ITEMS)
+            if descends:
+                self._add_text(run.end() - position)
+            position = run.end()
+        return position, count
 
     def _counted(self, field: _Field, before: int, count: int) -> int:
         if before + count > field.items_max:
@@ -195,11 +232,18 @@ class _Walk:
         )
 
 
+@cache
+def _run_of(tag: int) -> re.Pattern[bytes]:
+    """Return what matches ``_RUN_ITEMS`` short items, some twenty times faster than a loop."""
+    item = b"|".join(rb"\x%02x.{%d}" % (size, size) for size in range(_SHORT_BYTES))
+    return re.compile(rb"(?:\x%02x(?:%s)){%d}" % (tag, item, _RUN_ITEMS), re.DOTALL)
+
+
 def _skipped(view: memoryview, wire_type: int, position: int) -> int:
     """Return the position after a value without a length. The tags of groups have no value."""
     if wire_type == _VARINT:
         for last in range(position, position + 10):
-            if view[last] < 0x80:  # noqa: PLR2004 -- the last byte of a varint
+            if view[last] < _SHORT_BYTES:
                 return last + 1
         raise IndexError(position)
     return position + {_FIXED_64: 8, _FIXED_32: 4}.get(wire_type, 0)

@@ -30,10 +30,11 @@ def items_of(message: Message) -> int:
     return sum(1 + items_of(item) for each in lists for item in each)
 
 
-@given(st.lists(PARTITIONS, max_size=4), st.integers(-1, 1))
-def test_items_are_those_that_protobuf_parses(partitions, acks):
-    request = ProduceRequest(partitions=partitions, acks=acks)
-    walk = _Walk(request.SerializeToString(), BUDGET, 10_000)
+@given(st.lists(PARTITIONS, max_size=4), st.integers(0, 200))
+def test_items_are_those_that_protobuf_parses(partitions, repeats):
+    long_lists = {"records": [{"headers": [{"key": "k" * n} for n in range(repeats)]}] * repeats}
+    request = ProduceRequest(partitions=[*partitions, long_lists], acks=-1)
+    walk = _Walk(request.SerializeToString(), MemoryBudget(512 * MIB), 1_000_000)
 
     assert walk.run(PRODUCE) == items_of(request) * GRPC_ITEM_BYTES
 
