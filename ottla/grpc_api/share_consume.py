@@ -43,7 +43,7 @@ from ottla.grpc_common.errors import to_message
 from ottla.grpc_common.streams import WRITE_ENDS_MS, next_request
 from ottla.model.errors import OttlaError
 from ottla.model.ids import NO_OFFSET, NO_TIMESTAMP_MS, TopicPartition
-from ottla.model.limits import FETCH_WAIT_MAX_MS
+from ottla.model.limits import FETCH_WAIT_MAX_MS, PARTITIONS_PER_REQUEST_MAX
 from ottla.model.share_delivery import Acknowledgement, AcknowledgeType
 from ottla.runtime.busy_time import measured
 from ottla.runtime.response_memory import Reservation
@@ -120,7 +120,7 @@ class _ConsumeStream:
         self._names = CALLER.get().principal.removeprefix("User:"), CLIENT_ID.get()
         self._reservation = reservation
         self._topics: dict[str, None] = {}
-        """The topics of the last response, whose quotas the next one waits for."""
+        """The topics of the last response and any added since; the next waits for their quotas."""
         self._pending: asyncio.Queue[_Pending | None] = asyncio.Queue(UNCONFIRMED_REQUESTS_MAX)
         self._writing = asyncio.Lock()
         self._wants_records = False
@@ -192,6 +192,8 @@ class _ConsumeStream:
                 [PartitionToShare(TopicPartition(one.topic, one.partition)) for one in request.add],
                 [TopicPartition(one.topic, one.partition) for one in request.remove],
             )
+            if len(self._topics) < PARTITIONS_PER_REQUEST_MAX:
+                self._topics |= dict.fromkeys(one.topic for one in request.add)
         if not request.acknowledgements:
             return None
         partitions = [
