@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+from functools import partial
+
+from ottla.broker.access_parts import authorizer_of
 from ottla.broker.wiring import BrokerParts
+from ottla.cluster.access.dead_letters import copy_refusal
 from ottla.cluster.api.gate import Gate
 from ottla.cluster.delivery.context import DeliveryContext
 from ottla.cluster.delivery.retention import QueueRetention
@@ -18,6 +22,7 @@ def wire_delivery(parts: BrokerParts, config: BrokerConfig, gate: Gate) -> Broke
     """Make the service; the caller runs it."""
     control = parts.control
     clock = control.surroundings.clock
+    authorizer = authorizer_of(config, control.metadata)
     context = DeliveryContext(
         settings=config.groups.coordinator.share,
         metadata=control.metadata,
@@ -37,6 +42,7 @@ def wire_delivery(parts: BrokerParts, config: BrokerConfig, gate: Gate) -> Broke
         store=parts.coordinators.share_state,
         forwarder=parts.forwarding.forwarder,
         clock=clock,
+        copy_refusal=None if authorizer is None else partial(copy_refusal, authorizer),
         machine=control.surroundings.delivery,
     )
     service = BrokerDeliveryService(context, gate)

@@ -34,9 +34,9 @@ def resend_target(headers: Iterable[tuple[str, bytes | None]]) -> str | None:
     """Return the topic that a record with these headers may be resent to, if any.
 
     Brokers check the writer's right to that topic. A consumer needs no such right to put aside a
-    record that it cannot decode, so its copy, which has a group but no attempts, is never resent.
+    record that it cannot decode, so its copy, which has a cause but no attempts, is never resent.
     """
     stated = dict(headers)
-    if TOPIC not in stated or (GROUP in stated and DELIVERY_COUNT not in stated):
+    if TOPIC not in stated or (stated.keys() >= {GROUP, MESSAGE} and DELIVERY_COUNT not in stated):
         return None
     return (stated[TOPIC] or b"").decode(errors="replace")

@@ -6,7 +6,8 @@ binds more tightly: ``"describe topic and create topic or describe topic and cre
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from types import MappingProxyType
 from typing import Any, NamedTuple
 
 OPERATIONS = {
@@ -56,6 +57,32 @@ def holding(*rights: str) -> Holding:
     return Holding(frozenset(rights))
 
 
+class Oversized(NamedTuple):
+    """A request above one limit."""
+
+    limit: str
+    send: Callable[[Any], Awaitable[str]]
+    """Sends it to a ``SecuredBroker``, and returns the reason for its rejection."""
+    reason: str
+    """A regular expression."""
+
+
+class Entrance(NamedTuple):
+    """How records pass through a request. Each function takes a ``SecuredBroker`` first."""
+
+    oversized: tuple[Oversized, ...]
+    write: Callable[..., Awaitable[str]] | None = None
+    """Takes a topic, a value and headers; returns the reason for a rejection, or nothing."""
+    read: Callable[[Any, str], Awaitable[str]] | None = None
+    """Takes a topic; returns the response, with the topic's first records if it is served."""
+    topic_configs: Mapping[str, str] = MappingProxyType({})
+    """What a topic needs for this entrance."""
+    is_serial: bool = False
+    """Whether a client sends one request at a time."""
+    quota_owners: tuple[str, ...] = ("user", "topic_prefix")
+    """Whose byte rates apply."""
+
+
 class Row(NamedTuple):
     """One use of a request, and the rights that it requires."""
 
@@ -66,6 +93,9 @@ class Row(NamedTuple):
     variant: str = ""
     on_any_name: bool = False
     """The request names no resource, so a right on any name is enough."""
+    entrance: Entrance | None = None
+    is_costly: bool = False
+    """It is tried only with its rights, and with all but one; other rows cover the request."""
 
     @property
     def name(self) -> str:
@@ -85,11 +115,14 @@ class Row(NamedTuple):
 
     def holdings(self) -> Iterator[Holding]:
         """Yield the holdings that the request is tried with."""
+        for rights in self.alternatives():
+            yield Holding(rights)
+            yield from (Holding(EVERYTHING, denied=frozenset({right})) for right in rights)
+        if self.is_costly:
+            return
         yield holding()
         yield Holding(EVERYTHING - {"all cluster"}, on_other_names=True)
         yield from map(holding, RIGHTS)
         for rights in self.alternatives():
-            yield Holding(rights)
             for right in rights:
-                yield Holding(EVERYTHING, denied=frozenset({right}))
                 yield from (Holding(rights - {right} | {other}) for other in RIGHTS)

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+from collections.abc import AsyncIterator, Callable, Mapping
+from contextlib import asynccontextmanager
 from typing import Any
 
 import grpc
@@ -28,7 +30,7 @@ from ottla.wire.messages.sasl_handshake import SaslHandshakeRequest
 from ottla.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from tests.access.rights import Holding
 from tests.cluster.world import SlowDisk
-from tests.console.browser import basic
+from tests.console.browser import basic, visit
 from tests.kafka.network.servers import Client
 
 USER, PASSWORD = "ann", "correct horse"
@@ -89,10 +91,13 @@ class SecuredBroker:
         self.authorization = basic(USER, PASSWORD)
         self._numbers = itertools.count()
         self._connections: list[Client] = []
+        self._built: tuple[object, bytes] = (None, b"")
+        self.restored: dict[bytes, int] = {}
+        """The next offset to restore, by topic id."""
 
     async def start(self) -> None:
-        address = str((await self.broker.start()).grpc)
-        self.channel = grpc.aio.insecure_channel(address)
+        self.address = address = await self._launch()
+        self.channel = grpc.aio.insecure_channel(address, [("grpc.max_receive_message_length", -1)])
         self.admin = Admin(address)
         await self.admin.start()
         await self.admin.set_password(USER, PASSWORD)
@@ -104,7 +109,7 @@ class SecuredBroker:
             await producer.send_and_wait(TOPIC, SECRET.encode())
         await self.admin.alter_group_offsets(GROUP, {TopicPartition(TOPIC, 0): 0})
         self.admin_kafka = await self.connect("PLAINTEXT")
-        await self._create_share_group()
+        await self.create_share_group(SHARE_GROUP, TOPIC)
         self.kafka = await self.connect()
         assert (await self.log_in(self.kafka)).error_code == 0
 
@@ -113,10 +118,24 @@ class SecuredBroker:
             connection.writer.close()
         await self.admin.stop()
         await self.channel.close(None)
+        await self._halt()
+
+    async def _launch(self) -> str:
+        addresses = await self.broker.start()
+        self.http_port = self.broker.http_address.port
+        self.kafka_ports = {name: address.port for name, address in addresses.kafka.items()}
+        return str(addresses.grpc)
+
+    async def _halt(self) -> None:
         await self.broker.stop()
 
+    async def visit(self, method: str, path: str, fields: dict[str, str]) -> tuple[int, str]:
+        """Return the status and the text of a console page."""
+        reply = await visit(self.console, method, path, fields, authorization=self.authorization)
+        return reply.status, reply.text
+
     async def connect(self, listener: str = "SASL_PLAINTEXT") -> Client:
-        port = self.broker.addresses.kafka[listener].port
+        port = self.kafka_ports[listener]
         self._connections.append(Client(*await asyncio.open_connection("127.0.0.1", port)))
         return self._connections[-1]
 
@@ -138,11 +157,34 @@ class SecuredBroker:
         if rules:
             await self.admin.create_acls(rules)
 
+    @asynccontextmanager
+    async def also(self, *rules: Acl) -> AsyncIterator[None]:
+        """Add rules for a while."""
+        await self.admin.create_acls(rules)
+        try:
+            yield
+        finally:
+            for each in rules:
+                await self.admin.delete_acls(
+                    AclFilter(each.resource_type, each.name, each.pattern_type)
+                )
+
+    def built(self, key: object, build: Callable[[], bytes]) -> bytes:
+        """Return a large request, which is built once while it is sent repeatedly."""
+        if self._built[0] is not key:
+            self._built = key, build()
+        return self._built[1]
+
+    async def store(self, topic: str, value: bytes, headers: Any = ()) -> None:
+        """Write a record as a super user."""
+        async with Producer(self.address) as producer:
+            await producer.send_and_wait(topic, value, headers=headers)
+
     def unused_topic_name(self) -> str:
         return f"{TOPIC}-{next(self._numbers)}"
 
-    async def create_topic(self, name: str) -> Any:
-        await self.admin.create_topics([NewTopic(name, partitions=1)])
+    async def create_topic(self, name: str, configs: Mapping[str, str] | None = None) -> Any:
+        await self.admin.create_topics([NewTopic(name, partitions=1, configs=configs or {})])
         return (await self.admin.describe_topics([name]))[0].topic_id
 
     async def create_doomed_topic(self) -> None:
@@ -157,12 +199,15 @@ class SecuredBroker:
             await self.admin.delete_topics([name])
         return exists
 
-    async def _create_share_group(self) -> None:
+    async def create_share_group(self, group: str, name: str) -> None:
+        """Have a share group start at the first record of a topic."""
         topic = AlterShareGroupOffsetsRequestTopic(
-            topic_name=TOPIC, partitions=[AlterShareGroupOffsetsRequestPartition()]
+            topic_name=name, partitions=[AlterShareGroupOffsetsRequestPartition()]
         )
-        request = AlterShareGroupOffsetsRequest(group_id=SHARE_GROUP, topics=[topic])
-        assert (await exchange(self.admin_kafka, request, 0)).error_code == 0
+        request = AlterShareGroupOffsetsRequest(group_id=group, topics=[topic])
+        client = await self.connect("PLAINTEXT")
+        assert (await exchange(client, request, 0)).error_code == 0
+        client.writer.close()
 
     async def join_share_group(self) -> None:
         """Give ``ACTIVE_SHARE_GROUP`` a member that subscribes to the topic."""

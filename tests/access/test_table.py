@@ -3,28 +3,62 @@
 Each is tried with no right, with each single right, with every right on other names, and with
 every right except a required one. If it requires several, it is also tried with all of them, and
 with each replaced by every other right. A request, method or route without a row fails a test.
+
+A request that carries records also needs a row with an *entrance*. Each entrance keeps clients out
+of internal topics, applies their quotas, and rejects oversized requests without keeping memory.
 """
 
 from __future__ import annotations
 
+import asyncio
+import importlib
+import random
+import re
+import statistics
+import sys
+import time
 from collections import defaultdict
 
 import pytest
+import pytest_asyncio
 
+from ottla.model.image import QuotaEntity
+from ottla.model.limits import MIB
+from ottla.model.topic_names import INTERNAL_TOPICS, SCHEDULED_RECORDS
+from ottla.wire.api_keys import ApiKey
+from ottla.wire.messages.catalogue import APIS
 from tests.access.console_rows import CONSOLE_ROWS
 from tests.access.grpc_rows import BETWEEN_BROKERS, GRPC_ROWS, METHODS
 from tests.access.http_rows import HTTP_ROWS, served_routes
 from tests.access.kafka_rows import BEFORE_LOGIN, KAFKA_ROWS, served_versions
+from tests.access.limited_broker import LimitedBroker
+from tests.access.record_rows import RECORD_ROWS, end_offset, kafka_produce
+from tests.access.rights import EVERYTHING, Holding
+from tests.access.secured_broker import SECRET, TOPIC, USER, rule
 from tests.console.browser import routes_of
+from tests.http.clients import until
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 ROWS = defaultdict(dict)
-for _row in (*KAFKA_ROWS, *GRPC_ROWS, *CONSOLE_ROWS, *HTTP_ROWS):
+for _row in (*KAFKA_ROWS, *GRPC_ROWS, *CONSOLE_ROWS, *HTTP_ROWS, *RECORD_ROWS):
     for _held in _row.holdings():
         assert ROWS[_held].setdefault(_row.name, _row) is _row, f"two rows are named {_row.name}"
 
 HOLDINGS = sorted(ROWS, key=lambda held: (len(held.allowed), str(held)))
+
+ENTRANCES = {row.name: row.entrance for row in RECORD_ROWS if row.entrance}
+WRITERS = [name for name, entrance in ENTRANCES.items() if entrance.write]
+READERS = [name for name, entrance in ENTRANCES.items() if entrance.read]
+
+RATE, RECORD = 10_000, SECRET.encode().ljust(4_000)
+"""The quota allows one such record per 0.4 s."""
+
+
+@pytest.fixture(scope="module")
+def settings():
+    """With one window, a client saves nothing up."""
+    return {"quota.window.num": "1"}
 
 
 async def test_every_kafka_request_has_a_row(broker):
@@ -41,6 +75,42 @@ async def test_every_console_route_has_a_row(broker):
 
 async def test_every_route_of_the_http_api_has_a_row(broker):
     assert {row.request for row in HTTP_ROWS} == await served_routes(broker)
+
+
+def kafka_has_records(kind):
+    return any(
+        kafka_has_records(field.kind) if isinstance(field.kind, type) else field.kind == "records"
+        for field in kind.FIELDS
+    )
+
+
+def grpc_has_records(message):
+    return any(
+        field.name in {"batches", "headers"}
+        or (field.message_type is not None and grpc_has_records(field.message_type))
+        for field in message.fields
+    )
+
+
+def carries_records(request):
+    if request in METHODS:
+        return any(
+            map(grpc_has_records, (METHODS[request].input_type, METHODS[request].output_type))
+        )
+    if request not in ApiKey.__members__:
+        return re.search("/v1/topics/|/records|/dead-letters", request) is not None
+    api = APIS[ApiKey[request]]
+    module = importlib.import_module(f"ottla.wire.messages.{api.module}")
+    return any(
+        kafka_has_records(getattr(module, api.name + end)) for end in ("Request", "Response")
+    )
+
+
+async def test_every_request_that_carries_records_has_an_entrance_with_a_limit():
+    requests = {row.request for rows in ROWS.values() for row in rows.values()}
+    limited = {row.request for row in RECORD_ROWS if row.entrance and row.entrance.oversized}
+
+    assert limited == set(filter(carries_records, requests))
 
 
 def case(held):
@@ -61,3 +131,120 @@ async def test_user_is_served_exactly_what_its_rights_allow(broker, held):
     }
 
     assert not wrong, wrong
+
+
+async def grant_everything(broker):
+    """Also on the internal topics, which exist afterwards."""
+    await broker.grant(Holding(EVERYTHING))
+    await broker.admin.create_acls([rule("all topic", "__")])
+    headers = [("schedule.topic", TOPIC.encode()), ("schedule.delay.ms", b"3600000")]
+    await broker.store(SCHEDULED_RECORDS, SECRET.encode(), headers)
+
+
+@pytest.mark.parametrize("name", WRITERS)
+async def test_no_right_lets_a_client_write_to_an_internal_topic(broker, name):
+    await grant_everything(broker)
+
+    reasons = {topic: await ENTRANCES[name].write(broker, topic, b"1") for topic in INTERNAL_TOPICS}
+
+    assert all(
+        re.search("internal|schedule.topic|super.users", each) for each in reasons.values()
+    ), reasons
+
+
+@pytest.mark.parametrize("name", READERS)
+async def test_no_right_lets_a_client_read_scheduled_records(broker, name):
+    await grant_everything(broker)
+
+    assert SECRET not in await ENTRANCES[name].read(broker, SCHEDULED_RECORDS)
+
+
+@pytest_asyncio.fixture(loop_scope="module")
+async def throttled(broker, name, owner):
+    """Yield a topic on which the entrance has a quota; unlimited, it has been used once."""
+    await grant_everything(broker)
+    entrance, topic = ENTRANCES[name], broker.unused_topic_name()
+    await broker.create_topic(topic, entrance.topic_configs)
+    if entrance.write:
+        assert not await entrance.write(broker, topic, RECORD)
+    else:
+        await broker.store(topic, RECORD)
+        assert SECRET in await entrance.read(broker, topic)
+    entity = QuotaEntity(**{owner: USER if owner == "user" else topic})
+    keys = ("producer_byte_rate", "consumer_byte_rate")
+    await broker.admin.alter_quotas(entity, dict.fromkeys(keys, RATE))
+    yield topic
+    await broker.admin.alter_quotas(entity, dict.fromkeys(keys))
+
+
+def with_owners(names):
+    return [(name, owner) for name in names for owner in ENTRANCES[name].quota_owners]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "owner"), with_owners(WRITERS))
+async def test_records_are_stored_no_faster_than_the_quota_allows(broker, name, throttled):
+    """The client sends three records at once, so a delay of only the responses does not do."""
+    entrance, began_s = ENTRANCES[name], time.monotonic()
+
+    async def write_three():
+        values = [random.randbytes(len(RECORD) // 2).hex().encode() for _ in range(3)]
+        writes = [entrance.write(broker, throttled, value) for value in values]
+        if entrance.is_serial:
+            return [await write for write in writes]
+        return await asyncio.gather(*writes)
+
+    writing = asyncio.create_task(write_three())
+    while not writing.done() and await end_offset(broker, throttled) < 4:  # noqa: ASYNC110
+        await asyncio.sleep(0.01)
+    stored_after_s = time.monotonic() - began_s
+
+    assert not any(await writing)
+    assert stored_after_s >= len(RECORD) / RATE
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "owner"), with_owners(READERS))
+async def test_records_are_read_no_faster_than_the_quota_allows(broker, name, throttled):
+    began_s = time.monotonic()
+
+    for _ in range(2):
+        assert SECRET in await ENTRANCES[name].read(broker, throttled)
+
+    assert time.monotonic() - began_s >= 0.95 * len(RECORD) / RATE
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def limited():
+    broker = LimitedBroker({})
+    await broker.start()
+    await grant_everything(broker)
+    yield broker
+    await broker.stop()
+
+
+@pytest.mark.integration
+@pytest.mark.faults
+@pytest.mark.timeout(600)
+@pytest.mark.skipif(sys.platform != "linux", reason="other systems do not limit address space")
+@pytest.mark.parametrize(
+    "oversized",
+    [
+        pytest.param(each, id=f"{name}: {each.limit}")
+        for name, entrance in ENTRANCES.items()
+        for each in entrance.oversized
+    ],
+)
+async def test_200_oversized_requests_are_rejected_within_512_mib(limited, oversized):
+    before_bytes, seconds = limited.resident_bytes(), []
+
+    for _ in range(200):
+        began_s = time.monotonic()
+        reason = await oversized.send(limited)
+        seconds.append(time.monotonic() - began_s)
+        assert re.search(oversized.reason, reason, re.DOTALL), reason[:500]
+
+    assert statistics.median(seconds) < 2
+    await until(lambda: limited.resident_bytes() < before_bytes + 40 * MIB)
+    assert "MemoryError" not in limited.process.stderr()
+    assert not await kafka_produce(limited, TOPIC, b"1")

@@ -17,7 +17,7 @@ from ottla.cluster.access.authorizer import (
     merged,
     record,
 )
-from ottla.cluster.access.dead_letters import settings_refusal
+from ottla.cluster.access.dead_letters import settings_refusal, with_authors
 from ottla.cluster.api.access import CALLER, Caller
 from ottla.cluster.api.admin import (
     AdministrationService,
@@ -196,7 +196,7 @@ class AuthorizedConfigsService:
             )
         ]
         altered = await self._inner.alter_configs(
-            allowed(refusals, resources),
+            [self._with_authors(*resource) for resource in allowed(refusals, resources)],
             validate_only=validate_only,
             replaces=replaces,
         )
@@ -209,6 +209,13 @@ class AuthorizedConfigsService:
             return None
         refusal = settings_refusal(self._authorizer, self._cluster.image, resource.name, changes)
         return refusal or _retention_refusal(self._authorizer, resource.name, changes)
+
+    def _with_authors(
+        self, resource: ConfigResource, changes: Sequence[ConfigChange]
+    ) -> tuple[ConfigResource, Sequence[ConfigChange]]:
+        if resource.type is not ConfigResourceType.GROUP:
+            return resource, changes
+        return resource, with_authors(self._authorizer, self._cluster.image, changes)
 
     def _refusals(
         self, operation: Operation, resources: Sequence[tuple[ConfigResource, Sequence[V]]]

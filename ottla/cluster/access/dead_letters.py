@@ -12,7 +12,7 @@ at any time, so that user is stored with the setting, and checked before each wr
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from ottla.cluster.access.authorizer import Authorizer
@@ -34,6 +34,7 @@ from ottla.model.errors import (
 )
 from ottla.model.image import ClusterImage
 from ottla.model.limits import TOPIC_NAME_CHARACTERS_MAX
+from ottla.model.metadata_levels import DEAD_LETTER_AUTHORS
 from ottla.record.batch import RecordBatch, crc_matches
 from ottla.record.builder import Headers
 from ottla.record.records import iterate_records
@@ -113,6 +114,37 @@ def settings_refusal(
         f"the failed records of group {group} would be copied to {target}, and "
         f"{authorizer.refusal_of_topic(Operation.READ, group)}"
     )
+
+
+def with_authors(
+    authorizer: Authorizer, image: ClusterImage, changes: Sequence[ConfigChange]
+) -> Sequence[ConfigChange]:
+    """Return a group's changes, and those that store who enables its dead letters."""
+    if image.metadata_level < DEAD_LETTER_AUTHORS or authorizer.is_super_user():
+        return changes
+    principal, host = CALLER.get()
+    authors = (AUTHOR_KEYS[key] for key, _ in _enabled(changes))
+    return [*changes, *(ConfigChange(key, f"{host};{principal}") for key in authors)]
+
+
+def copy_refusal(
+    authorizer: Authorizer, configs: Mapping[str, str], group: str, source: str
+) -> OttlaError | None:
+    """Return why a group with these settings may not write dead letters for ``source``."""
+    target = configs.get(TOPIC_SETTING, "")
+    if source == group and target == TOPIC_PREFIX + group:
+        return None  # The right to read that topic is the right to see the queue's dead letters.
+    for setting, key in AUTHOR_KEYS.items():
+        host, _, principal = configs.get(key, "").partition(";")
+        author = Caller(principal, host)
+        if principal and not _may_copy(
+            authorizer.rules, author, group, source=source, target=target
+        ):
+            return TopicAuthorizationError(
+                f"{principal}, who set {setting} for group {group}, may not read the topic "
+                f"{source}; allow that, or set it again as a user who may"
+            )
+    return None
 
 
 def _enabled(changes: Sequence[ConfigChange]) -> Iterator[tuple[str, str]]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from concurrent.futures import Executor
 
 from msgspec import Struct
@@ -17,6 +17,7 @@ from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.cluster.services.reading import ConsumerReader
 from ottla.config.share_settings import ShareSettings
 from ottla.delivery.machine import DeliveryMachine
+from ottla.model.errors import OttlaError
 from ottla.runtime.clock import Clock
 
 
@@ -37,4 +38,6 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
     store: ShareStateStore
     forwarder: Forwarder
     clock: Clock
+    copy_refusal: Callable[[Mapping[str, str], str, str], OttlaError | None] | None = None
+    """See :func:`ottla.cluster.access.dead_letters.copy_refusal`; ``None`` without ACLs."""
     machine: type[DeliveryMachine] = DeliveryMachine

@@ -175,6 +175,11 @@ class DeadLetterWriter:
             )
         if not allows_dead_letters(topic.configs):
             raise InvalidConfigError(f"topic {name!r} does not accept dead letters; set {setting}")
+        if (copy_refusal := self._context.copy_refusal) is not None:
+            group_id = self._group.group_id
+            configs = self._context.metadata.image.group_configs.get(group_id, {})
+            if refusal := copy_refusal(configs, group_id, self._hosted.topic_partition.topic):
+                raise refusal
         number = self._hosted.topic_partition.partition % len(topic.partitions)
         return _Target(TopicPartition(name, number), topic.topic_id)
 
