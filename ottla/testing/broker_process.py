@@ -70,14 +70,19 @@ def free_port() -> int:
     broker that was killed wants it back. None is returned twice, because its first owner may not
     listen yet.
     """
+    held = hold_free_port()
+    held.release()
+    return held.port
+
+
+def hold_free_port() -> HeldPort:
+    """Choose a port as :func:`free_port` does, and reserve it against other processes."""
     passed_over: list[HeldPort] = []
     try:
-        while True:
-            held = HeldPort()
+        while (held := HeldPort()).port in _given:
             passed_over.append(held)
-            if held.port not in _given:
-                _given.add(held.port)
-                return held.port
+        _given.add(held.port)
+        return held
     finally:
         for held in passed_over:
             held.release()

@@ -15,7 +15,7 @@ does to a broker stays done. All are started at once, because none is ready with
 from __future__ import annotations
 
 import tempfile
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -26,7 +26,7 @@ from ottla.config.broker_config import BadConfigurationError
 from ottla.config.inter_broker_settings import SECRET_LOCATION
 from ottla.config.sources import Found, load_broker_config
 from ottla.security.broker_secret import create_secret_file
-from ottla.testing.broker_process import BrokerProcess, Launcher, free_port, spawn
+from ottla.testing.broker_process import BrokerProcess, Launcher, hold_free_port, spawn
 
 DEFAULTS: Final = {"default.replication.factor": "3", "min.insync.replicas": "2"}
 """Of three brokers and more; what ``ottla up`` gives them."""
@@ -130,7 +130,11 @@ class ClusterProcesses:
             directory = tempfile.TemporaryDirectory(prefix="ottla-cluster-")
             self.data_directory = Path(self._undo.enter_context(directory))
             common["log.ephemeral"] = "true"
-        ports = list(_free_ports(3 * self.size))
+        # Held until the end, or another process could take one while its broker is down.
+        held = [hold_free_port() for _ in range(3 * self.size)]
+        for each in held:
+            self._undo.callback(each.release)
+        ports = [each.port for each in held]
         voters = range(_VOTERS_MAX if self.size >= _VOTERS_MAX else 1)
         common["controller.quorum.voters"] = ",".join(f"{i}@127.0.0.1:{ports[i]}" for i in voters)
         first = {**common, **self._settings_of(0, ports[2 * self.size])}
@@ -185,13 +189,3 @@ class ClusterProcesses:
 
 def _arguments(settings: Mapping[str, str]) -> list[str]:
     return [word for key, value in settings.items() for word in ("--set", f"{key}={value}")]
-
-
-def _free_ports(count: int) -> Iterator[int]:
-    """Return different ports; the system may offer one again that is not taken yet."""
-    offered: set[int] = set()
-    while len(offered) < count:
-        port = free_port()
-        if port not in offered:
-            offered.add(port)
-            yield port

@@ -68,10 +68,17 @@ class Copies:
                 time.sleep(0.1)
 
 
+@pytest.fixture
+def copies(shared_copies: Copies) -> Copies:
+    """A test that failed may have left the brokers down; that must not fail all later ones."""
+    shared_copies.cluster.start()
+    return shared_copies
+
+
 @pytest.fixture(scope="module")
-def copies(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Copies]:
+def shared_copies(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Copies]:
     directory = tmp_path_factory.mktemp("cluster")
-    with ClusterProcesses(data_directory=directory, settings=QUICK) as cluster:
+    with ClusterProcesses(data_directory=directory, settings=QUICK, start_timeout_s=90) as cluster:
         with Admin(cluster.bootstrap) as admin:
             configs = {"segment.bytes": "1048576", "min.insync.replicas": "2"}
             topic = NewTopic(TOPIC, partitions=PARTITIONS, replication_factor=3, configs=configs)
@@ -84,6 +91,7 @@ def copies(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Copies]:
         cluster.start()
         running.produce()
         yield running
+        cluster.kill()  # after a failed start, leaving the block no longer does
 
 
 # --- What may be wrong ---

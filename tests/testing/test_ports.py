@@ -2,7 +2,13 @@
 
 from __future__ import annotations
 
+import socket
+import sys
+
+import pytest
+
 from ottla.testing.broker_process import free_port
+from ottla.testing.cluster_processes import ClusterProcesses
 
 
 def test_no_port_is_given_twice() -> None:
@@ -10,3 +16,13 @@ def test_no_port_is_given_twice() -> None:
     ports = [free_port() for _ in range(400)]
 
     assert len(set(ports)) == len(ports)
+
+
+@pytest.mark.integration
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux can hold a port")
+def test_port_of_a_killed_broker_is_not_given_to_another_process():
+    with ClusterProcesses(size=1) as cluster, socket.socket() as other:
+        cluster.kill()
+
+        with pytest.raises(OSError, match="in use"):
+            other.bind(("127.0.0.1", cluster.brokers[0].http_port))
