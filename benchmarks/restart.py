@@ -17,8 +17,8 @@ from ottla.record.builder import BatchBuilder
 from ottla.runtime.posix import PosixFileSystem
 from ottla.storage.directory.checkpoints import read_meta_properties
 from ottla.storage.directory.log_manager import LogManager
+from ottla.storage.journal.contents import JOURNAL_FILE_BYTES
 from ottla.storage.journal.entries import log_key
-from ottla.storage.journal.journal import JOURNAL_FILE_BYTES
 from ottla.storage.log_config import LogConfig
 from ottla.testing.broker_process import BrokerProcess
 

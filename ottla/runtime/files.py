@@ -52,11 +52,12 @@ class File(Protocol):
         what did reach the file beyond it has been cut off, or will be overwritten.
         """
 
-    def overwrite(self, position: int, buffers: Sequence[Buffer]) -> None:
+    def overwrite(self, position: int, buffers: Sequence[Buffer], *, sync: bool = True) -> None:
         """Write over bytes that the file has, and return once the new ones survive a crash.
 
         For a file without readers. After a crash or an error, each sector may be old, new or torn;
-        the bytes outside the range are as they were.
+        the bytes outside the range are as they were. Without ``sync`` it returns at once, and that
+        uncertainty lasts until the next :meth:`sync`.
         """
 
     def read_at(self, position: int, size: int) -> bytes:

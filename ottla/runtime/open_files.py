@@ -113,10 +113,10 @@ class OpenFile:
             self.changes += 1
             self.is_writing = False
 
-    def overwrite(self, position: int, buffers: Sequence[Buffer]) -> None:
+    def overwrite(self, position: int, buffers: Sequence[Buffer], *, sync: bool = True) -> None:
         self.is_writing = True
         try:
-            (self.inner or self._all.reopened(self)).overwrite(position, buffers)
+            (self.inner or self._all.reopened(self)).overwrite(position, buffers, sync=sync)
         finally:
             self.used = True
             self.is_writing = False

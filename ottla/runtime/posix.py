@@ -45,6 +45,11 @@ _FILE_MODE: Final = 0o644
 _FLAG_REFUSALS: Final = frozenset({errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL})
 """What file systems (and emulated kernels) answer that do not know a flag ``RWF_*``."""
 
+_FULL_SYNC_UNSUPPORTED: Final = frozenset(
+    {errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL}
+)
+"""The errors of file systems on macOS that lack ``F_FULLFSYNC``, such as SMB shares."""
+
 RECENT_BYTES_MAX: Final = 8 << 20
 """Of what this process appended to a file last, so much counts as cached where the kernel does not
 say what is: what live readers and followers ask for, and an index that is being written."""
@@ -115,14 +120,15 @@ class PosixFile:
         finally:
             self._give_back()
 
-    def overwrite(self, position: int, buffers: Sequence[Buffer]) -> None:
+    def overwrite(self, position: int, buffers: Sequence[Buffer], *, sync: bool = True) -> None:
         total = sum(map(len, buffers))
         assert 0 <= position <= self._size - total, f"{total} bytes at {position} of {self}"
         descriptor = self._borrow()
         try:
-            if not self._syncs or not _write_synced(descriptor, buffers, position, total):
+            sync = sync and self._syncs
+            if not sync or not _write_synced(descriptor, buffers, position, total):
                 _write(descriptor, buffers, position)
-                if self._syncs:
+                if sync:
                     _sync_data(descriptor)
         finally:
             self._give_back()
@@ -466,11 +472,24 @@ else:
         raise OSError(errno.ENOSYS, "this system cannot report the contents of its page cache")
 
 
+def sync_fully(descriptor: int, full_sync: Callable[[int], object]) -> None:
+    """Call ``full_sync``, or ``fsync`` if the file system does not support that.
+
+    Any other error is raised: a second sync could succeed although the data is lost.
+    """
+    try:
+        full_sync(descriptor)
+    except OSError as error:
+        if error.errno not in _FULL_SYNC_UNSUPPORTED:
+            raise
+        os.fsync(descriptor)
+
+
 if sys.platform == "darwin":
 
     def _sync_data(descriptor: int) -> None:
         # fsync of macOS stops at the drive's volatile cache.
-        fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)
+        sync_fully(descriptor, lambda file: fcntl.fcntl(file, fcntl.F_FULLFSYNC))
 
 else:
 

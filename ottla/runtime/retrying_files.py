@@ -51,8 +51,11 @@ class RetryingFile:
     def append(self, buffers: Sequence[Buffer]) -> None:
         _until_done(lambda: self._file.append(buffers), self._wait)
 
-    def overwrite(self, position: int, buffers: Sequence[Buffer]) -> None:
-        _until_done(lambda: self._file.overwrite(position, buffers), self._wait)
+    def overwrite(self, position: int, buffers: Sequence[Buffer], *, sync: bool = True) -> None:
+        if sync:
+            _until_done(lambda: self._file.overwrite(position, buffers), self._wait)
+        else:  # nothing depends on it, so nothing should wait for it
+            self._file.overwrite(position, buffers, sync=False)
 
     def read_at(self, position: int, size: int) -> bytes:
         return _until_done(lambda: self._file.read_at(position, size), self._wait)

@@ -41,6 +41,7 @@ from ottla.simulation.schema_checker import SimulatedChecker
 from ottla.simulation.threads import DiskHang, SimulatedExecutor, SimulatedWorker
 from ottla.simulation.watched import WatchedLogs, watched
 from ottla.simulation.world import Violation
+from ottla.simulation.wrong_journal import check_loss_is_reported
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.journal.entries import TOKEN_BYTES
 from ottla.storage.journal.journal import JournalSettings
@@ -181,6 +182,12 @@ class SimulatedBroker(Broker):
         self._voters = load_voters(self._config, file_system=self._file_system)
         machine.directory_id = logs.meta.directory_id.bytes
         return logs
+
+    async def _open_logs(self, parts: BrokerParts) -> bool:
+        is_clean = await super()._open_logs(parts)
+        check_loss_is_reported(parts.logs.logs, self.machine.durable_before_damage)
+        self.machine.durable_before_damage = {}
+        return is_clean
 
     async def _start_grpc(self, parts: BrokerParts, served: Services) -> GrpcListeners:
         self.wired, self.services = parts, served

@@ -86,9 +86,10 @@ class SimulatedFile:
         self._check_open()
         self._disk.append(self._path, self._node, b"".join(buffers))
 
-    def overwrite(self, position: int, buffers: Sequence[Buffer]) -> None:
+    def overwrite(self, position: int, buffers: Sequence[Buffer], *, sync: bool = True) -> None:
         self._check_open()
-        self._disk.overwrite(self._path, self._node, position, b"".join(buffers))
+        overwrite = self._disk.overwrite if sync else self._disk.overwrite_cached
+        overwrite(self._path, self._node, position, b"".join(buffers))
 
     def read_at(self, position: int, size: int) -> bytes:
         assert position >= 0, position
@@ -321,6 +322,13 @@ class SimulatedDisk:
                 tear()
                 raise
             node.content[position : position + len(content)] = content
+
+    def overwrite_cached(self, path: Path, node: FileNode, position: int, content: bytes) -> None:
+        """Do :meth:`SimulatedFile.overwrite` without a sync."""
+        assert 0 <= position <= node.stable - len(content), (path, position, len(content))
+        with self._mutex:
+            self._begin("overwrite_cached", path)
+            node.overwrite_cached(position, content)
 
     def read_node(self, path: Path, node: FileNode, position: int, size: int) -> bytes:
         """Do :meth:`SimulatedFile.read_at`."""

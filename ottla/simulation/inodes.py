@@ -38,12 +38,15 @@ class FileNode:
         self.dropped_to = 0
         """The bytes before it are not, in any case."""
         self._cut_off: list[_CutOff] = []
+        self._overwritten: dict[int, bytes] = {}
+        """The synced bytes at each position that was overwritten without a sync since."""
 
     def sync_to(self, size: int) -> None:
         """Make the first ``size`` bytes survive; a full sync forgets what was cut off."""
         self.stable = max(self.stable, size)
         if size == len(self.content):
             self._cut_off.clear()
+            self._overwritten.clear()
         self._cut_off = [old for old in self._cut_off if old.position >= self.stable]
 
     def truncate(self, size: int) -> None:
@@ -62,6 +65,12 @@ class FileNode:
         self.stable = min(self.stable, size)
         del self.content[size:]
 
+    def overwrite_cached(self, position: int, content: bytes) -> None:
+        """Overwrite, remembering that a crash may undo or tear it."""
+        end = position + len(content)
+        self._overwritten.setdefault(position, bytes(self.content[position:end]))
+        self.content[position:end] = content
+
     def tear(self, position: int, content: bytes, random: Random) -> None:
         """Overwrite in part: each sector stays, gets the new bytes, or is garbled."""
         end = position + len(content)
@@ -75,6 +84,9 @@ class FileNode:
 
     def reboot(self, random: Random) -> None:
         """Become what a power failure leaves."""
+        while self._overwritten:
+            position, old = self._overwritten.popitem()
+            self.tear(position, old[: max(0, self.stable - position)], random)
         choice = random.randint(0, 2 * len(self._cut_off) + 1)
         if choice < len(self._cut_off):
             position, tail, durable = self._cut_off[choice]

@@ -5,7 +5,7 @@ Also defines :class:`Machinery`, which all machines of a simulation share.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -20,7 +20,7 @@ from ottla.controller.raft.settings import RaftSettings
 from ottla.coordinator.shard import GroupShard
 from ottla.coordinator.transactions.shard import TransactionShard
 from ottla.delivery.machine import DeliveryMachine
-from ottla.model.ids import BrokerId, TopicPartition
+from ottla.model.ids import BrokerId, Offset, TopicPartition
 from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.replication.follower import PartitionFollower
 from ottla.replication.leader import PartitionLeader
@@ -115,6 +115,8 @@ class Machine:
         """Whether a fault changed the files of its logs."""
         self.may_be_damaged = False
         """Whether bits were flipped, and not all logs have been read since."""
+        self.durable_before_damage: Mapping[TopicPartition, Offset] = {}
+        """Where its logs ended when its journal was damaged, until it has opened them again."""
         self.backup: wrong_files.Files = {}
         """A copy of its data of some time ago."""
         self.eavesdrop: Callable[[BrokerId, BrokerId, Message], None] | None = None

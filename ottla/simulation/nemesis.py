@@ -23,6 +23,8 @@ stop                one broker shuts down cleanly and is restarted
 wipe                one broker restarts with an empty disk; a voter must then be readmitted
 wrong files         one broker restarts with an older copy of its data, truncated logs, missing
                     files or flipped bits; sometimes all other brokers restart too
+wrong journal       one broker is killed, and restarts with a truncated, zeroed, missing or outdated
+                    journal, or with another broker's; sometimes all other brokers restart too
 restored backup     one broker restarts with an older copy of its whole data directory, either
                     before all other brokers start or while they keep running
 preferred leaders   an operator elects the preferred leaders
@@ -45,7 +47,7 @@ from typing import Final
 from ottla.controller.raft.messages import Message, VoteResponse
 from ottla.controller.requests import ElectLeaders, ReadmitVoter, Reassign, Reassignment, Request
 from ottla.model.ids import NO_BROKER, BrokerId, Offset
-from ottla.simulation import wrong_files
+from ottla.simulation import wrong_files, wrong_journal
 from ottla.simulation.invariants import Invariants
 from ottla.simulation.late_calls import LateCalls
 from ottla.simulation.network import DELAY_MAX_MS, Network
@@ -78,6 +80,7 @@ WEIGHTS: Final[Mapping[str, int]] = {
     "stop": 2,
     "wipe": 3,
     "wrong files": 3,
+    "wrong journal": 2,
     "restored backup": 2,
     "preferred leaders": 2,
     "reassignment": 2,
@@ -99,6 +102,7 @@ _UNCLEAN_ENDS: Final = frozenset(
         "full disk",
         "wipe",
         "wrong files",
+        "wrong journal",
         "restored backup",
         "contested election",
         "hanging disk",
@@ -146,6 +150,7 @@ class Nemesis:
             "stop": self._stop,
             "wipe": self._wipe,
             "wrong files": self._wrong_files,
+            "wrong journal": self._wrong_journal,
             "restored backup": self._restored_backup,
             "preferred leaders": self._preferred_leaders,
             "reassignment": self._reassignment,
@@ -425,7 +430,36 @@ class Nemesis:
                 committed = {str(partition): ledger.committed_end for partition, ledger in ledgers}
                 wrong_files.flip_bits(disk, DATA, random, committed)
                 machine.may_be_damaged = True
+        self._got_wrong_files(machine)
+
+    def _wrong_journal(self) -> None:
+        machine = self._one([m for m in self._running() if self._may_have_wrong_files(m)])
+        if machine is None:
+            return
+        all_of_them = self._world.chance(1 / 2)
+        self._count(
+            "wrong journals",
+            f"damages the journal of broker {machine.id}{', and all die' * all_of_them}",
+        )
+        durable = {
+            partition: ledger.durable.get(machine.id, Offset(0))
+            for partition, ledger in self._invariants.ledgers.items()
+            if not (ledger.write_caching or machine.id in ledger.lossy or machine.disk_was_hurt)
+        }
+        machine.disk.settle()  # the page cache survives; a power failure may hide the loss
+        for other in self._machines if all_of_them else [machine]:
+            if other.process is not None:
+                other.kill(power=False)
+            self._start_later(other)
+        self._mend(machine)
+        backups = [each.backup for each in self._machines]
+        wrong_journal.damage(machine.disk, DATA, self._world.random, backups)
+        self._got_wrong_files(machine)
+        machine.durable_before_damage = durable
+
+    def _got_wrong_files(self, machine: BrokerMachine) -> None:
         machine.has_wrong_files = True
+        machine.durable_before_damage = {}
         self._invariants.got_wrong_files(machine.id)
 
     def _restored_backup(self) -> None:
@@ -454,8 +488,7 @@ class Nemesis:
         self._start_later(machine)
         self._mend(machine)
         wrong_files.restore(machine.disk, DATA, machine.backup, whole=True)
-        machine.has_wrong_files = True
-        self._invariants.got_wrong_files(machine.id)
+        self._got_wrong_files(machine)
 
     def _may_have_wrong_files(self, machine: BrokerMachine) -> bool:
         """Whether others have everything, and a backup was made that it could get."""

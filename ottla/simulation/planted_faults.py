@@ -43,7 +43,11 @@ from ottla.simulation.planted_in_coordinators import (
     take_late_markers,
     wait_for_replaced_leaders,
 )
-from ottla.simulation.planted_in_journal import release_without_syncs, truncate_without_checkpoint
+from ottla.simulation.planted_in_journal import (
+    record_no_end,
+    release_without_syncs,
+    truncate_without_checkpoint,
+)
 from ottla.simulation.planted_in_publishing import AppendsOlderRepeats
 from ottla.simulation.planted_in_queues import (
     DropsDeadLetters,
@@ -570,6 +574,17 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         ),
         found_by=frozenset({"DurableSurvives", "LogMatching"}),
         seeds_max=40,
+    ),
+    "lost-journal-end": PlantedFault(
+        what="a journal that lost its last entries looks complete",
+        profile=replace(
+            _SMALL,
+            machinery=Machinery(plant=record_no_end),
+            weights={"wrong journal": 1},
+            interval_ms=(1_000, 2_000),
+        ),
+        found_by=frozenset({"LossIsReported"}),
+        seeds_max=30,
     ),
     "finished-returns": PlantedFault(
         what="a leader does not store the records that were finished above an unfinished one",

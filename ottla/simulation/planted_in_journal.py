@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from ottla.broker.wiring import BrokerParts
 from ottla.cluster.partitions.flusher import Flusher, LogFlushes
+from ottla.storage.journal.journal import Journal
 from ottla.storage.log.log import PartitionLog
 
 
@@ -18,6 +19,16 @@ class _TruncatesWithoutCheckpoint(Flusher):
     def _has_entries(self, log: PartitionLog) -> bool:
         del log
         return False
+
+
+class _RecordsNoEnd(Journal):
+    def record_end(self) -> None:
+        pass
+
+
+def record_no_end(parts: BrokerParts) -> None:
+    """Let the journal's witness miss the entries since the last checkpoint."""
+    parts.logs.journal.__class__ = _RecordsNoEnd
 
 
 def release_without_syncs(parts: BrokerParts) -> None:

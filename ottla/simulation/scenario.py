@@ -538,6 +538,7 @@ COMPACTION: Final = replace(
 WRONG_FILES: Final = Profile(
     weights={
         "wrong files": 8,
+        "wrong journal": 5,
         "restored backup": 5,
         "wipe": 2,
         "power loss": 2,

@@ -5,8 +5,8 @@
     orders 0 17  one entry per line, with fields separated by whitespace
     orders 1 23
 
-A truncated file is detected by its line count. Errors are raised as :exc:`ValueError`; the caller
-adds the path and the remedy.
+A truncated file is detected by its line count and its final newline. Errors are raised as
+:exc:`ValueError`; the caller adds the path and the remedy.
 """
 
 from __future__ import annotations
@@ -48,6 +48,8 @@ def decode_lines(content: bytes, as_entry: Callable[[Sequence[str]], T]) -> list
     count = lines[1].strip() if len(lines) > 1 else "nothing"
     if count != str(len(entries)):
         raise ValueError(f"line 2 announces {count[:20]} entries, but {len(entries)} follow")
+    if not content.endswith(b"\n"):
+        raise ValueError("its last line is incomplete")
     return entries
 
 

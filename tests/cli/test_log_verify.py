@@ -79,12 +79,15 @@ def test_directory_that_cannot_be_checked_is_status_2(
 
 def with_journal(directory):
     """Leave a journal of three entries, as a crash does; return its file."""
+    (directory / ".kafka_cleanshutdown").unlink()
     journal = Journal(
         directory, file_system=PosixFileSystem(sync=False), settings=JournalSettings()
     )
+    journal.may_have_witness = lambda: True
     journal.grow()
     for _ in range(3):
         journal.write(bytes(8))
+    journal.record_end()
     journal.close()
     return next(journal.directory.iterdir())
 
@@ -113,3 +116,20 @@ def test_damaged_journal_is_a_finding(capfd, directory):
     assert run(["log", "verify", str(directory)]) == 1
 
     assert "entry 0 in" in capfd.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("damage", "finding"),
+    [
+        (lambda file: file.unlink(), "is missing or empty"),
+        (lambda file: file.write_bytes(file.read_bytes()[:80]), "was truncated to 80 bytes"),
+        (lambda file: file.write_bytes(file.read_bytes()[:80].ljust(1 << 18, b"\0")), "entry 2 in"),
+    ],
+    ids=["removed", "truncated", "zeroed"],
+)
+def test_journal_that_lost_its_end_is_a_finding(capfd, directory, damage, finding):
+    damage(with_journal(directory))
+
+    assert run(["log", "verify", str(directory)]) == 1
+
+    assert finding in capfd.readouterr().out

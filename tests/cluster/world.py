@@ -45,7 +45,7 @@ from ottla.model.ids import (
     TopicPartition,
 )
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
-from ottla.model.metadata_levels import JOURNAL, LATEST_LEVEL
+from ottla.model.metadata_levels import LATEST_LEVEL
 from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
 from ottla.record.builder import BatchBuilder
@@ -282,7 +282,7 @@ class World:
         self.flusher.use_journal(
             self.logs.journal,
             self.opening.journaled,
-            is_allowed=lambda: self.journal_file_bytes and self.image.metadata_level >= JOURNAL,
+            metadata_level=lambda: self.image.metadata_level if self.journal_file_bytes else 0,
             grower=self.log_thread,
         )
         self.gate.open()

@@ -116,7 +116,27 @@ def test_partitions_without_their_metadata_log_are_refused(
     with Producer(broker.grpc_address) as producer:
         producer.send_and_wait("kept", b"x")
     broker.stop()
-    (tmp_path / "data" / "broker-0" / "metadata" / "journal").unlink()
+    for name in ("journal", "last-commit"):
+        (tmp_path / "data" / "broker-0" / "metadata" / name).unlink()
 
     with pytest.raises(BrokerDidNotStartError, match="but its metadata log is empty"):
         broker.start()
+
+
+def test_journal_whose_end_was_zeroed_after_a_kill_is_reported(
+    broker: BrokerProcess, tmp_path: Path
+) -> None:
+    journal, last = tmp_path / "data" / "broker-0" / "journal", b"before the end"
+    with Producer(broker.grpc_address, compression_type="none") as producer:
+        while not any(last in file.read_bytes() for file in journal.glob("*")):
+            for value in (last, b"the end"):
+                producer.send_and_wait("web", value, partition=0)
+    broker.kill()
+    for file in journal.iterdir():
+        content = file.read_bytes()
+        file.write_bytes(content.partition(last)[0].ljust(len(content), b"\0"))
+
+    broker.start()
+
+    assert "broker.journal_damaged" in broker.stderr()
+    assert "broker.log_suspect" in broker.stderr()

@@ -53,7 +53,7 @@ def write(journal, *offsets):
 
 
 def found(disk, directory=DATA):
-    contents = read_journal(directory, file_system=disk)
+    contents = read_journal(directory, file_system=disk, file_bytes=[2_048])
     return [each.base_offset for each in contents.parts.get(KEY, [])], contents.damage
 
 
@@ -157,7 +157,7 @@ def test_journal_goes_on_behind_a_torn_entry():
     write(grown(disk), 0, 1)
     disk.flip_bit(first_file(disk), 1_000)
     journal = journal_on(disk)
-    journal.resume(read_journal(DATA, file_system=disk))
+    journal.resume(read_journal(DATA, file_system=disk, file_bytes=[2_048]))
 
     write(journal, 5)
 

@@ -97,6 +97,8 @@ class JournalWriter:
             self._loop.call_soon_threadsafe(
                 self._guard, self._deliver, written, outcome, journal.next_number
             )
+            if outcome is True:
+                journal.record_end()  # afterwards, so that no acknowledgement waits for it
 
     def _deliver(self, written: Written, outcome: bool | StorageError, end_number: int) -> None:  # noqa: FBT001
         self._done += 1

@@ -14,6 +14,9 @@ Rules
 * The whole file is replaced atomically when a snapshot has made its beginning obsolete, *and
   whenever it is opened*. Rewriting it on opening truncates a torn tail, aligns the log with the
   snapshot, and persists data that the previous process may have left only in the page cache.
+* A file that lost its last groups looks intact, so a witness (:mod:`ottla.runtime.witness`) records
+  the durable term, vote and commit index. These never decrease, whichever version writes the
+  journal. A copy of the witness is ignored: it may have been made later than that of the journal.
 
 Positions: ``base_index`` is the last entry before the log. A snapshot contains it, and only its
 term is kept here. (A log that has never been compacted begins after entry 1 of term 0, which is the
@@ -26,6 +29,7 @@ The file's format is in :mod:`ottla.controller.raft.journal_format`.
 
 from __future__ import annotations
 
+import struct
 from bisect import bisect_right
 from collections.abc import Sequence
 from pathlib import Path
@@ -50,12 +54,18 @@ from ottla.controller.raft.voters import KnownVoters, VoterHistory, VoterSet
 from ottla.model.errors import StorageError
 from ottla.model.ids import BrokerId
 from ottla.runtime.files import File, FileSystem
+from ottla.runtime.witness import Witness, read_statements
 
 ENTRY_OVERHEAD_BYTES: Final = 32
 """Counted for each entry besides its command, so that a million empty ones are not free."""
 
 FIRST_BASE: Final = SnapshotId(index=1, term=0)
 """Where every log begins: pysyncobj's first entry, which is applied by definition."""
+
+WITNESS_FILE: Final = "last-commit"
+
+_PROGRESS: Final = struct.Struct("<Q?Q")
+"""Term, whether the node voted in it, and commit index. The witness file's identity follows."""
 
 
 class Journal:
@@ -67,6 +77,10 @@ class Journal:
         self._file_system = file_system
         self._fatal = fatal
         self._file: File | None = None
+        self._witness_path = path.with_name(WITNESS_FILE)
+        self._witness: Witness | None = None
+        self._witness_identity = b""
+        self._durable_vote = (0, False)
         self._noted: list[bytes] = []
         self._durable_end = 0
         self._failed = False
@@ -91,20 +105,45 @@ class Journal:
         written.
         """
         journal = cls(path, file_system=file_system, fatal=fatal)
-        if file_system.exists(path):
-            journal._replay(file_system.read(path))
-        elif snapshot is not None:
+        if snapshot is not None and not file_system.exists(path):
             raise StorageError(
                 f"{path} is missing, but there is a snapshot of entry {snapshot.index}: this node "
                 "has lost its vote; give it an empty directory and a new id"
             )
+        journal.load()
         journal._align_with(snapshot)
         journal._rewrite()
+        with stop_on_disk_error(fatal, f"writing {journal._witness_path}"):
+            journal._witness = Witness(journal._witness_path, file_system=file_system)
+            journal._witness_identity = file_system.identity(journal._witness_path).encode()
+        journal._record_progress()
         return journal
 
-    def check(self, content: bytes) -> None:
-        """See whether this could be opened. Raises :exc:`StorageError` if it is damaged."""
-        self._replay(content)
+    def load(self) -> int:
+        """Read the file, if there is one, and return its size. Changes nothing on the disk.
+
+        Raises :exc:`StorageError` if it is damaged or incomplete, and :exc:`OSError`.
+        """
+        file_system, witness = self._file_system, self._witness_path
+        # Before the journal, which a running node only adds to.
+        statements = read_statements(witness, file_system=file_system) or ()
+        content = b""
+        if file_system.exists(self._path):
+            content = file_system.read(self._path)
+            self._replay(content)
+        for statement in statements:
+            if statement[_PROGRESS.size :] != file_system.identity(witness).encode():
+                continue
+            term, has_voted, commit_index = _PROGRESS.unpack_from(statement)
+            if self.last_index < commit_index or self._vote() < (term, has_voted):
+                raise StorageError(
+                    f"the metadata journal {self._path} is missing, truncated or outdated: it ends "
+                    f"at entry {self.last_index} in term {self._term}, but it had entry "
+                    f"{commit_index} and {'a vote in ' * has_voted}term {term}; restore the file, "
+                    "or give this node an empty directory and a new id; if it is the only voter, "
+                    f"you can accept the loss by removing {witness}"
+                )
+        return len(content)
 
     # --- What it holds ---
 
@@ -235,6 +274,7 @@ class Journal:
         """Remember how far the log is committed; written along with the next change."""
         assert self._commit_index <= index <= self.last_index, f"commit {index} of {self!r}"
         self._commit_index = index
+        self._record_progress()
 
     def sync(self) -> None:
         """Return once everything noted survives a crash: one append, one fdatasync, or nothing.
@@ -289,6 +329,9 @@ class Journal:
         if self._file is not None:
             self._file.close()
             self._file = None
+        if self._witness is not None:
+            self._witness.close()
+            self._witness = None
 
     def __repr__(self) -> str:
         return (
@@ -331,7 +374,18 @@ class Journal:
         self._failed = False
         self._noted.clear()
         self._durable_end = self.end_index
+        self._durable_vote = self._vote()
         self._syncs += 1
+        self._record_progress()
+
+    def _vote(self) -> tuple[int, bool]:
+        return self._term, self._voted_for is not None
+
+    def _record_progress(self) -> None:
+        if self._witness is not None:
+            commit_index = min(self._commit_index, self._durable_end - 1)
+            progress = _PROGRESS.pack(*self._durable_vote, commit_index)
+            self._witness.record(progress + self._witness_identity)
 
     def _rewrite(self) -> None:
         """Replace the file by one that holds what is in memory, noted or not, as one group."""

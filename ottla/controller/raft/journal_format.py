@@ -17,8 +17,8 @@ proves that everything before it was once durable. That distinguishes damage fro
 A group includes its own position, so that bytes which merely look like a group are not mistaken for
 one. Its CRC-32C covers position, length and payload. Numbers are little-endian.
 
-Damage inside the last group cannot be distinguished from a torn tail; that would take a second
-copy. In Raft, the other voters provide it.
+Damage inside the last group looks like a torn tail. Only the journal's witness can show the
+difference (:mod:`ottla.controller.raft.journal`).
 """
 
 from __future__ import annotations

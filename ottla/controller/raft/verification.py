@@ -31,8 +31,13 @@ def verify_metadata(directory: Path, *, file_system: FileSystem) -> Iterator[Ver
     if file_system.exists(snapshots):
         for name in file_system.list(snapshots):
             if name.endswith(SNAPSHOT_SUFFIX):
-                yield from _verify(snapshots / name, file_system=file_system)
-    yield from _verify(directory / JOURNAL_FILE, file_system=file_system)
+                yield from _verify_snapshot(snapshots / name, file_system=file_system)
+    path = directory / JOURNAL_FILE
+    try:
+        if size_bytes := Journal(path, file_system=file_system, fatal=_never).load():
+            yield VerifiedFile(path, size_bytes, None)
+    except StorageError as error:
+        yield VerifiedFile(path, 0, str(error))
 
 
 def read_journal(directory: Path, *, file_system: FileSystem) -> Journal:
@@ -42,22 +47,18 @@ def read_journal(directory: Path, *, file_system: FileSystem) -> Journal:
     """
     path = directory / JOURNAL_FILE
     journal = Journal(path, file_system=file_system, fatal=_never)
-    if file_system.exists(path):
-        journal.check(file_system.read(path))
+    journal.load()
     return journal
 
 
-def _verify(path: Path, *, file_system: FileSystem) -> Iterator[VerifiedFile]:
+def _verify_snapshot(path: Path, *, file_system: FileSystem) -> Iterator[VerifiedFile]:
     try:
         content = file_system.read(path)
     except FileNotFoundError:
-        return  # one that another has taken the place of, or a broker that has not started yet
+        return  # a newer one has replaced it
     reason = None
     try:
-        if path.name == JOURNAL_FILE:
-            Journal(path, file_system=file_system, fatal=_never).check(content)
-        else:
-            Snapshot.parse(content)
+        Snapshot.parse(content)
     except StorageError as error:
         reason = str(error)
     yield VerifiedFile(path, len(content), reason)

@@ -136,6 +136,8 @@ class OffsetCheckpoint:
 
 def decode_offsets(content: bytes) -> dict[TopicPartition, Offset]:
     """Read a file of offsets; :exc:`ValueError` with the reason, if it is damaged."""
+    if not content:
+        raise ValueError("it is empty")
     entries = dict(decode_lines(content, _as_offset))
     older = entries.pop(_CHECKSUM_AS_OFFSET, None)
     named = {key: at for key, at in entries.items() if key.topic.startswith(_CHECKSUM_PREFIX)}

@@ -7,7 +7,9 @@ segments lack, and the journal will be overwritten. So those parts are *held* in
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -15,11 +17,15 @@ from ottla.model.ids import TopicId, TopicPartition
 from ottla.runtime.file_errors import NO_ROOM
 from ottla.runtime.files import FileSystem
 from ottla.storage.journal.contents import read_journal
-from ottla.storage.journal.entries import LogKey, Part, log_key, partition_of, parts_in
+from ottla.storage.journal.entries import PART_HEADER, LogKey, Part, log_key, partition_of, parts_in
 from ottla.storage.journal.journal import Journal
 from ottla.storage.log.log import PartitionLog
+from ottla.storage.log.loss_mark import LossMark, write_loss_mark
+from ottla.storage.log_config import INT64_MAX
 
 HELD_DIRECTORY: Final = "journal.held"
+
+_HELD_NAME: Final = re.compile(r"[0-9a-f]{40}")
 
 
 class HeldParts:
@@ -37,15 +43,19 @@ class HeldParts:
             self.hold(key, parts)
             del self.postponed[key]
 
-    def read_all(self) -> dict[LogKey, list[Part]]:
-        """Return the parts of each log."""
+    def read_all(self) -> tuple[dict[LogKey, list[Part]], str | None]:
+        """Return the parts of each log, and a description of the damage if a file is incomplete."""
         held: dict[LogKey, list[Part]] = {}
-        if self._file_system.exists(self._directory):
-            for name in self._file_system.list(self._directory):
-                for part in parts_in(memoryview(self._file_system.read(self._directory / name))):
-                    if part.key.hex() == name:
-                        held.setdefault(part.key, []).append(part)
-        return held
+        damage = None
+        directory, file_system = self._directory, self._file_system
+        names = file_system.list(directory) if file_system.exists(directory) else ()
+        for name in filter(_HELD_NAME.fullmatch, names):
+            key, content = bytes.fromhex(name), file_system.read(directory / name)
+            held[key] = parts = [part for part in parts_in(memoryview(content)) if part.key == key]
+            size_bytes = sum(PART_HEADER.size + len(part.batches) for part in parts)
+            if not parts or size_bytes != len(content):
+                damage = f"{directory / name} is truncated or damaged"
+        return held, damage
 
     def read(self, key: LogKey) -> list[Part]:
         """Return the parts of one log."""
@@ -72,14 +82,22 @@ class HeldParts:
 class JournalRecovery:
     """One start. All methods raise :exc:`OSError`."""
 
-    def __init__(self, journal: Journal, held: HeldParts, *, file_system: FileSystem) -> None:
+    def __init__(
+        self, journal: Journal, held: HeldParts, *, file_system: FileSystem, stopped_cleanly: bool
+    ) -> None:
         """Read what is there; unless it is damaged, ``journal`` goes on behind it."""
         self._journal = journal
         self._held = held
-        self._held_parts = held.read_all()
-        contents = read_journal(journal.directory.parent, file_system=file_system)
+        self._file_system = file_system
+        self._held_parts, held_damage = held.read_all()
+        contents = read_journal(
+            journal.directory.parent,
+            file_system=file_system,
+            file_bytes=journal.file_bytes,
+            stopped_cleanly=stopped_cleanly,
+        )
         self._parts = contents.parts
-        self.damage: Final = contents.damage
+        self.damage: Final = contents.damage or held_damage
         """If so, any log may lack acknowledged records."""
         if self.damage is None and contents.parts:
             journal.resume(contents)
@@ -103,11 +121,15 @@ class JournalRecovery:
         keys = {log_key(topic_id, name.partition): name for name, topic_id in topic_ids.items()}
         unidentified = {name.partition for name in (*logs, *offline) if name not in topic_ids}
         journaled: list[PartitionLog | None] = []
+        if self.damage is not None:
+            self._mark_suspect(offline)
         for key in self._held_parts | self._parts:
             name = keys.get(key)
             log = None if name is None else logs.get(name)
             if log is None and (name is not None or partition_of(key) in unidentified):
-                if key in self._parts:
+                if not self.parts_of(key):
+                    self._held.drop(key)
+                elif key in self._parts or self.damage is not None:
                     self._hold(key)
             elif key in self._held_parts or self.damage is not None:
                 if log is not None:
@@ -119,6 +141,13 @@ class JournalRecovery:
             return journaled
         self._journal.remove()
         return []
+
+    def _mark_suspect(self, offline: Collection[TopicPartition]) -> None:
+        """Keep the suspicion for logs that open at a later start, when the journal is gone."""
+        for name in offline:
+            directory = self._journal.directory.with_name(str(name))
+            with suppress(OSError):  # it may be offline because it is missing, or not writable
+                write_loss_mark(directory, LossMark(0, INT64_MAX), file_system=self._file_system)
 
     def _hold(self, key: LogKey) -> None:
         try:

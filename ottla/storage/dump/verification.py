@@ -21,9 +21,11 @@ from ottla.model.ids import TopicPartition
 from ottla.runtime.files import FileSystem
 from ottla.storage.directory.checkpoints import (
     META_PROPERTIES_FILE,
+    CleanShutdownMarker,
     DirectoryCheckpoints,
     PartitionOffsets,
 )
+from ottla.storage.directory.journal_recovery import HeldParts
 from ottla.storage.directory.partition_directories import parse_partition_directory, was_deleted
 from ottla.storage.directory.partition_files import has_log, is_marked_deleted
 from ottla.storage.dump.contents import check_file, is_checkable
@@ -111,11 +113,13 @@ def _verify_journal(path: Path, *, file_system: FileSystem) -> Verified:
     directory, reasons = path / JOURNAL_DIRECTORY, set[str | None]()
     for _ in range(VERIFICATION_ATTEMPTS_MAX):
         try:
-            contents = read_journal(path, file_system=file_system)
+            stopped = CleanShutdownMarker(file_system, path).read() is not None
+            contents = read_journal(path, file_system=file_system, stopped_cleanly=stopped)
+            damage = contents.damage or HeldParts(path, file_system=file_system).read_all()[1]
         except FileNotFoundError:
             return Verified(directory)  # the broker has stopped meanwhile
-        reasons.add(contents.damage)
-        if contents.damage is None or len(reasons) > 1:
+        reasons.add(damage)
+        if damage is None or len(reasons) > 1:
             return Verified(directory, files=len(contents.files) + len(contents.unused))
     return Verified(directory, findings=[Finding(directory, None, str(reasons.pop()))])
 

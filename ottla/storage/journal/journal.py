@@ -11,7 +11,11 @@ their files become spare. The journal starts without files, and :meth:`Journal.g
 time. If the journal is full, :meth:`Journal.write` reports that, and the caller syncs the logs
 instead.
 
-One thread writes and releases, while another may grow the journal. All three wait for the disk.
+The journal's witness records how far it was written (:mod:`ottla.storage.journal.contents`). It is
+removed before any file is, so that it never claims more than there is.
+
+One thread writes and releases, while another may grow the journal and sync the witness. All of that
+waits for the disk.
 """
 
 from __future__ import annotations
@@ -19,22 +23,26 @@ from __future__ import annotations
 import errno
 import secrets
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from msgspec import Struct, field
 
-from ottla.model.limits import KIB, MIB
+from ottla.model.limits import KIB
+from ottla.runtime.file_errors import NO_DESCRIPTOR, NO_ROOM
 from ottla.runtime.files import File, FileSystem
-from ottla.storage.journal.contents import JOURNAL_DIRECTORY, JournalContents, file_name
+from ottla.runtime.witness import Witness
+from ottla.storage.journal.contents import (
+    JOURNAL_DIRECTORY,
+    JOURNAL_FILE_BYTES,
+    STATEMENT,
+    WITNESS_FILE,
+    JournalContents,
+    file_name,
+)
 from ottla.storage.journal.entries import ENTRY_HEADER_BYTES, TOKEN_BYTES, encode_entry
-
-JOURNAL_FILE_BYTES: Final = (256 * KIB, 1 * MIB, 4 * MIB, 16 * MIB, 16 * MIB, 16 * MIB)
-"""The sizes of a journal's files, which are added as traffic needs them. Their sum bounds what a
-broker reads at startup.
-"""
 
 JOURNAL_SHARE_OF_FREE_SPACE: Final = 16
 """A new journal file takes at most 1/N of the disk's free space."""
@@ -72,12 +80,16 @@ class Journal:
         self.directory: Final = data_directory / JOURNAL_DIRECTORY
         self._file_system = file_system
         self._token = settings.token
-        self._file_bytes = settings.file_bytes
+        self.file_bytes: Final = settings.file_bytes
         self._used: deque[_Used] = deque()
         self._spare: deque[File] = deque()
         self._first_needed = 0
         self._files = 0
-        self._is_pinned = False
+        self._size_bytes = 0
+        self._witness: Witness | None = None
+        self.may_have_witness: Callable[[], bool] = lambda: False
+        """Whether no older version will open the directory, and leave the witness outdated."""
+        self.is_pinned = False
         self.next_number = 0
         self.wants_file = True
         """Whether it is time to :meth:`grow`."""
@@ -95,6 +107,8 @@ class Journal:
             file = self._file_system.open(found.path)
             self._used.append(_Used(file, found.end_number, found.end_position))
             file.sync()  # the last entry of a killed process may be in the page cache only
+            self._size_bytes += file.size
+        self._remove_witness()
         for path in contents.unused:  # replaying may need the room
             self._file_system.remove(path)
         self._token = contents.token
@@ -102,27 +116,55 @@ class Journal:
         self._files = len(self._used)
         self.next_number = self._used[-1].end_number
         self._measure()
+        self.sync_witness(create=contents.has_witness)
+
+    def record_end(self) -> None:
+        """Record in the witness that the entries so far are durable. Does not sync, or raise."""
+        if self._witness is not None:
+            self._witness.record(STATEMENT.pack(self._token, self.next_number, 0))
+
+    def sync_witness(self, *, create: bool = False) -> None:
+        """Durably record the journal's end and size, if the disk has space for that.
+
+        Raises :exc:`OSError`.
+        """
+        try:
+            if self._witness is None and self._size_bytes and (create or self.may_have_witness()):
+                path = self.directory.with_name(WITNESS_FILE)
+                self._witness = Witness(path, file_system=self._file_system)
+            if self._witness is not None:
+                statement = STATEMENT.pack(self._token, self.next_number, self._size_bytes)
+                self._witness.record_durably(statement)
+        except OSError as error:
+            if error.errno not in NO_ROOM | NO_DESCRIPTOR:
+                raise
+
+    def _remove_witness(self) -> None:
+        path = self.directory.with_name(WITNESS_FILE)
+        if self._file_system.exists(path):
+            self._file_system.remove(path)
+        self._file_system.sync_directory(path.parent)  # a killed process may have removed it
 
     def pin(self) -> None:
         """Keep the journal as it is, because a full disk has no other copy of some of its parts."""
-        self._is_pinned = True
+        self.is_pinned = True
 
     def unpin(self) -> None:
         """Allow writes and releases again, because those parts are now held elsewhere."""
-        self._is_pinned = False
+        self.is_pinned = False
 
     def write(self, body: bytes) -> bool:
         """Make an entry durable; ``False``: there is no room for it.
 
         Raises :exc:`OSError`; the entry may be there all the same, until the next one replaces it.
         """
-        if self._is_pinned:
+        if self.is_pinned:
             return False
         size_bytes = len(body) + _OVERHEAD_BYTES
         if not self._used or self._used[-1].position + size_bytes > self._used[-1].file.size:
             file = next((spare for spare in list(self._spare) if spare.size >= size_bytes), None)
             if file is None:
-                self.wants_file = self._files < len(self._file_bytes)
+                self.wants_file = self._files < len(self.file_bytes)
                 self.is_half_full = not self.wants_file and len(self._used) > 1
                 return False
             self._spare.remove(file)
@@ -134,7 +176,7 @@ class Journal:
     def release(self, number: int) -> None:
         """Make the entries below ``number`` void, durably. Raises :exc:`OSError`."""
         assert self._first_needed <= number <= self.next_number, (number, self)
-        if self._is_pinned:
+        if self.is_pinned:
             raise OSError(errno.ENOSPC, "there was no free space at startup")
         self._append(b"", number)
         self._first_needed = number
@@ -149,22 +191,22 @@ class Journal:
         used.position += ENTRY_HEADER_BYTES + len(body)
         used.end_number = self.next_number = number + 1
         if not self._spare and 2 * used.position > used.file.size:
-            self.wants_file = self._files < len(self._file_bytes)
+            self.wants_file = self._files < len(self.file_bytes)
 
     def _measure(self) -> None:
         filled_bytes = sum(used.position for used in self._used)
-        is_last_file = self._files >= len(self._file_bytes) and not self._spare
+        is_last_file = self._files >= len(self.file_bytes) and not self._spare
         self.is_half_full = len(self._used) > 1 and (
-            is_last_file or 2 * filled_bytes > sum(self._file_bytes)
+            is_last_file or 2 * filled_bytes > sum(self.file_bytes)
         )
         self.wants_file = False
 
     def grow(self) -> bool:
         """Add a file; ``False``: the disk has too little room, or failed."""
-        if self._files >= len(self._file_bytes):
+        if self._files >= len(self.file_bytes):
             self.wants_file = False
             return True
-        file_system, size_bytes = self._file_system, self._file_bytes[self._files]
+        file_system, size_bytes = self._file_system, self.file_bytes[self._files]
         file = None
         try:
             free_bytes, _ = file_system.usable_bytes(self.directory.parent)
@@ -183,6 +225,9 @@ class Journal:
                 with suppress(OSError):
                     file_system.remove(file.path)
             return False
+        self._size_bytes += size_bytes
+        with suppress(OSError):  # the next checkpoint reports a disk that has failed
+            self.sync_witness()
         self._files += 1
         self._spare.append(file)
         self.wants_file = False
@@ -197,6 +242,9 @@ class Journal:
         """Give the descriptors back."""
         for file in (*(used.file for used in self._used), *self._spare):
             file.close()
+        if self._witness is not None:
+            self._witness.close()
+        self._witness, self._size_bytes = None, 0
 
     def remove(self) -> None:
         """Remove all files at once, because every log is synced. Raises :exc:`OSError`.
@@ -204,11 +252,14 @@ class Journal:
         A part of the files could show void entries as needed, so the directory is renamed first.
         """
         self.close()
-        if self._is_pinned:
+        if self.is_pinned:
             return
         file_system, removed = self._file_system, self.directory.with_name(REMOVED_DIRECTORY)
+        witness = self.directory.with_name(WITNESS_FILE)
         if file_system.exists(removed):
             file_system.remove(removed)
+        if file_system.exists(self.directory) or file_system.exists(witness):
+            self._remove_witness()
         if file_system.exists(self.directory):
             file_system.rename(self.directory, removed)
             file_system.sync_directory(self.directory.parent)

@@ -132,7 +132,8 @@ class SegmentFile:
         self.settle()
         self._file.append(buffers)
 
-    def overwrite(self, position: int, buffers: Sequence[Buffer]) -> None:
+    def overwrite(self, position: int, buffers: Sequence[Buffer], *, sync: bool = True) -> None:
+        del sync
         raise AssertionError(f"{len(buffers)} buffers at {position}: a segment only grows")
 
     def read_at(self, position: int, size: int) -> bytes:

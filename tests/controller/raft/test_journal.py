@@ -146,7 +146,7 @@ def test_whatever_is_noted_between_two_syncs_costs_one_write_and_one_fdatasync()
 
     grow(journal, *(b"%d" % n for n in range(500)))
 
-    assert disk.counts - before == {"append": 1, "sync": 1}
+    assert disk.counts - before == {"append": 1, "sync": 1, "overwrite_cached": 1}
 
 
 def test_sync_of_nothing_costs_nothing() -> None:
@@ -533,3 +533,64 @@ def test_second_vote_in_one_term_is_a_bug() -> None:
 
     with pytest.raises(AssertionError):
         journal.set_term(1, BrokerId(2))
+
+
+# --- A lost end -------------------------------------------------------------------
+
+
+def with_committed_entries(disk: SimulatedDisk) -> bytes:
+    """Commit two entries; return the file as it was after the first."""
+    journal = open_journal(disk)
+    grow(journal, b"a")
+    earlier = disk.read(PATH)
+    grow(journal, b"b")
+    journal.set_commit_index(journal.last_index)
+    return earlier
+
+
+def test_journal_that_lost_a_committed_entry_is_rejected() -> None:
+    disk = new_disk()
+    disk.replace(PATH, with_committed_entries(disk))
+
+    with pytest.raises(StorageError, match="ends at entry 2 in term 1, but it had entry 3"):
+        open_journal(disk)
+
+
+def test_missing_journal_that_had_entries_is_rejected() -> None:
+    disk = new_disk()
+    with_committed_entries(disk)
+    disk.remove(PATH)
+
+    with pytest.raises(StorageError, match="is missing, truncated or outdated"):
+        open_journal(disk)
+
+
+def test_journal_that_lost_a_vote_is_rejected() -> None:
+    disk = new_disk()
+    journal = open_journal(disk)
+    grow(journal)
+    earlier = disk.read(PATH)
+    journal.set_term(1, BrokerId(2))
+    journal.sync()
+    disk.replace(PATH, earlier)
+
+    with pytest.raises(StorageError, match="a vote in term 1"):
+        open_journal(disk)
+
+
+def test_removing_the_witness_accepts_the_loss() -> None:
+    disk = new_disk()
+    disk.replace(PATH, with_committed_entries(disk))
+
+    disk.remove(PATH.with_name("last-commit"))
+
+    assert commands(open_journal(disk)) == [b"a"]
+
+
+def test_copy_of_a_running_node_opens_although_its_witness_is_newer() -> None:
+    disk, witness = new_disk(), PATH.with_name("last-commit")
+    disk.replace(PATH, with_committed_entries(disk))
+
+    disk.replace(witness, disk.read(witness))
+
+    assert commands(open_journal(disk)) == [b"a"]

@@ -57,5 +57,17 @@ def test_group_that_is_being_written_is_no_damage(disk: SimulatedDisk) -> None:
     assert wrong(disk) == []
 
 
+def test_lost_end_with_committed_entries_is_found(disk: SimulatedDisk) -> None:
+    before = disk.read(JOURNAL)
+    journal = Journal.open(JOURNAL, file_system=disk, snapshot=None, fatal=pytest.fail)
+    journal.append(Entry(b"command", 6, 1))
+    journal.sync()
+    journal.set_commit_index(6)
+
+    disk.replace(JOURNAL, before)
+
+    assert wrong(disk) == [JOURNAL]
+
+
 def test_directory_of_a_broker_that_never_ran_is_sound(disk: SimulatedDisk) -> None:
     assert list(verify_metadata(Path("/data/other"), file_system=disk)) == []
