@@ -16,6 +16,9 @@ ENABLE: Final = "http.api.enable"
 ALLOWED_ORIGINS: Final = "http.api.allowed.origins"
 HOSTS: Final = "http.api.hosts"
 
+HOSTS_CHARACTERS_MAX: Final = 4_096
+"""Sixteen names of the greatest length; the Helm chart alone sets four."""
+
 _ORIGIN: Final = re.compile(r"(https?)://([a-z0-9_.-]+|\[[0-9a-f:.]+\])(?::([0-9]{1,5}))?/?")
 _DEFAULT_PORTS: Final = {"http": "80", "https": "443"}
 
@@ -60,7 +63,7 @@ HTTP_API_ROWS: Final = (
     BrokerSetting(
         key=HOSTS,
         section=Section.LISTENERS,
-        kind=Text(),
+        kind=Text(HOSTS_CHARACTERS_MAX),
         default="",
         documentation="Comma-separated host names under which clients reach the HTTP API or the "
         "schema registry, such as that of a load balancer. IP addresses, `localhost`, the "

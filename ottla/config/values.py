@@ -116,12 +116,14 @@ class Choice(Struct, frozen=True):
 class Text(Struct, frozen=True):
     """A short name, or nothing."""
 
+    characters_max: int = TEXT_CHARACTERS_MAX
+
     @property
     def takes(self) -> str:
-        return f"up to {TEXT_CHARACTERS_MAX} printable characters"
+        return f"up to {self.characters_max} printable characters"
 
     def canonical(self, text: str) -> str | None:
-        return text if text.isprintable() and len(text) <= TEXT_CHARACTERS_MAX else None
+        return text if text.isprintable() and len(text) <= self.characters_max else None
 
 
 class Secrets(Struct, frozen=True):

@@ -57,12 +57,11 @@ authorizer.enable: "true"
 schema.registry.listen: {{ .Values.schemaRegistry.enabled | ternary "0.0.0.0:8081" "off" | quote }}
 {{- end }}
 
-{{/* The settings that `settings` may override, as YAML. */}}
+{{/* The settings that `settings` may override, as YAML. It adds to `http.api.hosts`. */}}
 {{- define "ottla.defaultSettings" -}}
 {{- $name := include "ottla.name" . }}
 {{- $hosts := list $name (printf "%s.%s" $name .Release.Namespace) (printf "%s.%s.svc" $name .Release.Namespace) }}
-{{- $hosts = append $hosts (include "ottla.host" .) | join "," }}
-http.api.hosts: {{ gt (len $hosts) 256 | ternary (include "ottla.host" .) $hosts }}
+http.api.hosts: {{ append $hosts (include "ottla.host" .) | join "," }}
 {{- if ge (int .Values.voters) 3 }}
 default.replication.factor: "3"
 min.insync.replicas: "2"
@@ -84,8 +83,15 @@ super.users: User:CN=client
 {{- if hasKey $derived $key }}
 {{- fail (printf "settings: the chart derives %q from its other values; remove it" $key) }}
 {{- end }}
+{{- if kindIs "slice" $value }}
+{{- $value = join (eq $key "super.users" | ternary ";" ",") $value }}
+{{- end }}
 {{- /* toJson keeps a large number from becoming 6.048e+08, and $$ is a literal $. */}}
-{{- $_ := set $settings $key (kindIs "string" $value | ternary $value (toJson $value) | replace "$" "$$") }}
+{{- $text := kindIs "string" $value | ternary $value (toJson $value) | replace "$" "$$" }}
+{{- if eq $key "http.api.hosts" }}
+{{- $text = printf "%s,%s" (get $settings $key) $text | splitList "," | compact | uniq | join "," }}
+{{- end }}
+{{- $_ := set $settings $key $text }}
 {{- end }}
 {{- $arguments := list }}
 {{- range $key, $value := $settings }}
