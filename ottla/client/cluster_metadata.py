@@ -47,6 +47,9 @@ class TopicLeaders:
     offline_reasons: tuple[str, ...] = ()
     """Of each partition: why it has no leader, as far as the broker asked knows."""
 
+    max_message_bytes: int = 0
+    """The topic's ``max.message.bytes``; 0 from brokers before 0.4.0."""
+
 
 @dataclass(frozen=True, slots=True)
 class ClusterMetadata:
@@ -164,6 +167,7 @@ def _leaders(topic: topics_pb2.DescribeTopicsResponse.Topic, offset: int) -> Top
         offset,
         tuple(frozenset(each.in_sync_replicas) for each in described),
         tuple(each.offline_reason for each in described),
+        topic.max_message_bytes,
     )
 
 

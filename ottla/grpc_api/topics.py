@@ -26,6 +26,7 @@ def describe(
         name=name,
         topic_id=result.topic.topic_id.bytes,
         internal=result.internal,
+        max_message_bytes=result.max_message_bytes,
         partitions=[
             topics_pb2.PartitionDescription(
                 partition=part.partition,

@@ -246,6 +246,9 @@ class FakeCluster:
             return topics_pb2.DescribeTopicsResponse.Topic(name=name, error=described(error))
         return topics_pb2.DescribeTopicsResponse.Topic(
             name=name,
+            max_message_bytes=max(
+                (each.max_message_bytes for each in self.topics[name]), default=0
+            ),
             partitions=[
                 topics_pb2.PartitionDescription(
                     partition=number,

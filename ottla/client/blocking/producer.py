@@ -30,7 +30,7 @@ from ottla.client.settings import (
     read_settings,
 )
 from ottla.client.tracing import client_spans
-from ottla.model.errors import OttlaError
+from ottla.model.errors import MessageTooLargeError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import SCHEDULED_RECORDS
 
@@ -169,9 +169,10 @@ class Producer(BlockingClient):
                     partition=partition,
                     timestamp_ms=timestamp_ms,
                 )
-        except (BufferFullError, ClientClosedError) as error:
+        except (BufferFullError, ClientClosedError, MessageTooLargeError) as error:
             if isinstance(error, ClientClosedError):
                 session, queues = self._connected_anew(session, topic, error)
+            self._call(session.raise_if_still_too_large, queues, error)
             handle = self._call(
                 session.append_when_there_is_space,
                 queues,

@@ -46,7 +46,7 @@ from ottla.client.settings import (
     read_settings,
 )
 from ottla.client.tracing import client_spans
-from ottla.model.errors import OttlaError
+from ottla.model.errors import MessageTooLargeError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import SCHEDULED_RECORDS
 
@@ -150,7 +150,8 @@ class Producer:
 
         Raises:
             BufferFullError: the buffer was full for ``max_block_ms``.
-            MessageTooLargeError: the record is larger than ``max_request_size``.
+            MessageTooLargeError: the record is larger than ``max_request_size``; without that,
+                than both 1 MiB and the topic's ``max.message.bytes``.
             UnknownTopicOrPartitionError: the topic or partition does not exist.
             OttlaError: the producer is not running (``ClientClosedError``), or has failed.
         """
@@ -180,7 +181,8 @@ class Producer:
             handle = accumulator.append(
                 queues, key, value, headers=headers, partition=partition, timestamp_ms=timestamp_ms
             )
-        except BufferFullError:
+        except (BufferFullError, MessageTooLargeError) as error:
+            await session.raise_if_still_too_large(queues, error)
             handle = await session.append_when_there_is_space(
                 queues, key, value, headers=headers, partition=partition, timestamp_ms=timestamp_ms
             )

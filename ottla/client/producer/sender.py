@@ -139,6 +139,7 @@ class Sender:
                         name,
                         partition_count=len(topic.partitions),
                         available=snapshot.available_partitions(name),
+                        max_message_bytes=topic.max_message_bytes,
                     )
             waiting, self._leaderless = self._leaderless, set()
             for queue in [*waiting, *filter(self._has_newer_leader, self._backing_off)]:

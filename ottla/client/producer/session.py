@@ -22,12 +22,12 @@ from ottla.client.producer.delivery import RecordHandle
 from ottla.client.producer.sender import Sender
 from ottla.client.producer.transactions import ABORT_AT_STOP_MS, TransactionManager
 from ottla.client.settings import ProducerSettings
-from ottla.model.errors import InvalidRequestError, OttlaError
+from ottla.model.errors import InvalidRequestError, MessageTooLargeError, OttlaError
 from ottla.model.ids import ProducerEpoch, ProducerId
 from ottla.model.topic_names import check_topic_name
 from ottla.model.transactions import ProducerIdentity
 from ottla.record.builder import Headers, size_upper_bound
-from ottla.v1 import log_pb2
+from ottla.v1 import cluster_pb2, log_pb2
 
 if TYPE_CHECKING:
     from ottla.client.schemas.writing import SchemaWriter
@@ -129,8 +129,36 @@ class ProducerSession(Generic[Handle]):
         available = self._metadata.snapshot.available_partitions(name)
         with self.accumulator.lock:
             return self.accumulator.update_topic(
-                name, partition_count=len(leaders.partitions), available=available
+                name,
+                partition_count=len(leaders.partitions),
+                available=available,
+                max_message_bytes=leaders.max_message_bytes,
             )
+
+    async def raise_if_still_too_large(self, topic: TopicQueues, error: OttlaError) -> None:
+        """Raise ``error`` of an append if it is about a size limit that has not just risen."""
+        if isinstance(error, MessageTooLargeError) and not await self._has_limit_risen(topic):
+            raise error
+
+    async def _has_limit_risen(self, topic: TopicQueues) -> bool:
+        """Ask a broker whether a topic accepts larger records than the cached metadata says."""
+        known_bytes = topic.max_message_bytes
+        if self._settings.max_request_size is not None or not known_bytes:
+            return False
+        try:
+            async with asyncio.timeout(self._settings.max_block_ms / 1000):
+                response = await call_any_broker(
+                    self._connections,
+                    self._metadata,
+                    self._settings,
+                    lambda broker: broker.cluster.GetMetadata,
+                    cluster_pb2.GetMetadataRequest(topics=[topic.topic]),
+                )
+        except (OttlaError, TimeoutError):
+            return False
+        limit_bytes = max((each.max_message_bytes for each in response.topics), default=0)
+        topic.max_message_bytes = max(topic.max_message_bytes, limit_bytes)
+        return limit_bytes > known_bytes
 
     async def append_when_there_is_space(
         self,

@@ -424,6 +424,8 @@ class TopicDescription(Struct, frozen=True):
     topic: TopicImage
     internal: bool
     partitions: Sequence[PartitionDescription]
+    max_message_bytes: int = 0
+    """As this broker resolves it; 0 for an internal topic."""
 
 
 class TopicsService(Protocol):

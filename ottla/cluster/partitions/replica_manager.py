@@ -60,7 +60,7 @@ from ottla.model.errors import (
     UnknownTopicOrPartitionError,
 )
 from ottla.model.ids import NO_BROKER, BrokerId, Offset, TopicId, TopicPartition
-from ottla.model.image import BrokerImage, ClusterImage, PartitionImage
+from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
 from ottla.model.log_condition import StoppedLog
 from ottla.replication.leader import IsrMember
 from ottla.runtime.logging import Event, Severity, emit
@@ -215,6 +215,10 @@ class ReplicaManager:
     def partitions_max(self) -> int:
         """How many partitions this broker takes."""
         return self._logs.logs_max
+
+    def max_message_bytes(self, topic: TopicImage, image: ClusterImage) -> int:
+        """Return the largest batch that this broker would accept for a topic."""
+        return self._settings.max_message_bytes(topic, image)
 
     # --- Following the metadata log ---
 

@@ -17,7 +17,8 @@ and gets only the latest state.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Collection, Iterable, Sequence
+from collections.abc import AsyncGenerator, Callable, Collection, Iterable, Sequence
+from functools import partial
 from typing import Final
 
 from ottla.cluster.api.services import MetadataChange, TopicDescription
@@ -32,6 +33,9 @@ METADATA_WATCH_INTERVAL_MS: Final = 20
 once, and fifty updates per second is enough for transient states.
 """
 
+SizeLimit = Callable[[TopicImage, ClusterImage], int]
+Describe = Callable[[ClusterImage, str], Result[TopicDescription]]
+
 
 class MetadataWatches:
     """All watches of one broker. Made on the event loop that runs them."""
@@ -40,9 +44,10 @@ class MetadataWatches:
         self,
         metadata: MetadataCache,
         why_offline: WhyOffline = lambda _partition: None,
+        max_message_bytes: SizeLimit = lambda _topic, _image: 0,
     ) -> None:
         self._metadata = metadata
-        self._why_offline = why_offline
+        self._describe: Describe = partial(_described, why_offline, max_message_bytes)
         self._watches: set[_Watch] = set()
         self._compared = metadata.image
         """What the watches know of, but for what they have noted."""
@@ -57,12 +62,12 @@ class MetadataWatches:
         """Yield the present state of the topics named, or of all, then every change; never ends."""
         if not self._watches:
             self._compared = self._metadata.image
-        watch = _Watch(names, self._why_offline)
+        watch = _Watch(names, self._describe)
         self._watches.add(watch)
         try:
             image = self._metadata.image
             known = watch.names or _public(image)
-            described = [(name, _described(image, name, self._why_offline)) for name in known]
+            described = [(name, self._describe(image, name)) for name in known]
             yield MetadataChange(image, described, ())
             while True:
                 await watch.woken.wait()
@@ -94,10 +99,10 @@ class MetadataWatches:
 class _Watch:
     """What one client does not know yet."""
 
-    __slots__ = ("_changed", "_why_offline", "names", "woken")
+    __slots__ = ("_changed", "_describe", "names", "woken")
 
-    def __init__(self, names: Sequence[str], why_offline: WhyOffline) -> None:
-        self._why_offline = why_offline
+    def __init__(self, names: Sequence[str], describe: Describe) -> None:
+        self._describe = describe
         self.names = dict.fromkeys(names)
         self.woken = asyncio.Event()
         self._changed: set[str] = set()
@@ -114,7 +119,7 @@ class _Watch:
         present = [name for name in changed if name in image.topics]
         return MetadataChange(
             image,
-            [(name, _described(image, name, self._why_offline)) for name in present],
+            [(name, self._describe(image, name)) for name in present],
             tuple(name for name in changed if name not in image.topics),
         )
 
@@ -134,7 +139,7 @@ def _shown(image: ClusterImage) -> tuple[object, ...]:
 
 
 def _changed_topics(before: ClusterImage, now: ClusterImage) -> set[str]:
-    """Return the topics that are new, gone, or look different; settings are not looked at."""
+    """Return the topics that are new, gone, or look different to a client."""
     if before.topics is now.topics:
         return set()
     changed = {name for name in before.topics if name not in now.topics}
@@ -147,10 +152,12 @@ def _changed_topics(before: ClusterImage, now: ClusterImage) -> set[str]:
 
 
 def _looks(topic: TopicImage) -> tuple[object, ...]:
-    return topic.topic_id, topic.partitions
+    return topic.topic_id, topic.partitions, topic.configs.get("max.message.bytes")
 
 
-def _described(image: ClusterImage, name: str, why_offline: WhyOffline) -> Result[TopicDescription]:
+def _described(
+    why_offline: WhyOffline, max_message_bytes: SizeLimit, image: ClusterImage, name: str
+) -> Result[TopicDescription]:
     """Describe a topic without figures of the moment, which are no change of the cluster."""
     topic = image.topics.get(name)
     if topic is None:
@@ -162,4 +169,5 @@ def _described(image: ClusterImage, name: str, why_offline: WhyOffline) -> Resul
             described_elsewhere(topic, number, why_offline)
             for number in range(len(topic.partitions))
         ],
+        max_message_bytes(topic, image),
     )

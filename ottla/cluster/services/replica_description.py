@@ -22,6 +22,7 @@ from ottla.model.errors import StorageError
 from ottla.model.ids import NO_BROKER, NO_OFFSET, MetadataOffset, TopicPartition
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.replacing import replace
+from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.runtime.files import FileSystem
 from ottla.runtime.machine import describe_machine
 from ottla.storage.directory.kept_records import list_kept
@@ -53,6 +54,12 @@ class ReplicaDescription:
     def why_offline(self, topic_partition: TopicPartition) -> StorageError | None:
         """Return why a partition that should be here is not; ``None`` if there is no reason."""
         return self._replicas.offline.get(topic_partition)
+
+    def max_message_bytes(self, topic: TopicImage, image: ClusterImage) -> int:
+        """Return the size limit that producers check large records against; 0 for none."""
+        return (
+            0 if topic.name in INTERNAL_TOPICS else self._replicas.max_message_bytes(topic, image)
+        )
 
     def offline_partitions(self) -> Collection[TopicPartition]:
         """Return the partitions that should be here and whose log cannot be used."""

@@ -135,6 +135,7 @@ class BrokerTopicsService:
             topic,
             name in INTERNAL_TOPICS,
             [self._describe_partition(topic, number) for number in range(len(topic.partitions))],
+            self._hosted.max_message_bytes(topic, image),
         )
 
     def _describe_partition(self, topic: TopicImage, partition: int) -> PartitionDescription:

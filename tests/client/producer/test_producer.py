@@ -337,6 +337,30 @@ async def test_record_that_is_too_large_is_refused_at_once(cluster: FakeCluster)
             await producer.send("web", bytes(33 << 20))
 
 
+async def test_send_raises_for_a_large_record_that_the_topic_would_reject(cluster):
+    async with Producer(cluster.bootstrap) as producer:
+        with pytest.raises(MessageTooLargeError, match=r"max\.message\.bytes of 1048588"):
+            await producer.send("web", bytes(2_000_000))
+        with pytest.raises(MessageTooLargeError):
+            producer.send_nowait("web", bytes(2_000_000))
+        await producer.send("web", b"next")
+
+    assert cluster.topics["web"][0].values() == [b"next"]
+
+
+async def test_large_record_is_sent_if_it_fits_the_topic_after_compression(cluster):
+    async with Producer(cluster.bootstrap, compression_type="zstd") as producer:
+        assert (await producer.send_and_wait("web", bytes(2_000_000))).offset == 0
+
+
+async def test_large_record_is_sent_right_after_the_limit_was_raised(cluster):
+    async with Producer(cluster.bootstrap) as producer:
+        await producer.send_and_wait("web", b"small")
+        cluster.topics["web"][0].max_message_bytes = 3_000_000
+
+        assert (await producer.send_and_wait("web", bytes(2_000_000))).offset == 1
+
+
 async def test_partitions_are_reported(trio: FakeCluster) -> None:
     async with Producer(trio.bootstrap) as producer:
         assert await producer.partitions_for("web") == {0, 1, 2}

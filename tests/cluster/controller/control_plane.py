@@ -250,6 +250,9 @@ class Hosted:
     def describe_partition(self, topic_partition: TopicPartition) -> HostedPartition | None:
         return self.led.get(topic_partition)
 
+    def max_message_bytes(self, topic, image):
+        return 0
+
     def why_offline(self, topic_partition: TopicPartition) -> StorageError | None:
         return self.offline.get(topic_partition)
 
