@@ -83,9 +83,6 @@ super.users: User:CN=client
 {{- if hasKey $derived $key }}
 {{- fail (printf "settings: the chart derives %q from its other values; remove it" $key) }}
 {{- end }}
-{{- if kindIs "slice" $value }}
-{{- $value = join (eq $key "super.users" | ternary ";" ",") $value }}
-{{- end }}
 {{- /* toJson keeps a large number from becoming 6.048e+08, and $$ is a literal $. */}}
 {{- $text := kindIs "string" $value | ternary $value (toJson $value) | replace "$" "$$" }}
 {{- if eq $key "http.api.hosts" }}
