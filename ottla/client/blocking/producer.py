@@ -172,7 +172,6 @@ class Producer(BlockingClient):
         except (BufferFullError, ClientClosedError, MessageTooLargeError) as error:
             if isinstance(error, ClientClosedError):
                 session, queues = self._connected_anew(session, topic, error)
-            self._call(session.raise_if_still_too_large, queues, error)
             handle = self._call(
                 session.append_when_there_is_space,
                 queues,

@@ -181,8 +181,7 @@ class Producer:
             handle = accumulator.append(
                 queues, key, value, headers=headers, partition=partition, timestamp_ms=timestamp_ms
             )
-        except (BufferFullError, MessageTooLargeError) as error:
-            await session.raise_if_still_too_large(queues, error)
+        except (BufferFullError, MessageTooLargeError):
             handle = await session.append_when_there_is_space(
                 queues, key, value, headers=headers, partition=partition, timestamp_ms=timestamp_ms
             )

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Generic
 
@@ -22,7 +23,7 @@ from ottla.client.producer.delivery import RecordHandle
 from ottla.client.producer.sender import Sender
 from ottla.client.producer.transactions import ABORT_AT_STOP_MS, TransactionManager
 from ottla.client.settings import ProducerSettings
-from ottla.model.errors import InvalidRequestError, MessageTooLargeError, OttlaError
+from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.ids import ProducerEpoch, ProducerId
 from ottla.model.topic_names import check_topic_name
 from ottla.model.transactions import ProducerIdentity
@@ -135,17 +136,9 @@ class ProducerSession(Generic[Handle]):
                 max_message_bytes=leaders.max_message_bytes,
             )
 
-    async def raise_if_still_too_large(self, topic: TopicQueues, error: OttlaError) -> None:
-        """Raise ``error`` of an append if it is about a size limit that has not just risen."""
-        if isinstance(error, MessageTooLargeError) and not await self._has_limit_risen(topic):
-            raise error
-
-    async def _has_limit_risen(self, topic: TopicQueues) -> bool:
-        """Ask a broker whether a topic accepts larger records than the cached metadata says."""
-        known_bytes = topic.max_message_bytes
-        if self._settings.max_request_size is not None or not known_bytes:
-            return False
-        try:
+    async def _refresh_size_limit(self, topic: TopicQueues) -> None:
+        """Ask a broker for a topic's limit, which may just have been raised."""
+        with suppress(OttlaError, TimeoutError):  # then the cached limit applies
             async with asyncio.timeout(self._settings.max_block_ms / 1000):
                 response = await call_any_broker(
                     self._connections,
@@ -154,11 +147,8 @@ class ProducerSession(Generic[Handle]):
                     lambda broker: broker.cluster.GetMetadata,
                     cluster_pb2.GetMetadataRequest(topics=[topic.topic]),
                 )
-        except (OttlaError, TimeoutError):
-            return False
-        limit_bytes = max((each.max_message_bytes for each in response.topics), default=0)
-        topic.max_message_bytes = max(topic.max_message_bytes, limit_bytes)
-        return limit_bytes > known_bytes
+            for each in response.topics:
+                topic.max_message_bytes = max(topic.max_message_bytes, each.max_message_bytes)
 
     async def append_when_there_is_space(
         self,
@@ -170,11 +160,15 @@ class ProducerSession(Generic[Handle]):
         partition: int | None,
         timestamp_ms: int,
     ) -> Handle:
-        """Append as soon as there is memory, within ``max_block_ms``."""
+        """Append as soon as there is memory, within ``max_block_ms``, by the current size limit."""
         deadline_ms = monotonic_ms() + self._settings.max_block_ms
         needed_bytes = size_upper_bound(key, value, headers)
+        may_fit = needed_bytes <= min(self._settings.record_bytes_max, self._settings.buffer_memory)
+        if self._settings.max_request_size is None and 0 < topic.max_message_bytes < needed_bytes:
+            await self._refresh_size_limit(topic)
         while True:
-            await self.wait_for_space(needed_bytes, timeout_ms=deadline_ms - monotonic_ms())
+            if may_fit:  # otherwise the append raises at once
+                await self.wait_for_space(needed_bytes, timeout_ms=deadline_ms - monotonic_ms())
             try:
                 with self.accumulator.lock:
                     return self.accumulator.append(
