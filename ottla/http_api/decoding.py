@@ -12,6 +12,7 @@ from msgspec import UNSET, Raw, Struct
 
 from ottla.cluster.api.publish import PUBLISH_RECORDS_MAX, RecordToPublish
 from ottla.config.points_in_time import plausible_field_ms
+from ottla.config.quantities import whole_number_of
 from ottla.http_api.messages import ITEMS_DECODED, Batch, NewHeader, NewRecord, RecordQuery
 from ottla.model.errors import InvalidRequestError, MessageTooLargeError
 from ottla.model.ids import NO_TIMESTAMP_MS
@@ -50,6 +51,8 @@ def decode_query(query: bytes, kind: type[T]) -> T:
                 fields[name] = [each for key, each in pairs if key == name]
             elif name in fields:
                 raise InvalidRequestError(f"the query has {name!r} twice; specify it once")
+            elif name.endswith("_ms") and value:
+                fields[name] = whole_number_of(value)
             else:
                 is_bytes = name in _BYTES_PARAMETERS
                 fields[name] = value if is_bytes else value.encode("latin-1").decode()

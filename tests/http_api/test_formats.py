@@ -129,6 +129,7 @@ def test_query_carries_any_bytes_and_repeated_headers():
         b"group=%FF",
         b"wait_ms=-1",
         b"wait_ms=x",
+        b"wait_ms=1.000",
         b"offsets=0",
         b"a=&" * 999,
     ],
