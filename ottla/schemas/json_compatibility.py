@@ -43,6 +43,9 @@ from ottla.schemas.model import INCOMPATIBILITIES_MAX, Incompatibility
 COMPARISON_STEPS_MAX: Final = 300_000
 """The nodes that one comparison may visit. Combined alternatives multiply the visits."""
 
+TAG_DEPTH_MAX: Final = 3
+"""The levels of required properties in which a tag may tell two branches apart."""
+
 _Problems: TypeAlias = tuple[Incompatibility, ...]
 _Found: TypeAlias = Iterator[Incompatibility]
 
@@ -99,7 +102,7 @@ class _Comparison:
         self._proved: dict[object, None] = {}
         """Claims that are proved or assumed, in that order of time."""
         self._refuted: dict[object, _Problems] = {}
-        self._written: dict[object, set[int]] = {}
+        self._written: dict[object, frozenset[int]] = {}
         self._by_class: dict[Choice, dict[int, int]] = {}
         self._shared: dict[tuple[Choice, Choice], int] = {}
         self._last_match: dict[Choice, int] = {}
@@ -107,8 +110,11 @@ class _Comparison:
     def check(self, reader: Node, values: Values) -> _Problems:
         """Return why ``reader`` may reject one of ``values``, with paths relative to them."""
         reader = target_of(reader)
-        claim = (reader, values.key)
-        if not reader or claim in self._proved or self._class_of(reader) in self._classes(values):
+        if not reader or self._class_of(reader) in self._classes(values):
+            return ()
+        decided = frozenset((self._class_of(node), key, at) for (node, key), at in values.decided)
+        claim = (self._class_of(reader), self._classes(values), decided)
+        if claim in self._proved:
             return ()
         if claim in self._refuted:
             return self._refuted[claim]
@@ -135,10 +141,10 @@ class _Comparison:
                 "fewer anyOf and oneOf, or use the compatibility level NONE"
             )
 
-    def _classes(self, values: Values) -> set[int]:
+    def _classes(self, values: Values) -> frozenset[int]:
         """Return the classes of the nodes that all of ``values`` satisfy."""
         if values.key not in self._written:
-            self._written[values.key] = set(map(self._class_of, values.nodes))
+            self._written[values.key] = frozenset(map(self._class_of, values.nodes))
         return self._written[values.key]
 
     def _are_same(self, first: Node, second: Node) -> bool:
@@ -415,13 +421,15 @@ class _Comparison:
         return self._by_class[choice]
 
     def _likeliest_first(self, choice: Choice, candidates: int, values: Values) -> Iterator[int]:
-        """Yield unchanged branches first, and then those from the previous match on."""
+        """Yield unchanged branches, similar ones, and then the rest from the previous match on."""
         masks = self._branches_by_class(choice)
         written = (self._class_of(node[keyword][at]) for (node, keyword), at in values.decided)
         same = candidates & sum(masks.get(one, 0) for one in {*self._classes(values), *written})
         earlier = (1 << self._last_match.get(choice, -1) + 1) - 1
-        for mask in (same, candidates & ~same & ~earlier, candidates & ~same & earlier):
-            yield from positions(mask)
+        similar = branches_of(*choice).requiring(values.required)
+        for mask in (same, similar, ~earlier, earlier):
+            yield from positions(candidates & mask)
+            candidates &= ~mask
 
     def _excludes_branches(self, values: Values, choice: Choice, branches: int) -> bool:
         """Like :meth:`_excludes`; a branch that the writer's ``oneOf`` also has needs no proof."""
@@ -452,10 +460,4 @@ class _Comparison:
     def _are_disjoint(self, values: Values, node: Node) -> bool:
         """Like :meth:`_excludes`, but only by types, ranges, and tags of objects."""
         self._count_steps(values)
-        both = values.narrowed(node)
-        if not both.types or (
-            both.types == {"object"}
-            and any(both.of_property(name).listed == [] for name in both.required)
-        ):
-            return True
-        return both.listed == [] or (both.types <= {"integer", "number"} and both.has_empty_range)
+        return values.narrowed(node).is_empty(TAG_DEPTH_MAX)

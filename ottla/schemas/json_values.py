@@ -130,7 +130,7 @@ class Values:
                 pending += node.get("allOf", ())
         self.nodes = tuple(node for node in found if len(node) > 1 or "allOf" not in node)
         self.decided = decided
-        self.key = (frozenset(self.nodes), decided)
+        self.key = frozenset(self.nodes)
 
     def narrowed(self, *nodes: Node) -> Values:
         """Return the values that also satisfy ``nodes``."""
@@ -176,10 +176,13 @@ class Values:
         choices = ((node, key) for node in self.nodes for key in ("anyOf", "oneOf") if key in node)
         return next((choice for choice in choices if choice not in decided), None)
 
-    @property
-    def has_empty_range(self) -> bool:
-        """Whether no number is within all limits."""
-        return any(
+    def is_empty(self, depth: int) -> bool:
+        """Return whether there is certainly no value, looking ``depth`` levels into objects."""
+        if not self.types or self.listed == []:
+            return True
+        if self.types == {"object"} and depth:
+            return any(self.of_property(name).is_empty(depth - 1) for name in self.required)
+        return self.types <= {"integer", "number"} and any(
             self.is_within(opposite, limit)
             for keyword, opposite in (
                 ("minimum", "exclusiveMaximum"),
@@ -297,6 +300,10 @@ class Branches:
                 for name in node.get("properties", ()):
                     self._closed_with[name] |= bit
 
+    def requiring(self, names: Iterable[str]) -> int:
+        """Return the branches that are best told apart by requiring one of these properties."""
+        return _union(self._by_rarest.get(name, 0) for name in names)
+
     def for_value(self, value: Json) -> int:
         """Return the branches that may accept a value."""
         return self._by_type[_type_of(value)] & ~self._enums.rejecting([value])
@@ -323,7 +330,7 @@ class Branches:
         for name in node.get("required", ()):
             yield None, self._closed & ~self._closed_with.get(name, 0)
         if _is_closed(node):
-            yield None, ~_union(self._by_rarest.get(name, 0) for name in (None, *properties))
+            yield None, ~(self._by_rarest.get(None, 0) | self.requiring(properties))
 
 
 @per_node
