@@ -32,8 +32,8 @@ def send(cluster, topic, *values, **options):
 
 
 @contextmanager
-def losing_records(cluster, admin, topic):
-    """Whatever is written to the topic's two replicas meanwhile is lost by an election."""
+def losing_records(cluster, admin, topic, *, then_send=()):
+    """Lose what is written meanwhile by an election; send more before the old leader returns."""
 
     def partition():
         return admin.describe_topics([topic])[0].partitions[0]
@@ -49,7 +49,9 @@ def losing_records(cluster, admin, topic):
     wait_until(lambda: partition().leader < 0)
     admin.elect_leaders([TopicPartition(topic, 0)], unclean=True)
     wait_until(lambda: partition().leader == follower.id)
+    send(cluster, topic, *then_send)
     leader.start()
+    wait_until(lambda: len(partition().in_sync_replicas) == 2)
 
 
 def test_queue_runs_exactly_the_new_jobs(cluster, admin):
@@ -101,3 +103,20 @@ def test_new_dead_letters_are_not_taken_for_discarded_ones(cluster, admin):
     send(cluster, "dlq.mail", b"new", headers=headers)
 
     assert [each.value for each in admin.dead_letters("mail")] == [b"kept", b"new"]
+
+
+@pytest.mark.parametrize("deleted", [2, 3], ids=["some", "all"])
+def test_returning_replica_that_deleted_lost_records_gets_their_successors(cluster, admin, deleted):
+    topic, new = f"deleted-{deleted}", [b"a", b"b", b"c", b"d"]
+    partition = TopicPartition(topic, 0)
+    admin.create_topics([NewTopic(topic, 1, 2)])
+    returning = cluster.leader_of(topic)
+    with losing_records(cluster, admin, topic, then_send=new):
+        send(cluster, topic, b"lost", b"lost", b"lost")
+        admin.delete_records({partition: deleted})
+
+    if cluster.leader_of(topic) is not returning:
+        admin.elect_leaders([partition])
+
+    with Consumer(topic, bootstrap_servers=cluster.direct_grpc, auto_offset_reset="earliest") as c:
+        assert c.getone().value == b"a"

@@ -95,8 +95,10 @@ class LogTruncator:
         """Cut a log and give the space back; on the log thread."""
         now_ms = self._clock.wall_ms()
         try:
-            if cut.keeps_records:
-                kept = self._logs.keep_end(cut.log, cut.offset)
+            # Retention may have deleted more here than the leader ever had.
+            first_offset = max(cut.offset, cut.log.log_start_offset)
+            if cut.keeps_records and first_offset < cut.log.log_end_offset:
+                kept = self._logs.keep_end(cut.log, first_offset)
                 emit(
                     RECORDS_KEPT,
                     partition=cut.log.topic_partition,

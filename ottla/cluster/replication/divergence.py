@@ -24,7 +24,11 @@ from ottla.storage.log.log import PartitionLog
 
 
 def divergence(
-    log: PartitionLog, *, fetch_offset: Offset, last_fetched_epoch: LeaderEpoch | None
+    log: PartitionLog,
+    *,
+    fetch_offset: Offset,
+    last_fetched_epoch: LeaderEpoch | None,
+    may_have_diverged: bool = False,
 ) -> EpochEnd | None:
     """Compare the leader's ``log`` with that of a follower, which ends at ``fetch_offset``.
 
@@ -33,12 +37,16 @@ def divergence(
     not above the follower's last one, and where it ends; the follower has to cut its log and ask
     again.
 
+    An empty log cannot be compared. If it ``may_have_diverged`` in an unclean election, the records
+    that it has deleted may not be ours, so it must not start after our start.
+
     Raises:
         OffsetOutOfRangeError: the follower's log ends before ours begins, or an empty one lies
             beyond our end. It has to begin at our log start.
     """
     start_offset, end_offset = log.log_start_offset, log.log_end_offset
-    if fetch_offset < start_offset or (last_fetched_epoch is None and fetch_offset > end_offset):
+    empty_max = start_offset if may_have_diverged else end_offset
+    if fetch_offset < start_offset or (last_fetched_epoch is None and fetch_offset > empty_max):
         raise OffsetOutOfRangeError(
             f"a follower's log of {log.topic_partition} ends at {fetch_offset}, but the leader's "
             f"log covers {start_offset} to {end_offset}; restart from the leader's log start "

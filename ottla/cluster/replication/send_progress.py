@@ -176,6 +176,8 @@ class SendProgress:
             self.partition.log,
             fetch_offset=self.next_offset,
             last_fetched_epoch=last_fetched_epoch,
+            may_have_diverged=self.partition.had_unclean_election
+            and self._follower.broker_id not in self.partition.leader.isr,
         )
         if parts_at is None:
             self.fetched()

@@ -67,6 +67,14 @@ async def test_follower_of_an_empty_leader_cuts_everything(world: World) -> None
     assert compared(log_of(world), 4, 2) == end(2, 0)
 
 
+async def test_empty_follower_that_may_have_diverged_has_to_begin_at_the_leaders_start(world):
+    log, empty = log_of(world, (3, 5)), {"last_fetched_epoch": None, "may_have_diverged": True}
+
+    assert divergence(log, fetch_offset=0, **empty) is None
+    with pytest.raises(OffsetOutOfRangeError):
+        divergence(log, fetch_offset=3, **empty)
+
+
 async def test_follower_below_the_leaders_start_has_to_begin_there(world: World) -> None:
     log = log_of(world, (3, 5), (5, 4))
     log.delete_records_before(Offset(5))
