@@ -22,6 +22,7 @@ from ottla.storage.log.log import PartitionLog
 MIN_INSYNC_KEY: Final = "min.insync.replicas"
 CLEANUP_POLICY_KEY: Final = "cleanup.policy"
 WRITE_CACHING_KEY: Final = "write.caching"
+UNCLEAN_KEY: Final = "unclean.leader.election.enable"
 
 
 class Invariants:
@@ -78,6 +79,7 @@ class Invariants:
         ledger.min_insync_needed = needed
         ledger.write_caching = topic.configs.get(WRITE_CACHING_KEY) == "true"
         ledger.is_compacted |= topic.configs.get(CLEANUP_POLICY_KEY) == "compact"
+        ledger.is_unclean = topic.configs.get(UNCLEAN_KEY) == "true"
         if eligible and len(in_sync) >= needed:
             raise Violation("EligibleOnlyBelowMinIsr", f"{ledger.topic_partition}: {partition}")
         if ledger.image is None:
@@ -189,10 +191,14 @@ class Invariants:
         """Expect nothing of what a follower had."""
         self.ledger(topic_partition).durable[broker] = Offset(0)
 
+    def expiring(self, log: PartitionLog, log_start_offset: Offset) -> None:
+        """Let the partition's workload check what retention deletes."""
+        self.ledger(log.topic_partition).before_expiry(log, log_start_offset)
+
     def expired(self, topic_partition: TopicPartition, log_start_offset: Offset) -> None:
         """Only what is committed expires, and no replica needs to keep it."""
         ledger = self.ledger(topic_partition)
-        if log_start_offset > ledger.committed_end:
+        if log_start_offset > ledger.committed_end and not ledger.is_unclean:
             raise Violation(
                 "CommittedIsWritten",
                 f"{topic_partition} expired below {log_start_offset}, and only what is below "
@@ -265,7 +271,8 @@ class Invariants:
     def deleted(self, topic_partition: TopicPartition, low_watermark: Offset) -> None:
         """What was deleted does not come back."""
         ledger = self.ledger(topic_partition)
-        ledger.low_watermark = max(ledger.low_watermark, low_watermark)
+        if not ledger.is_unclean:
+            ledger.low_watermark = max(ledger.low_watermark, low_watermark)
 
     def leader_stepped(
         self,
@@ -276,7 +283,7 @@ class Invariants:
     ) -> None:
         """Compute what is committed; every replica that may be elected counts."""
         ledger = self.ledger(topic_partition)
-        if leader.high_watermark > ledger.committed_end:
+        if leader.high_watermark > ledger.committed_end and not ledger.is_unclean:
             ledger.commit(log, leader.high_watermark)
         image = ledger.image
         if image is None or image.leader_epoch != leader.leader_epoch or image.leader != broker:
@@ -300,7 +307,7 @@ class Invariants:
         """What is acknowledged to all is on the disks of all that are in sync, and of enough."""
         ledger = self.ledger(topic_partition)
         image = ledger.image
-        if image is None:
+        if image is None or ledger.is_unclean:
             return
         holders = {replica for replica, end in ledger.durable.items() if end >= end_offset}
         needed = ledger.min_insync_needed
@@ -330,6 +337,8 @@ class Invariants:
         high_watermark: Offset,
     ) -> None:
         """No reader sees the high watermark go back."""
+        if self.ledger(topic_partition).is_unclean:
+            return
         shown = self.ledger(topic_partition).shown
         lowest, highest = shown.get(leader_epoch, (high_watermark, high_watermark))
         if high_watermark < highest:

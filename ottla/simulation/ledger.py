@@ -12,7 +12,7 @@ replica's batch may lack records of the original, but the replica as a whole mus
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from ottla.model.ids import BrokerId, LeaderEpoch, Offset, TopicPartition
@@ -51,6 +51,10 @@ class Ledger:
         """Whether what is not synced yet counts as well."""
         self.is_compacted = False
         """Whether it is or was."""
+        self.is_unclean = False
+        """Whether elections may lose records. Then none counts as committed."""
+        self.before_expiry: Callable[[PartitionLog, Offset], None] = lambda _log, _offset: None
+        """A workload's check of what retention is about to delete from a replica."""
         self.committed_batches: list[RecordBatch] = []
         """The committed log as if nothing had ever been compacted or deleted."""
         self.table = Table()
@@ -151,6 +155,16 @@ class Ledger:
                 f"epoch {epoch} never wrote",
             )
         self._last_epochs[broker] = None
+
+    def originals(self, log: PartitionLog, end_offset: Offset) -> Iterator[RecordBatch]:
+        """Yield the batches that ``log`` has below ``end_offset``, without reading its files."""
+        offset = log.log_start_offset
+        while offset < end_offset:
+            epoch = log.leader_epochs.epoch_at(offset)
+            assert epoch is not None, (log, offset)
+            batch = self._originals[offset, epoch]
+            yield batch
+            offset = Offset(batch.header.next_offset)
 
     def check_table(
         self, broker: BrokerId, log: PartitionLog, batches: Sequence[RecordBatch]

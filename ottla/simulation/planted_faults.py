@@ -25,6 +25,7 @@ from ottla.replication.follower_progress import FollowerProgress
 from ottla.replication.leader import PartitionLeader
 from ottla.replication.removals import RemovalGuard
 from ottla.simulation import planted_in_voters as voters
+from ottla.simulation.backlogs import BacklogWorkload
 from ottla.simulation.disk import SimulatedDisk
 from ottla.simulation.machine import Machinery
 from ottla.simulation.planted_in_coordinators import (
@@ -54,6 +55,8 @@ from ottla.simulation.planted_in_queues import (
     EndsLocksEarly,
     StartsAfterLockedRecords,
     StoresOnlyTheStart,
+    guard_only_loaded_state,
+    trust_offsets,
 )
 from ottla.simulation.planted_in_schedules import cancel_replacements, forget_cancellations
 from ottla.simulation.publishers import PublishWorkload
@@ -265,6 +268,15 @@ _QUEUES: Final = replace(
     interval_ms=(500, 1_000),
     pause_max_ms=(40, 100),
     duration_ms=(5_000, 5_000),
+)
+_BACKLOGS: Final = replace(
+    _SMALL,
+    services=((1.0, BacklogWorkload),),
+    topics_min=0,
+    topics_max=0,
+    weights={"preferred leaders": 1},
+    lag_time_max_ms=(1_000, 1_000),
+    duration_ms=(10_000, 10_000),
 )
 _SCHEDULES: Final = replace(_SMALL, services=((1.0, ScheduleWorkload),), pause_max_ms=(500, 900))
 _COORDINATORS_DIE: Final = {"kill": 4, "slow disk": 3, "partition": 2}
@@ -607,6 +619,17 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         profile=replace(_QUEUES, machinery=Machinery(delivery=DropsDeadLetters)),
         found_by=frozenset({"Recovers"}),
         seeds_max=60,
+    ),
+    "progress-without-epoch": PlantedFault(
+        what="a queue skips the jobs that got the offsets of finished ones in an unclean election",
+        profile=replace(_BACKLOGS, machinery=Machinery(plant=trust_offsets)),
+        found_by=frozenset({"UnfinishedIsKept", "Recovers"}),
+        seeds_max=20,
+    ),
+    "expired-backlog": PlantedFault(
+        what="followers, and leaders that have not loaded a queue, let its unfinished jobs expire",
+        profile=replace(_BACKLOGS, machinery=Machinery(plant=guard_only_loaded_state)),
+        found_by=frozenset({"UnfinishedIsKept"}),
     ),
     "lost-replacement": PlantedFault(
         what="the tombstone of a delivered record cancels the record that has replaced it",

@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
+from ottla.broker.wiring import BrokerParts
+from ottla.cluster.coordinator.share_state import BrokerShareStateStore
+from ottla.cluster.delivery.retention import QueueRetention
 from ottla.delivery.machine import DeliveryMachine
 from ottla.delivery.spans import Holder, Span
-from ottla.model.ids import Offset
-from ottla.model.share_state import RecordState, StoredRange
+from ottla.model.errors import Result
+from ottla.model.ids import Offset, TopicPartition
+from ottla.model.share_state import RecordState, ShareState, ShareStateRead, StoredRange
 
 
 class StoresOnlyTheStart(DeliveryMachine):
@@ -47,3 +53,28 @@ class DropsDeadLetters(DeliveryMachine):
             else each
             for each in super().take_changes(now_ms=now_ms, wall_ms=wall_ms)
         ]
+
+
+class _ReadsWithoutHistory(BrokerShareStateStore):
+    async def read(
+        self, group_id: str, partitions: Sequence[ShareStateRead]
+    ) -> list[Result[ShareState]]:
+        reads = [ShareStateRead(each.partition, each.leader_epoch) for each in partitions]
+        return await super().read(group_id, reads)
+
+
+class _GuardsOnlyLoadedState(QueueRetention):
+    def first_needed(self) -> dict[TopicPartition, Offset]:
+        needed = super().first_needed()
+        loaded = (hosted.topic_partition for hosted, shared in self._kept() if shared is not None)
+        return {each: needed[each] for each in loaded}
+
+
+def trust_offsets(parts: BrokerParts) -> None:
+    """Let a new leader compare a group's progress only with the length of its log."""
+    parts.coordinators.share_state.__class__ = _ReadsWithoutHistory
+
+
+def guard_only_loaded_state(parts: BrokerParts) -> None:
+    """Let retention ignore a queue on followers, and on leaders that have not loaded it."""
+    parts.maintenance.retention_guard.__class__ = _GuardsOnlyLoadedState

@@ -26,6 +26,7 @@ from ottla.model.ids import BrokerId, Offset, TopicPartition
 from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.model.replacing import replace
 from ottla.replication.leader import ACKS_ALL
+from ottla.simulation.backlogs import BacklogWorkload
 from ottla.simulation.backups import BackupWorkload
 from ottla.simulation.checker import check_replicas, committed_values, read_whole_log
 from ottla.simulation.clients import (
@@ -572,6 +573,7 @@ QUEUES: Final = replace(
         (1 / 2, ScheduleWorkload),
         (1 / 4, PublishWorkload),
         (1 / 4, SubscribeWorkload),
+        (1 / 2, BacklogWorkload),
     ),
 )
 """Share groups and the other services that brokers run on behalf of clients."""

@@ -61,7 +61,8 @@ class _Outcome:
 class _Connection:
     """A session on one run of a broker. Its methods run on that broker."""
 
-    def __init__(self, name: str, process: BrokerProcess, jobs: Jobs) -> None:
+    def __init__(self, name: str, process: BrokerProcess, jobs: Jobs, group: str) -> None:
+        self._group = group
         self.process: Final = process
         self.held: dict[JobId, bool] = {}
         """The worker's view: its records, and whether each is more than a gap."""
@@ -91,7 +92,7 @@ class _Connection:
         if self._is_closed or services is not self.process.broker.services:
             return None
         if self._session is None:
-            self._session = services.delivery.open_session(GROUP, self._name)
+            self._session = services.delivery.open_session(self._group, self._name)
         added = [PartitionToShare(each) for each in wanted if each not in self._reading]
         self._session.update(added, sorted(self._reading.difference(wanted)))
         self._reading = set(wanted)
@@ -181,8 +182,10 @@ class ShareWorker(CoroutineClient):
         machines: Sequence[BrokerMachine],
         topics: Sequence[str],
         jobs: Jobs,
+        group: str = GROUP,
     ) -> None:
         super().__init__(*where)
+        self._group = group
         self._machines = machines
         self._topics = topics
         self._jobs = jobs
@@ -198,7 +201,7 @@ class ShareWorker(CoroutineClient):
             is_strict=self.world.chance(1 / 2),
         )
         self._coordinator = Coordinator(
-            self, lambda services: services.groups.coordinator_of(GROUP)
+            self, lambda services: services.groups.coordinator_of(group)
         )
 
     async def live(self) -> None:
@@ -220,7 +223,7 @@ class ShareWorker(CoroutineClient):
     async def _heartbeat(self) -> None:
         self.ask_metadata()
         request = ShareHeartbeat(
-            group_id=GROUP,
+            group_id=self._group,
             member_id=self.name,
             member_epoch=self._epoch,
             subscribed_topic_names=self._topics,
@@ -252,7 +255,8 @@ class ShareWorker(CoroutineClient):
             process = self._machines[broker].process
             if process is None or not process.is_serving:
                 return
-            connection = self._connections[broker] = _Connection(self.name, process, self._jobs)
+            connection = _Connection(self.name, process, self._jobs, self._group)
+            self._connections[broker] = connection
         elif not wanted and not connection.held:
             self._abandon(broker)
             return

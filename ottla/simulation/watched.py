@@ -224,6 +224,7 @@ class WatchedLogs(LogManager):
 
     def retain(self, plan: RetentionPlan, *, wall_ms: int) -> RemovedSegments | None:
         start_offset = plan.log.log_start_offset
+        self.machine.watcher.expiring(plan.log, min(plan.log_start_offset, plan.log.log_end_offset))
         try:
             return super().retain(plan, wall_ms=wall_ms)
         finally:

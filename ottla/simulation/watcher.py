@@ -103,6 +103,9 @@ class Watcher(Protocol):
     def rebuilding(self, broker: BrokerId, topic_partition: TopicPartition) -> None:
         """A follower is about to empty its log, because it missed a tombstone or a marker."""
 
+    def expiring(self, log: PartitionLog, log_start_offset: Offset) -> None:
+        """Retention is about to delete what a replica has below ``log_start_offset``."""
+
     def expired(self, topic_partition: TopicPartition, log_start_offset: Offset) -> None:
         """Retention has deleted what a replica had below ``log_start_offset``."""
 
