@@ -9,7 +9,8 @@ from typing import Final
 from ottla.client.admin.queue_state import QueueDescription
 from ottla.health.facts import Facts
 from ottla.health.finding import Finding, Severity
-from ottla.model.queues import KEEP_UNFINISHED, KEPT_JOBS
+from ottla.model.metadata_levels import KEPT_JOBS
+from ottla.model.queues import KEEP_UNFINISHED
 from ottla.model.wording import counted, duration, named, plural
 
 QUEUE_AGE_MAX_S: Final = 900

@@ -12,9 +12,6 @@ DEAD_LETTER_TOPIC: Final = dead_letters.TOPIC_SETTING
 COPY_RECORD: Final = dead_letters.COPY_SETTING
 KEEP_UNFINISHED: Final = "share.retention.keep.unfinished"
 
-KEPT_JOBS: Final = 4
-"""The metadata level from which retention obeys :data:`KEEP_UNFINISHED`."""
-
 _ANY_TIME: Final = str(2**63 - 1)
 
 DEAD_LETTER_DEFAULTS: Final = {

@@ -26,13 +26,13 @@ from ottla.model.errors import (
     TopicAuthorizationError,
 )
 from ottla.model.image import TopicImage
+from ottla.model.metadata_levels import KEPT_JOBS
 from ottla.model.queues import (
     COPY_RECORD,
     DEAD_LETTER_DEFAULTS,
     DEAD_LETTER_PREFIX,
     DEAD_LETTER_TOPIC,
     KEEP_UNFINISHED,
-    KEPT_JOBS,
 )
 from ottla.runtime.logging import Event, Severity, emit
 
