@@ -136,7 +136,7 @@ class Capture:
             try:
                 self._copies[key], is_complete = await copier.copy(wanted)
             except OffsetOutOfRangeError:
-                self._overtaken(partition)
+                self._changed.add(partition)
                 # The next round needs the rest, and must not be as late as this one.
                 offsets, start_offset = wanted.offsets, await self._leaders.log_start(partition)
                 if not offsets.start < start_offset <= offsets.stop:
@@ -147,9 +147,6 @@ class Capture:
                     self._with_gaps.add(partition)
                     self._changed.add(partition)
                 return
-
-    def _overtaken(self, partition: TopicPartition) -> None:
-        self._changed.add(partition)
 
     def _discard_other_histories(self, cut: ClusterCut, now: ClusterImage) -> None:
         """Discard copies that may have come from another topic, or from a truncated log."""

@@ -218,7 +218,9 @@ class Cutter:
                 "replica of it"
             )
         if any(each.metadata_offset < metadata.image.metadata_offset for each in responses):
-            raise _NotConsistentError("a broker lags behind the controller; run `ottla doctor`")
+            raise _NotConsistentError(
+                "a broker lags behind the controller; check its disk and its network"
+            )
         return time_ms
 
     async def _release(self, metadata: Metadata) -> None:

@@ -22,7 +22,7 @@ from ottla.model.errors import OttlaError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.simulation.admin_client import SimulatedAdmin
 from ottla.simulation.applications import CoroutineClient
-from ottla.simulation.changers import Changes, Eraser, Mover, Relay, changed_topics
+from ottla.simulation.changers import Changer, Changes, Eraser, Mover, Relay, changed_topics
 from ottla.simulation.checker import committed_values
 from ottla.simulation.disk import SimulatedDisk
 from ottla.simulation.queue_workload import QueueWorkload
@@ -41,7 +41,9 @@ from ottla.simulation.world import Violation
 CHUNK_BYTES: Final = 400
 RUNNING_MS: Final = (1, 60)
 STALL_MAX_MS: Final = (0, 30, 150, 400)
-PAUSE_MAX_MS: Final = (300, 1_000, 3_000)
+DELAY_MAX_MS: Final = (0, 10, 40, 80)
+"""Of the messages between the operator and the brokers."""
+PAUSE_MAX_MS: Final = (200, 700, 2_000)
 """Between two backups."""
 
 
@@ -77,22 +79,29 @@ class BackupOperator(CoroutineClient):
             Path("/backups"), file_system=self._disk, threads=_AtOnce, chunk_bytes=CHUNK_BYTES
         )
         self._stall_max_ms = self.world.random.choice(STALL_MAX_MS)
+        site.network.slow_ms[self.number] = self.world.random.choice(DELAY_MAX_MS)
         self._restores_topic = self.world.chance(1 / 3)
         self.last_error: OttlaError | None = None
 
     async def live(self) -> None:
         pause_max_ms, is_last = self.world.random.choice(PAUSE_MAX_MS), False
+        changes, avoids_erasing = self._source.changes, self.world.chance(1 / 2)
         self._stall_soon()
         while not is_last:
             await self.wait(1, 200 if self.ending else pause_max_ms)
+            if changes.is_erasing and avoids_erasing:
+                continue
             beginning, is_last = Beginning(self._source), self.ending
             self.note("begins a backup")
+            changes.is_backing_up = True
             try:
                 await self._capture(self._admin, self._store, _unreported).run(full=False)
             except OttlaError as error:
                 self._failed("failed backups", error)
                 is_last = False
                 continue
+            finally:
+                changes.is_backing_up = False
             self.world.counts["backups"] += 1
             self.note(f"has created backup {self._store.numbers()[-1]}")
             prune(self._store, keep=1, since_ms=None, advance=_unreported)
@@ -145,11 +154,16 @@ class BackupOperator(CoroutineClient):
 class BackupWorkload:
     """Implements :class:`~ottla.simulation.service_workload.ServiceWorkload`."""
 
-    def __init__(self, plan: Plan, capture: type[Capture] = Capture) -> None:
+    def __init__(
+        self, plan: Plan, capture: type[Capture] = Capture, only: type[Changer] | None = None
+    ) -> None:
+        """For planted faults, ``only`` selects one kind of client, and scheduled records."""
+        world = plan.world
         self._capture = capture
+        self._kinds = [only] if only else [k for k in (Mover, Relay, Eraser) if world.chance(2 / 3)]
         self._plan = plan
-        self._queue = QueueWorkload(plan) if plan.world.chance(1 / 2) else None
-        self._schedule = ScheduleWorkload(plan) if plan.world.chance(1 / 2) else None
+        self._queue = QueueWorkload(plan) if not only and world.chance(1 / 2) else None
+        self._schedule = ScheduleWorkload(plan) if only or world.chance(1 / 2) else None
         self._services = [each for each in (self._queue, self._schedule) if each is not None]
         self.topics: Sequence[NewTopic] = [t for each in self._services for t in each.topics]
         self.requests: Sequence[Request] = [
@@ -162,8 +176,7 @@ class BackupWorkload:
         plan, changes = self._plan, Changes()
         source = Source(plan, site.history, changes, self._queue, self._schedule)
         self._operator = BackupOperator(site, source, self._capture)
-        kinds = [kind for kind in (Mover, Relay, Eraser) if plan.world.chance(2 / 3)]
-        self._clients = [*(kind(site, plan, changes) for kind in kinds), self._operator]
+        self._clients = [*(kind(site, plan, changes) for kind in self._kinds), self._operator]
         for service in self._services:
             service.start(site)
         for client in self._clients:

@@ -32,6 +32,7 @@ from ottla.model.errors import OttlaError, StorageError
 from ottla.model.ids import BrokerId, MetadataOffset
 from ottla.runtime.open_files import OpenFiles
 from ottla.security.session import Sasl
+from ottla.simulation.admin_client import for_admin_clients
 from ottla.simulation.compactions import SimulatedCompactions
 from ottla.simulation.disk import SimulatedCrash
 from ottla.simulation.machine import Machine
@@ -194,7 +195,8 @@ class SimulatedBroker(Broker):
         if self.machine.machinery.plant is not None:
             self.machine.machinery.plant(parts)
         server = SimulatedServer(self._tasks)
-        for add_to in between_brokers(parts):
+        for_admins = for_admin_clients(served, self._process.clock, self._calls)
+        for add_to in (*between_brokers(parts), *for_admins):
             add_to(cast("Any", server))
         self._listen(server)
         self._grpc = cast("Any", _Listeners(address_of(self.machine.id)))

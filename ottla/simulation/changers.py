@@ -49,6 +49,8 @@ RESULTS: Final = TopicPartition("results", 0)
 CUSTOMERS: Final = TopicPartition("customers", 0)
 RELAY_GROUP: Final = "relay"
 
+HURRIED_MS: Final = 60
+
 PARTITIONS_ADDED_MAX: Final = 4
 """By one :class:`Mover`, in new and in existing topics; each makes a seed slower."""
 
@@ -76,6 +78,10 @@ class Changes:
     moves: list[Move] = field(default_factory=list)
     results: list[bytes] = field(default_factory=list)
     """The relay commits offset ``n`` after the first ``n`` of these were acknowledged."""
+    is_backing_up: bool = False
+    """While a backup runs, the clients hurry, so that their steps fall between its requests."""
+    is_erasing: bool = False
+    """Whether :data:`CUSTOMERS` is compacted at the moment."""
 
 
 class Changer(CoroutineClient):
@@ -90,10 +96,10 @@ class Changer(CoroutineClient):
         self._producer: TransactionalProducer | None = None
 
     async def live(self) -> None:
-        pause_max_ms = self.world.between(100, 600)
+        pause_max_ms = self.world.between(200, 600)
         while not self.ending:
             await self.step()
-            await self.wait(1, pause_max_ms)
+            await self.wait(1, HURRIED_MS if self._changes.is_backing_up else pause_max_ms)
 
     async def step(self) -> None:
         """Make one change."""
@@ -147,7 +153,7 @@ class Mover(Changer):
 
     async def step(self) -> None:
         steps = [self._write_letter, self._move, self._move]
-        if self._added < PARTITIONS_ADDED_MAX:
+        if self._added < PARTITIONS_ADDED_MAX and self._changes.is_backing_up:
             steps += [self._add_topic, self._add_partition]
         await self.world.random.choice(steps if self._written else steps[:1])()
 
@@ -207,7 +213,7 @@ class Relay(Changer):
         value, builder, wall_ms = self._new_value(), BatchBuilder(), self.clock.wall_ms()
         headers = [
             (schedule_headers.TOPIC, RESULTS.topic.encode()),
-            (schedule_headers.NOT_BEFORE, b"%d" % (wall_ms + self.world.between(0, 500))),
+            (schedule_headers.NOT_BEFORE, b"%d" % (wall_ms + self.world.between(0, 100))),
         ]
         builder.append(key=value, value=value, headers=headers, timestamp_ms=wall_ms)
         await self._append(TopicPartition(SCHEDULED_RECORDS, 0), builder)
@@ -220,12 +226,18 @@ class Eraser(Changer):
     async def step(self) -> None:
         await self._set_policy("delete")
         await self._update(tombstones=0.0)
+        # A backup reuses chunks only if the log still has its last batch.
+        value, builder = self._new_value(), BatchBuilder()
+        builder.append(key=value, value=value, timestamp_ms=self.clock.wall_ms())
+        await self._append(CUSTOMERS, builder)
         await self.wait(300, 1_500)
+        self._changes.is_erasing = True
         await self._set_policy("compact")
         for _ in range(3):
             await self._update(tombstones=1 / 2)
             await self.wait(200, 500)
         await self._set_policy("delete")
+        self._changes.is_erasing = False
 
     async def _update(self, *, tombstones: float) -> None:
         updates, builder = Updates(tombstones, producers_expire=False), BatchBuilder()

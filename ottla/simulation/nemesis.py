@@ -751,7 +751,8 @@ class Nemesis:
     def _reassignment(self) -> None:
         partition = self._world.random.choice(sorted(self._invariants.ledgers))
         image = self._invariants.image.partition(partition)
-        assert image is not None, partition
+        if image is None:
+            return  # its topic was deleted
         replicas: tuple[BrokerId, ...] = ()
         if not (image.adding_replicas or image.removing_replicas) or self._world.chance(1 / 2):
             numbers = [machine.id for machine in self._machines]

@@ -33,7 +33,6 @@ from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
 from ottla.model.image import PartitionImage
 from ottla.record.batch import split_batches
 from ottla.replication.leader import ACKS_ALL
-from ottla.simulation.admin_client import for_admin_clients
 from ottla.simulation.broker import SimulatedBroker
 from ottla.simulation.conversation import (
     Ask,
@@ -228,8 +227,6 @@ class BrokerProcess(Process):
     def _listen(self, server: SimulatedServer) -> None:
         """Be reached by other brokers, and by clients."""
         self._server = server
-        for add_to in for_admin_clients(self.broker.services, self.clock, self.broker._calls):  # noqa: SLF001
-            add_to(server)
         self.machine.network.listen(self, self)
         Verifier(self, self.broker).start()
 

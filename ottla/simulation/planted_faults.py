@@ -6,11 +6,13 @@ substitutes for the real one without changing it. All of these bugs have occurre
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+from ottla.backup.capture import Capture
 from ottla.cluster.controller.log_reporter import DueReports, HostedLog
 from ottla.cluster.partitions.disk_watch import DiskWatch
 from ottla.controller.raft.engine import RaftEngine
@@ -24,8 +26,11 @@ from ottla.replication.follower import PartitionFollower
 from ottla.replication.follower_progress import FollowerProgress
 from ottla.replication.leader import PartitionLeader
 from ottla.replication.removals import RemovalGuard
+from ottla.simulation import planted_in_backups as backups
 from ottla.simulation import planted_in_voters as voters
 from ottla.simulation.backlogs import BacklogWorkload
+from ottla.simulation.backups import BackupWorkload
+from ottla.simulation.changers import Changer, Eraser, Mover, Relay
 from ottla.simulation.disk import SimulatedDisk
 from ottla.simulation.machine import Machinery
 from ottla.simulation.planted_in_coordinators import (
@@ -61,7 +66,7 @@ from ottla.simulation.planted_in_queues import (
 from ottla.simulation.planted_in_schedules import cancel_replacements, forget_cancellations
 from ottla.simulation.publishers import PublishWorkload
 from ottla.simulation.queue_workload import QueueWorkload
-from ottla.simulation.scenario import VOTERS, Profile
+from ottla.simulation.scenario import BACKUPS, VOTERS, Profile
 from ottla.simulation.schedules import ScheduleWorkload
 from ottla.simulation.schemas import NeverCatchesUp, SchemaWorkload
 from ottla.simulation.subscribers import SubscribeWorkload, commit_what_is_delivered
@@ -297,6 +302,27 @@ def _in_voters(
 ) -> PlantedFault:
     profile = replace(VOTERS, machinery=machinery, weights={fault: 1}, founders=(founders,))
     return PlantedFault(what=what, profile=profile, found_by=frozenset(found_by), seeds_max=300)
+
+
+def _in_backups(
+    what: str,
+    capture: type[Capture],
+    only: type[Changer],
+    *found_by: str,
+    faults: Sequence[str] = ("preferred leaders",),
+) -> PlantedFault:
+    profile = replace(
+        BACKUPS,
+        services=((1.0, partial(BackupWorkload, capture=capture, only=only)),),
+        weights=dict.fromkeys(faults, 1),
+        interval_ms=(700, 1_000),
+        duration_ms=(8_000, 8_000),
+        transactions=0.0,
+        compaction=float(only is Eraser),
+        hanging_disk_drill=0.0,
+        hanging_leader_drill=0.0,
+    )
+    return PlantedFault(what=what, profile=profile, found_by=frozenset(found_by), seeds_max=60)
 
 
 _TWO_MAJORITIES: Final = ("ElectionSafety", "MetadataLogMatching", "BrokerKeepsRunning")
@@ -665,6 +691,47 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             pause_max_ms=(500, 900),
         ),
         found_by=frozenset({"SchemaIsKnownEverywhere"}),
+    ),
+    "torn-backup": _in_backups(
+        "transactions commit while a backup reads the ends of the logs",
+        backups.LetsTransactionsCommit,
+        Relay,
+        "RestoredTransactions",
+    ),
+    "unlisted-partition": _in_backups(
+        "a backup misses a partition that is created while it begins",
+        backups.MissesNewPartitions,
+        Mover,
+        "RestoredTransactions",
+    ),
+    "offset-ahead": _in_backups(
+        "a backup has the progress of groups and queues without its results",
+        backups.ReadsOffsetsLast,
+        Relay,
+        "RestoredOffsetIsNotAhead",
+        "RestoredJobIsKept",
+        "RestoredScheduleIsKept",
+    ),
+    "revived-value": _in_backups(
+        "a backup reuses a chunk from which compaction has removed records",
+        backups.ReusesCompactedChunks,
+        Eraser,
+        "RestoredIsTheLog",
+        "ErasedStaysErased",
+    ),
+    "lost-move": _in_backups(
+        "a backup skips records that move to another log while it runs",
+        backups.SkipsDeletedRecords,
+        Mover,
+        "MovedIsRestored",
+    ),
+    "commits-by-time": _in_backups(
+        "a restore aborts the commits of a coordinator whose clock was ahead",
+        backups.OrdersCommitsByTime,
+        Relay,
+        "RestoredTransactions",
+        "RestoredOffsetIsNotAhead",
+        faults=("clock jump", "stop"),
     ),
     "several-voters": _in_voters(
         "one change adds several voters",

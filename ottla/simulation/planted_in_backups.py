@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from uuid import UUID
 
 from ottla.backup.capture import Capture
-from ottla.backup.copying import PartitionCopier
+from ottla.backup.copying import Copied, PartitionCopier, Wanted
 from ottla.backup.cut import ClusterCut, Cutter, Metadata
 from ottla.backup.manifest import Chunk, Manifest, StoredFile
 from ottla.client.offset_lookup import LATEST
@@ -18,8 +19,12 @@ class _IgnoresCommits(Cutter):
     async def _ends_between_commits(
         self, metadata: Metadata, partitions: Collection[TopicPartition]
     ) -> dict[TopicPartition, int]:
-        await self._release(metadata)
+        del metadata
         return await self._ends(partitions)
+
+    async def _settle(self, metadata: Metadata, *, hold_ms: int) -> int:
+        del hold_ms
+        return await super()._settle(metadata, hold_ms=0)
 
 
 class _KeepsFirstMetadata(Cutter):
@@ -35,9 +40,16 @@ class _ReadsOffsetsLast(Cutter):
 
 
 class _TrustsChunks(PartitionCopier):
+    counted: frozenset[TopicPartition] = frozenset()
+
+    async def copy(self, wanted: Wanted) -> Copied:
+        if wanted.counted is not None:
+            self.counted |= {wanted.partition}
+        return await super().copy(wanted)
+
     async def _unchanged(self, partition: TopicPartition, chunks: list[Chunk]) -> list[Chunk]:
-        del partition
-        return chunks
+        is_compacted = partition in self.counted
+        return await super()._unchanged(partition, chunks) if is_compacted else chunks
 
 
 class LetsTransactionsCommit(Capture):
@@ -59,7 +71,7 @@ class ReadsOffsetsLast(Capture):
 
 
 class ReusesCompactedChunks(Capture):
-    """Reuses chunks without comparing them with the log."""
+    """Compares chunks with the log only if the topic is compacted now."""
 
     copier_type = _TrustsChunks
 
@@ -67,8 +79,11 @@ class ReusesCompactedChunks(Capture):
 class SkipsDeletedRecords(Capture):
     """Leaves out the records that are deleted before they are copied."""
 
-    def _overtaken(self, partition: TopicPartition) -> None:
-        del partition
+    async def _copy(self, key: tuple[UUID, int], wanted: Wanted, copier: PartitionCopier) -> None:
+        await super()._copy(key, wanted, copier)
+        copy = self._copies.get(key)
+        if copy and copy.start_offset > wanted.offsets.start and wanted.counted is None:
+            self._changed.discard(wanted.partition)
 
 
 class OrdersCommitsByTime(Capture):

@@ -5,7 +5,7 @@
                              unless that was deleted
 ``RestoredIsTheLog``         a restored log is a range of the source's; if compacted, it has the
                              values that the source had at its end offset
-``ErasedStaysErased``        it lacks what was deleted before it began
+``ErasedStaysErased``        it lacks what was deleted or compacted away before it began
 ``RestoredTransactions``     a transaction is whole or absent, and whole if it was committed
                              before the backup began or before a result of it
 ``MovedIsRestored``          a record that moved to another log is in one of the two
@@ -18,7 +18,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from typing import Any, Final, cast
@@ -32,6 +32,7 @@ from ottla.model.ids import BrokerId, Offset, TopicPartition
 from ottla.model.replacing import replace
 from ottla.model.topic_names import CONSUMER_OFFSETS, INTERNAL_TOPICS, TRANSACTION_STATE
 from ottla.record.batch import RecordBatch
+from ottla.record.records import iterate_records
 from ottla.simulation import schedules
 from ottla.simulation.applications import Coordinator, CoroutineClient
 from ottla.simulation.changers import LEDGER, RELAY_GROUP, RESULTS, Changes
@@ -43,6 +44,7 @@ from ottla.simulation.machine import Machinery
 from ottla.simulation.network import Network
 from ottla.simulation.node import DATA, BrokerMachine
 from ottla.simulation.queue_workload import DEAD_LETTERS, QueueWorkload, dead_letters_in
+from ottla.simulation.recovery import logs_of
 from ottla.simulation.schedules import ScheduleWorkload
 from ottla.simulation.service_workload import Plan, partitions_of
 from ottla.simulation.share_workers import ShareWorker
@@ -94,7 +96,29 @@ class Beginning:
         self.committed: Final = {
             each for each in source.transactions() if each.fate is Fate.COMMITTED
         }
+        self.erased: Final = {each: _erased(source.plan, each) for each in self.offsets}
+        """The offsets of the records that compaction had removed from all replicas."""
         self.scheduled: Final = source.schedule.accepted() if source.schedule else set()
+
+
+def _erased(plan: Plan, partition: TopicPartition) -> set[int]:
+    ledger = plan.invariants.ledger(partition)
+    if not ledger.is_compacted or partition.topic in INTERNAL_TOPICS or _has_hurt_disk(plan):
+        return set()
+    logs = logs_of(plan.machines, partition)
+    if ledger.image is None or not logs.keys() >= set(ledger.image.replicas):
+        return set()
+    present = (batch for log in logs.values() for batch in read_whole_log(log))
+    return _offsets_in(ledger.committed_batches) - _offsets_in(present)
+
+
+def _has_hurt_disk(plan: Plan) -> bool:
+    return any(each.has_wrong_files or each.disk_was_hurt for each in plan.machines)
+
+
+def _offsets_in(batches: Iterable[RecordBatch]) -> set[int]:
+    data = (batch for batch in batches if not batch.header.is_control)
+    return {record.offset for batch in data for record in iterate_records(batch)}
 
 
 class _FirstContents:
@@ -236,6 +260,11 @@ class RestoredCluster:
             # A broker whose files were replaced by older ones knows nothing of a deletion.
             if backup.start_offset < min(then.start, ledger.low_watermark):
                 raise Violation("ErasedStaysErased", what)
+            revived = self._beginning.erased[partition] & _offsets_in(
+                self._first.logs[partition][1]
+            )
+            if revived and not _has_hurt_disk(self._source.plan):
+                raise Violation("ErasedStaysErased", f"{partition} has offsets {sorted(revived)}")
 
     def _check_transactions(self) -> None:
         image, ever = self._source.plan.invariants.image, _all(self._ever)

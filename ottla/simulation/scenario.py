@@ -614,7 +614,7 @@ MOVES: Final = replace(
 
 BACKUPS: Final = replace(
     QUEUES,
-    weights={**WEIGHTS, "clock jump": 8, "preferred leaders": 6, "reassignment": 0},
+    weights={**WEIGHTS, "clock jump": 8, "preferred leaders": 6},
     interval_ms=(700, 2_500),
     transactions=1 / 2,
     compaction=1 / 2,
