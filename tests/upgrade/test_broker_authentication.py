@@ -7,9 +7,12 @@ from ottla.client import NewTopic
 from ottla.client.blocking import Admin, Producer
 from ottla.model.metadata_levels import ACCESS_CONTROL
 from ottla.security.broker_secret import create_secret_file
+from tests.upgrade.release import RELEASES
 from tests.upgrade.versions import NEW, Version, cluster_of, wait_in_sync
 
 pytestmark = [pytest.mark.integration, pytest.mark.upgrade, pytest.mark.timeout(900)]
+
+WITHOUT_SECRET = [each for each in RELEASES if each.metadata_level == ACCESS_CONTROL]
 
 
 def restart_each(cluster, setting):
@@ -34,7 +37,7 @@ def is_exposed(broker):
     return True
 
 
-@pytest.mark.from_level(ACCESS_CONTROL)
+@pytest.mark.parametrize("release", WITHOUT_SECRET, indirect=True, ids=str)
 def test_two_rounds_of_restarts_close_the_calls_between_brokers(release, tmp_path):
     create_secret_file(tmp_path / "secret")
     with cluster_of(Version.of(release), release, 3, tmp_path) as cluster:

@@ -7,7 +7,7 @@ import pytest
 
 from ottla.client import NewTopic
 from ottla.client.blocking import Admin, Producer
-from ottla.model.metadata_levels import TRANSACTIONS
+from ottla.model.metadata_levels import MOVE_GOALS, TRANSACTIONS
 from tests.integration.growing import GrowingCluster, grow_and_replace
 from tests.upgrade.versions import NEW, Version, cluster_of
 
@@ -33,7 +33,7 @@ def test_single_broker_of_a_release_grows_and_is_replaced_under_load(
         load = cluster.start_load()
         cluster.ottla("cluster", "finish-upgrade", "--yes")
 
-        account = grow_and_replace(cluster, load, is_upgraded=True)
+        account = grow_and_replace(cluster, load, is_upgraded=release.metadata_level < MOVE_GOALS)
 
         assert cluster.ottla("consume", "old", "--from-beginning").encode().split() == RECORDS
     record_property("account", account)

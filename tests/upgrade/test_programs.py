@@ -105,7 +105,7 @@ def offered_now() -> dict[str, Any]:
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize("version", sorted(p.parent.name for p in PROGRAMS.glob("*/offered.json")))
+@for_each_release
 def test_everything_that_a_release_offered_is_still_there(
     version: str, offered_now: dict[str, Any]
 ) -> None:

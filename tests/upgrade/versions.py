@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from ottla import __version__
 from ottla.client import Admin, PartitionDescription
+from ottla.model.metadata_levels import JOURNAL
 from ottla.testing.broker_process import Launcher, spawn
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.upgrade.release import REPOSITORY, Release
@@ -92,7 +93,7 @@ def cluster_of(version: Version, release: Release, size: int, directory: Path) -
         data_directory=directory,
         settings=settings,
         launcher=version.launch,
-        makes_secret=False,  # the releases have no such setting
+        makes_secret=release.metadata_level >= JOURNAL,  # earlier releases have no such setting
         start_timeout_s=START_TIMEOUT_S,
     )
 
