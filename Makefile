@@ -94,6 +94,10 @@ deploy: $(READY)     ## the Helm chart in a real API server, and three servers u
 fuzz: $(READY)       ## damaged frames for the codec of Kafka's protocol
 	@$(PY) -m tests.wire.fuzz --seconds 15
 
+.PHONY: values
+values: $(READY)     ## generated classes, schemas and values, judged by other libraries; EXAMPLES=10000 SEED=1
+	@OTTLA_VALUE_EXAMPLES=$(or $(EXAMPLES),10000) OTTLA_VALUE_SEED=$(or $(SEED),1) $(PYTEST) -n 2 --timeout 0 -k generated tests/values
+
 workflows:           ## check .github/workflows with actionlint
 	@scripts/check-workflows
 

@@ -37,6 +37,7 @@ from benchmarks import (
     start_up,
     storage,
     transactions,
+    typed_values,
 )
 from benchmarks.load.tool import BenchmarkError
 from benchmarks.report import HEADING, Figure
@@ -52,6 +53,7 @@ QUESTIONS: dict[str, tuple[str, Callable[[Path], list[Figure]]]] = {
     "grpc": ("The streaming gRPC API", grpc_streams.measure),
     "kafka": ("Kafka's protocol", kafka_server.measure),
     "client": ("The client library", client_library.measure),
+    "typed": ("Typed values, beside confluent-kafka's serializers", typed_values.measure),
     "idle": ("Three brokers that have nothing to do", idle.measure),
     "compaction": ("Compaction", compaction.measure),
     "replicated": ("Three brokers, everything replicated", replicated.measure),

@@ -1,8 +1,8 @@
 """How many typed values per CPU second do ``ottla.client`` and confluent-kafka encode and decode?
 
-Both turn the same objects into framed bytes and back, with a broker's schema registry, and with
-their default settings. confluent-kafka takes dictionaries or messages, so it is given functions
-that were written for these classes. No records are sent: that costs the same for all types.
+Both turn the same objects into framed bytes and back, with a broker's schema registry.
+confluent-kafka takes dictionaries or messages, so it is given functions that were written for these
+classes. No records are sent: that costs the same for all types.
 """
 
 from __future__ import annotations
@@ -29,8 +29,9 @@ from ottla.schemas.model import ResolvedSchema, Schema, SchemaType
 from ottla.schemas.parsing import parse_protobuf
 from ottla.testing.broker_process import BrokerProcess
 
-ROUNDS = 5
-ROUND_S = 0.2
+ROUNDS = 25
+ROUND_S = 0.03
+"""Short turns, so that a change in the machine's speed affects both libraries alike."""
 OPTIONS = {"subject.name.strategy.type": "TOPIC"}
 PROTO = Schema(
     SchemaType.PROTOBUF,
@@ -113,9 +114,9 @@ def _compared(name: str, value: object, ours: Pair, theirs: Pair) -> Iterator[Fi
 def _rate(convert: Callable[[Any], object], given: object) -> float:
     count, start_s = 0, time.thread_time()
     while (elapsed_s := time.thread_time() - start_s) < ROUND_S:
-        for _ in range(200):
+        for _ in range(100):
             convert(given)
-        count += 200
+        count += 100
     return count / elapsed_s
 
 

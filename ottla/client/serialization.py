@@ -80,8 +80,6 @@ def deserializer_for(kind: object, name: str = "value_type") -> Deserializer | N
     """
     if kind in (None, bytes, bytes | None):
         return None
-    if kind in (str, str | None):
-        return bytes.decode
     if (message := protobuf_class(kind)) is not None:
         parse: Deserializer = message.FromString
         return parse
@@ -94,17 +92,17 @@ def deserializer_for(kind: object, name: str = "value_type") -> Deserializer | N
         ) from None
 
 
-def _reader(kind: object) -> Deserializer:
+def _reader(kind: object) -> Deserializer | None:
     """Return the reverse of :func:`to_bytes`, which sends text and bytes without JSON's quotes."""
-    if isinstance(kind, type) and issubclass(kind, str) and not issubclass(kind, Enum):
-        return lambda content: kind(content.decode())
+    if isinstance(kind, type) and str in kind.__mro__[1:] and not issubclass(kind, Enum):
+        cls: Any = kind
+        return lambda content: cls(content.decode())
     read_json = json_reader(kind)
-    try:
-        members = [
-            one for one in shapes.members_of(shapes.shape_of(kind)) if one.cls is not NoneType
-        ]
-    except NameError:  # pydantic has resolved its annotations in another way
-        return read_json
+    members = [
+        each for each in shapes.members_of(shapes.shape_of(kind)) if each.cls is not NoneType
+    ]
+    if len(members) == 1 and type(members[0]) is shapes.Scalar and members[0].cls in (str, bytes):
+        return bytes.decode if members[0].cls is str else None
     bare = {each: one for each in members if (one := _bare_reader(each))}
     if not bare:
         return read_json

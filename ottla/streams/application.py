@@ -24,7 +24,12 @@ from ottla.model.limits import BATCH_BYTES_MAX
 from ottla.streams.connection import RESPONSE_LIMIT, connection
 from ottla.streams.instance import take_instance
 from ottla.streams.progress import Progress
-from ottla.streams.schemas import SchemaDeserializer, Schemas, SchemaSerializer
+from ottla.streams.schemas import (
+    CheckedJSONSerializer,
+    SchemaDeserializer,
+    Schemas,
+    SchemaSerializer,
+)
 from ottla.streams.topics import ClusterTopics
 from ottla.streams.windows import WindowCloser, times_of
 
@@ -115,14 +120,18 @@ class Application(QuixApplication):
         That deserializer decodes records with a schema, and reads others as JSON. That serializer
         encodes by the latest schema of the topic's subject.
         """
-        reader, writer = SchemaDeserializer(self._schemas), SchemaSerializer(self._schemas)
+        reader = SchemaDeserializer(self._schemas)
+        writers = {"schema": SchemaSerializer(self._schemas), "json": CheckedJSONSerializer()}
         return super().topic(
             name,
             *(
                 reader if each == "schema" else each
                 for each in (value_deserializer, key_deserializer)
             ),
-            *(writer if each == "schema" else each for each in (value_serializer, key_serializer)),
+            *(
+                writers.get(each, each) if isinstance(each, str) else each
+                for each in (value_serializer, key_serializer)
+            ),
             config,
             timestamp_extractor,
         )

@@ -16,11 +16,13 @@ from contextlib import suppress
 from functools import cached_property
 from typing import Any, Final, TypeVar
 
+import msgspec
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient, ConfigResource
 from quixstreams.models import (
     Deserializer,
     JSONDeserializer,
+    JSONSerializer,
     SchemaRegistryClientConfig,
     SerializationContext,
     SerializationError,
@@ -41,6 +43,7 @@ from ottla.config.registry_settings import REGISTRY_ADVERTISED, parse_urls
 from ottla.model.errors import InvalidConfigError
 from ottla.schemas.codec.base import SchemaMismatchError
 from ottla.schemas.codec.framing import frame_of, looks_like_json
+from ottla.schemas.codec.json_values import check_untyped
 
 T = TypeVar("T")
 
@@ -124,7 +127,8 @@ class SchemaDeserializer(Deserializer):
     def __init__(self, schemas: Schemas) -> None:
         super().__init__()
         self._schemas = schemas
-        self._json = JSONDeserializer()
+        # orjson, the default, turns integers of more than 64 bits into floats.
+        self._json = JSONDeserializer(loads=msgspec.json.decode)
 
     def __call__(self, value: bytes, ctx: SerializationContext) -> object:
         frame = frame_of(value, ctx.headers or (), ctx.field)
@@ -139,6 +143,19 @@ class SchemaDeserializer(Deserializer):
             return self._json(codec.to_json(frame.body), ctx)
         except (SchemaNotFoundError, NoSchemaRegistryError, SchemaMismatchError) as error:
             raise SerializationError(f"the data names schema {frame.schema_id}: {error}") from error
+
+
+class CheckedJSONSerializer(JSONSerializer):
+    """Rejects NaN and infinity, which the JSON of Quix Streams turns into null."""
+
+    def __call__(self, value: object, ctx: SerializationContext) -> bytes:
+        text: bytes = super().__call__(value, ctx)
+        try:
+            if b"null" in text and msgspec.json.decode(text) != value:
+                check_untyped(value)
+        except (SchemaMismatchError, TypeError) as error:
+            raise SerializationError(f"the data cannot be sent as JSON: {error}") from error
+        return text
 
 
 class SchemaSerializer(Serializer):

@@ -19,6 +19,7 @@ from ottla.streams import Application  # noqa: E402 -- first, for it silences a 
 from confluent_kafka import schema_registry as confluent  # noqa: E402
 from confluent_kafka.schema_registry import avro, json_schema, protobuf  # noqa: E402
 from confluent_kafka.serialization import SerializationContext  # noqa: E402
+from quixstreams.models import SerializationError  # noqa: E402
 from quixstreams.models.serializers.avro import AvroSerializer  # noqa: E402
 
 from ottla.client import blocking  # noqa: E402
@@ -155,3 +156,15 @@ def test_application_finds_the_registry(broker, topic, address, tmp_path):
         value_type=Order,
     ) as consumer:
         assert {consumer.getone().value.id for _ in range(2)} == {7, 8}
+
+
+def test_json_keeps_large_integers_and_rejects_nan(broker, topic, tmp_path):
+    app = Application(broker_address=broker.kafka_address, consumer_group=topic, state_dir=tmp_path)
+    send(broker, topic, {})
+    defined = app.topic(topic)
+    context = SerializationContext(topic, "value")
+
+    assert defined._value_deserializer(b"[%d]" % (2**64 + 1), context) == [2**64 + 1]
+    assert defined.serialize(value={"celsius": None}).value == b'{"celsius":null}'
+    with pytest.raises(SerializationError, match="field celsius: JSON has no nan"):
+        defined.serialize(value={"celsius": float("nan")})

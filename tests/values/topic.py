@@ -2,6 +2,7 @@
 
 import asyncio
 import dataclasses
+import json
 import math
 import os
 import random
@@ -26,7 +27,7 @@ from tests.client.schemas.fake_registry import Subjects
 
 EXAMPLES = int(os.environ.get("OTTLA_VALUE_EXAMPLES", "100"))
 FIRST_SEED = int(os.environ.get("OTTLA_VALUE_SEED", "1"))
-VALUES_PER_SEED = 5
+VALUES_PER_SEED = 5 if EXAMPLES < 1_000 else 10
 
 REJECTIONS = (
     TypeError,
@@ -47,7 +48,7 @@ class _Registry(SchemaRegistry):
         self._use(None)
 
     async def request(self, method, path, body=None, **_):
-        if (document := self._subjects.respond(method, path, body)) is None:
+        if (document := self._subjects.respond(method, path, json.loads(json.dumps(body)))) is None:
             raise SchemaNotFoundError(path, 40403)
         return msgspec.to_builtins(document)
 

@@ -46,19 +46,18 @@ _DRAFT: Final = "https://json-schema.org/draft/2020-12/schema"
 
 def avro_schema(kind: type) -> Schema:
     """Return the Avro schema of a class; raises :exc:`InvalidSchemaError`, naming the field."""
-    try:
-        shape = shapes.shape_of(kind)
-    except (TypeError, NameError) as error:
-        raise InvalidSchemaError(f"{kind.__name__} has no Avro type: {error}") from None
-    return Schema(SchemaType.AVRO, json.dumps(_Avro().of(shape, kind.__name__)))
+    return Schema(SchemaType.AVRO, json.dumps(_Avro().of(shapes.shape_of(kind), kind.__name__)))
 
 
-def json_schema(kind: type) -> Schema:
-    """Return the JSON Schema of a class; raises :exc:`InvalidSchemaError`."""
+def json_schema(kind: type, *, by_read_names: bool = False) -> Schema:
+    """Return the JSON Schema of a class; raises :exc:`InvalidSchemaError`.
+
+    With ``by_read_names``, a model's fields have the names that it reads, as in release 0.3.0.
+    """
     try:
-        document = _json_document(kind)
+        document = _json_document(kind, by_read_names=by_read_names)
     except (TypeError, NameError) as error:
-        raise InvalidSchemaError(f"{kind.__name__} has no JSON Schema: {error}") from None
+        raise InvalidSchemaError(f"{_failing_field(kind)} has no JSON Schema: {error}") from None
     definitions = document.pop("$defs", {})
     if root := document.pop("$ref", None):
         name = root.rpartition("/")[2]
@@ -72,11 +71,22 @@ def json_schema(kind: type) -> Schema:
     return Schema(SchemaType.JSON, json.dumps(document))
 
 
-def _json_document(kind: type) -> dict[str, Any]:
+def _failing_field(kind: type) -> str:
+    """Return the path of the innermost field for which msgspec has no schema."""
+    for path, shape in reversed(list(shapes.parts_of(shapes.shape_of(kind), kind.__name__))):
+        try:
+            if not shape.in_pydantic:
+                msgspec.json.schema(shape.annotation, schema_hook=nested_schema)
+        except (TypeError, NameError):
+            return path
+    return kind.__name__
+
+
+def _json_document(kind: type, *, by_read_names: bool) -> dict[str, Any]:
     if not shapes.is_pydantic(kind):
         return msgspec.json.schema(kind, schema_hook=nested_schema)
     adapter = import_module("pydantic").TypeAdapter(kind)
-    if not renames_fields(shapes.shape_of(kind)):
+    if by_read_names or not renames_fields(shapes.shape_of(kind)):
         return dict(adapter.json_schema())
     document = dict(adapter.json_schema(mode="serialization"))
     for each in (document, *document.get("$defs", {}).values()):
@@ -111,7 +121,7 @@ class _Avro:
         self._definitions: dict[str, Any] = {}
         """The records and enums that are complete, by name."""
 
-    def of(self, shape: shapes.Shape, path: str) -> Any:  # noqa: ANN401, PLR0911 -- JSON
+    def of(self, shape: shapes.Shape, path: str) -> Any:  # noqa: ANN401, C901, PLR0911 -- JSON
         if _is_naive(shape):
             return _LOCAL_TIMESTAMP
         match shape:
@@ -134,6 +144,8 @@ class _Avro:
             case shapes.Class(is_array=False):
                 return self._record(shape, path)
         name = getattr(shape.annotation, "__name__", shape.annotation)
+        if hasattr(shape.cls, "__dataclass_fields__") or hasattr(shape.cls, "__struct_fields__"):
+            name = f"{name}, as an array or with annotations that are not defined in its module,"
         raise InvalidSchemaError(
             f"{path} has no Avro type: {name} is not supported; annotate it with a more specific "
             "type, or use JSON Schema"
@@ -186,7 +198,7 @@ def _is_naive(shape: shapes.Shape) -> bool:
 def _default(member: shapes.Member) -> object:
     """Return a field's default. Factories such as ``uuid4`` would change the schema each time."""
     factory = member.default_factory
-    if member.default is not _NO_DEFAULT:
+    if member.default is not _NO_DEFAULT and member.default is not msgspec.UNSET:
         return shapes.to_plain(member.default)
     if factory in (list, dict, set, frozenset, tuple):
         return shapes.to_plain(factory())

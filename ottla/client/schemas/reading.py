@@ -53,6 +53,9 @@ UNKNOWN_ID_MS: Final = 10_000
 READERS_MAX: Final = 1_000
 """The pairs of a topic and a schema for which a conversion, and the other versions, are kept."""
 
+VERSION_IDS_MAX: Final = 10_000
+"""The versions of subjects whose ids are kept."""
+
 TEXT_ID_MAX: Final = 2**24 - 1
 """Valid text may begin with a zero byte. With ``str``, only two of them start a look-up."""
 
@@ -97,6 +100,7 @@ class SchemaLookups:
         self._unknown: Cache[SchemaId, _Unknown] = Cache(UNKNOWN_IDS_MAX)
         self._loading: dict[SchemaId, asyncio.Task[None]] = {}
         self._versions: Cache[tuple[SchemaId, str], list[Codec]] = Cache(READERS_MAX)
+        self._ids: Cache[tuple[str, int], int] = Cache(VERSION_IDS_MAX)
         self._wanted: set[tuple[SchemaId, str]] = set()
 
     def codec(self, schema_id: SchemaId) -> Codec:
@@ -141,7 +145,7 @@ class SchemaLookups:
         for wanted in [each for each in self._wanted.copy() if each[0] == schema_id]:
             from ottla.client.schemas.versions import other_versions  # noqa: PLC0415 -- as above
 
-            self._versions.put(wanted, await other_versions(self._registry, *wanted))
+            self._versions.put(wanted, await other_versions(self._registry, *wanted, self._ids))
             self._wanted.discard(wanted)
 
 

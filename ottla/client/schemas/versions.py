@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 from contextlib import suppress
-from typing import Final
+from typing import Final, TypeAlias
 
 from ottla.client.schemas.errors import (
     SchemaNotFoundError,
@@ -13,9 +13,12 @@ from ottla.client.schemas.errors import (
 )
 from ottla.client.schemas.listing import for_each, summaries
 from ottla.client.schemas.registry import SchemaRegistry
+from ottla.schemas.cache import Cache
 from ottla.schemas.codec.base import Codec
 from ottla.schemas.codec.framing import SchemaId
 from ottla.schemas.errors import InvalidSchemaError
+
+Version: TypeAlias = tuple[str, int]
 
 VERSIONS_MAX: Final = 200
 """The latest versions that are loaded. Each takes two requests."""
@@ -27,22 +30,26 @@ _log = logging.getLogger(__name__)
 
 
 async def other_versions(
-    registry: SchemaRegistry, schema_id: SchemaId, subject: str
+    registry: SchemaRegistry, schema_id: SchemaId, subject: str, ids: Cache[Version, int]
 ) -> list[Codec]:
     """Return the codecs, newest first. An outage is raised, so that the record waits.
 
     They are those of ``subject``. A record that was copied from another topic, such as a dead
     letter, or that follows another naming strategy, takes the subjects that have its schema.
+    ``ids`` remembers the id of each version.
     """
     try:
-        versions: list[tuple[str, int | str]] = []
+        versions: list[Version] = []
         for each in await _subjects(registry, schema_id, subject):
             with suppress(SchemaNotFoundError):
                 numbers = sorted(await registry.versions(each, deleted=True), reverse=True)
                 versions += ((each, number) for number in numbers)
-        found = await summaries(registry, versions[:VERSIONS_MAX], deleted=True)
-    except SchemaRegistryAccessError as error:
-        if not error.is_forbidden:
+        del versions[VERSIONS_MAX:]
+        unknown = [each for each in versions if ids.get(each) is None]
+        for found in await summaries(registry, unknown, deleted=True):
+            ids.put((found.subject, found.version), found.id)
+    except (SchemaRegistryAccessError, UnknownRouteError) as error:
+        if isinstance(error, SchemaRegistryAccessError) and not error.is_forbidden:
             raise
         _log.warning("renamed fields of schema %s cannot be followed: %s", schema_id, error)
         return []
@@ -52,8 +59,8 @@ async def other_versions(
             return await registry.codec(other_id)
         return None
 
-    ids = dict.fromkeys(each.id for each in found if each.id != schema_id)
-    return list(filter(None, await for_each(ids, load)))
+    others = dict.fromkeys(each for each in map(ids.get, versions) if each and each != schema_id)
+    return list(filter(None, await for_each(others, load)))
 
 
 async def _subjects(registry: SchemaRegistry, schema_id: SchemaId, own: str) -> list[str]:

@@ -10,11 +10,13 @@ from __future__ import annotations
 import asyncio
 import base64
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final, TypeAlias
 
 from ottla.client.schemas.deriving import avro_schema, json_schema
 from ottla.client.schemas.errors import (
+    IncompatibleSchemaError,
     SchemaNotFoundError,
     SchemaRegistryUnavailableError,
 )
@@ -56,7 +58,7 @@ class SchemaWriter:
 
         Raises :exc:`SchemaMismatchError`.
         """
-        encode_key = self._encoder(topic, "key", key)
+        encode_key = _unchanged if key is None else self._encoder(topic, "key", key)
         encode_value = self._encoder(topic, "value", value)
         if encode_key is None or encode_value is None:
             return None
@@ -129,7 +131,7 @@ class SchemaWriter:
             prefix = prefix_of(schema_id) + encode_message_path(path_of(descriptor))
             return lambda each: prefix + each.SerializeToString(deterministic=part == "key")
         if chosen == "json":
-            schema_id = await self._register(subject, json_schema(kind))
+            schema_id = await self._register_json(subject, kind)
             return _framed(schema_id, partial(write_json, is_key=part == "key"))
         schema = avro_schema(kind)
         codec = await asyncio.to_thread(codec_for, ResolvedSchema(schema))
@@ -147,6 +149,15 @@ class SchemaWriter:
                 registered[each.name] = Reference(each.name, each.name, version)
         text = base64.b64encode(file.serialized_pb).decode()
         return Schema(SchemaType.PROTOBUF, text, tuple(registered[each.name] for each in imports))
+
+    async def _register_json(self, subject: str, kind: type) -> int:
+        try:
+            return await self._register(subject, json_schema(kind))
+        except IncompatibleSchemaError:
+            with suppress(SchemaNotFoundError):  # release 0.3.0 may have registered the class
+                earlier = json_schema(kind, by_read_names=True)
+                return (await self._registry.look_up(subject, earlier)).id
+            raise
 
     async def _register(self, subject: str, schema: Schema) -> int:
         """Return the schema's id. One that is registered already needs no right to write."""

@@ -63,12 +63,13 @@ class AvroCodec:
 
     def writer(self, cls: Any, *, is_key: bool = False) -> Write:
         reader = partial(self.reader, cls)
-        return class_writer(cls, self.root, self._write, reader, is_key=is_key)
+        serialize = self._layout.write if self._is_direct else self._write
+        return class_writer(cls, self.root, serialize, reader, is_key=is_key)
 
     def reader(self, kind: object, versions: Sequence[Codec] | None = ()) -> Read:
         others = [each.root for each in versions or () if isinstance(each, AvroCodec)]
         load = loader(shapes.shape_of(kind), self.root, None if versions is None else others)
-        read_raw, is_direct = self._layout.read, self._is_harmless and not self._is_bytes
+        read_raw, is_direct = self._layout.read, self._is_direct
 
         def read(body: bytes) -> object:
             if not is_direct:
@@ -94,6 +95,10 @@ class AvroCodec:
     def _is_harmless(self) -> bool:
         """Whether the size of any data bounds its depth and its number of values."""
         return is_shallow(self.root, DEPTH_MAX) and _costs_data(self.root)
+
+    @property
+    def _is_direct(self) -> bool:
+        return self._is_harmless and not self._is_bytes
 
     def _write(self, raw: object) -> bytes:
         body = self._layout.write(raw)

@@ -147,18 +147,23 @@ def _with_logical_type(underlying: Single, schema: Parsed) -> Single:
         name=schema.props["logicalType"],
         python=logical.python,
         is_native=False,
-        store=partial(_store_logical, logical, underlying.store),
+        store=_logical_store(logical, underlying.store),
         load=load,
         plain=load if load is unchanged else partial(_load_if_possible, load),
     )
 
 
-def _store_logical(logical: LogicalType, store: Convert, value: object) -> object:
-    try:
-        stored = logical.to_avro(value)
-    except CONVERSION_ERRORS:
-        raise unexpected(logical.expected, value) from None
-    return store(stored)
+def _logical_store(logical: LogicalType, underlying: Convert) -> Convert:
+    to_avro = logical.to_avro
+
+    def store(value: object) -> object:
+        try:
+            stored = to_avro(value)
+        except CONVERSION_ERRORS:
+            raise unexpected(logical.expected, value) from None
+        return underlying(stored)
+
+    return store
 
 
 def _load_if_possible(load: Convert, raw: object) -> object:

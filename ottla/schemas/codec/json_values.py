@@ -22,7 +22,7 @@ import msgspec
 from msgspec import Raw
 
 from ottla.schemas.codec import shapes
-from ottla.schemas.codec.base import Read, SchemaMismatchError, listed, shown
+from ottla.schemas.codec.base import Read, SchemaMismatchError, listed, shown, unexpected
 from ottla.schemas.codec.comparing import Comparison
 from ottla.schemas.codec.shapes import Shape, is_pydantic
 
@@ -50,12 +50,7 @@ def json_reader(kind: object) -> Read:
 
     Raises :exc:`TypeError` or :exc:`NameError` if no JSON can have that type.
     """
-    try:
-        shape = shapes.shape_of(kind)
-    except NameError:
-        if not _mentions_pydantic(kind):
-            raise
-        return _library_reader(kind)
+    shape = shapes.shape_of(kind)
     for path, each in shapes.parts_of(shape):
         if type(each) is Shape and not each.in_pydantic and not _mentions_pydantic(each.annotation):
             try:  # A decoder accepts any class and then fails on every record.
@@ -75,9 +70,9 @@ def nested_schema(kind: type) -> dict[str, Any]:
 def renames_fields(shape: Shape) -> bool:
     """Return whether a pydantic model in a shape writes a name that it does not read."""
     return any(
-        member.key not in (None, member.names[0]) and not member.is_excluded
+        member.is_renamed
         for _, each in shapes.parts_of(shape)
-        if isinstance(each, shapes.Class) and is_pydantic(each.cls)
+        if isinstance(each, shapes.Class)
         for member in each.members
     )
 
@@ -106,21 +101,22 @@ _decode: Final = msgspec.json.Decoder().decode
 @lru_cache(CLASSES_MAX)
 def _check_of(cls: type) -> Callable[[Any, bytes], None]:
     """Return the check of a class's values, which takes a value and its JSON."""
-    try:
-        shape = shapes.shape_of(cls)
-    except NameError:  # its annotations exist only for type checkers, so it is never read
-        return _check_fields
+    shape = shapes.shape_of(cls)
     if not isinstance(shape, shapes.Class | shapes.Wrapper):
-        return _check_plain
+        return _check_fields if _field_names(cls) else _check_plain
     _check_unions(shape)
-    read = json_reader(cls)
+    try:
+        read = json_reader(cls)
+    except NameError:  # an annotation exists only for type checkers, so the class is never read
+        return _check_fields
     is_simple = all(_equality_suffices(each) for _, each in shapes.parts_of(shape))
 
     def check(value: object, text: bytes) -> None:
         try:
             arrived = read(text)
         except ValueError as error:
-            _check_fields(value, text)  # it has the better explanation
+            with suppress(TypeError):
+                _check_fields(value, text)  # it has the better explanation
             raise SchemaMismatchError(f"{cls.__name__} would not read it back: {error}") from None
         if not is_simple or arrived != value:
             _COMPARISON.check(shape, value, arrived)
@@ -158,18 +154,22 @@ def _outline(shape: shapes.Class) -> dict[str, object]:
 
 def _check_plain(value: object, text: bytes) -> None:
     if type(value) is Raw or _decode(text) != value:
-        _check_untyped(value)
+        check_untyped(value)
+
+
+def _field_names(cls: Any) -> list[str]:
+    if hasattr(cls, "__attrs_attrs__"):
+        return [each.name for each in cls.__attrs_attrs__]
+    places = ("__struct_fields__", "__dataclass_fields__", "__pydantic_fields__")
+    return [name for place in places for name in getattr(cls, place, ())]
 
 
 def _check_fields(value: Any, _: bytes) -> None:
-    for place in ("__struct_fields__", "__dataclass_fields__", "__dict__"):
-        if names := getattr(value, place, ()):
-            _check_each((name, getattr(value, name, None)) for name in names)
-            return
+    _check_each((name, getattr(value, name, None)) for name in _field_names(type(value)))
 
 
-def _check_untyped(value: Any) -> None:
-    """Reject what no reader could restore, whichever type it names."""
+def check_untyped(value: Any) -> None:
+    """Raise :exc:`SchemaMismatchError` for what no reader of any type could restore from JSON."""
     cls: Any = type(value)
     if isinstance(value, float):
         if not math.isfinite(value):
@@ -188,7 +188,7 @@ def _check_untyped(value: Any) -> None:
 
 def _check_keys(value: dict[object, object]) -> None:
     if not all(type(key) is str for key in value):
-        _check_untyped(list(value))
+        check_untyped(list(value))
         if len(_decode(_ENCODER.encode(dict.fromkeys(value)))) < len(value):
             raise SchemaMismatchError(f"two keys of {shown(value)} are the same in JSON")
 
@@ -197,12 +197,12 @@ def _check_each(items: Any) -> None:
     for step, item in items:
         if type(item) not in _FINE:
             try:
-                _check_untyped(item)
+                check_untyped(item)
             except SchemaMismatchError as error:
                 raise error.inside(step if type(step) is int else str(step)) from None
 
 
-_COMPARISON: Final = Comparison(_check_untyped)
+_COMPARISON: Final = Comparison(check_untyped)
 
 
 # --- Reading ----------------------------------------------------------------------------------
@@ -255,6 +255,8 @@ class _Readers:
                 return lambda text: shape.wrap(read(text))
             case shapes.Either():
                 return self._either(shape, inner)
+            case shapes.Choice():
+                return partial(_choice, shape)
             case shapes.Items():
                 read = inner(shape.item)
                 return lambda text: shape.cls(read(bytes(each)) for each in _array(text))
@@ -272,7 +274,7 @@ class _Readers:
         reads = [shapes.from_key(each.annotation) for each in shapes.members_of(shape)]
         return partial(_first, reads)
 
-    def _class(self, shape: shapes.Class) -> Read:
+    def _class(self, shape: shapes.Class) -> Read:  # noqa: C901
         if shape in self._classes:
             return self._classes[shape]
         reads: list[tuple[shapes.Member, Read]] = []
@@ -304,6 +306,8 @@ class _Readers:
                 raise SchemaMismatchError(
                     f"{shape.cls.__name__} has no field {listed(list(parts))}"
                 )
+            if shape.build_from_json and all(each is _decode for _, each in reads):
+                return shape.build_from_json(_ENCODER.encode(parts | values))
             unknown = {name: _decode(each) for name, each in parts.items()} if is_model else {}
             return shape.build(unknown | values)
 
@@ -349,6 +353,13 @@ def _has_open_union(shape: Shape) -> bool:
     ):
         return shapes.discriminator_of(classes) is None
     return any(map(_has_open_union, shapes.contents_of(shape)))
+
+
+def _choice(shape: shapes.Choice, text: bytes) -> object:
+    plain = _decode(text)
+    if isinstance(plain, list | dict) or (type(plain), plain) not in shape.values:
+        raise unexpected(f"one of {listed([repr(each) for _, each in shape.values])}", plain)
+    return shape.values[type(plain), plain]
 
 
 def _by_position(reads: list[Read], parts: list[Raw]) -> list[object]:

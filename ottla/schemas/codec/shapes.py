@@ -11,6 +11,7 @@ import re
 import sys
 from collections import abc
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
@@ -128,6 +129,8 @@ class Member(Struct, kw_only=True):
     default_factory: Any = NODEFAULT
     is_required: bool = True
     is_excluded: bool = False
+    is_renamed: bool = False
+    """Whether its library does not read the name that it writes."""
     has_serializer: bool = False
 
 
@@ -137,6 +140,8 @@ class Class(Shape):
     members: list[Member] = []
     build: Convert = dict
     """Takes a dictionary by :attr:`Member.key`, and fills in the defaults."""
+    build_from_json: Convert | None = None
+    """Of a pydantic model, whose rules differ for JSON."""
     takes_positions: bool = False
     """Whether calling the class with all members in order does the same, which is faster."""
     is_array: bool = False
@@ -148,7 +153,7 @@ class Class(Shape):
 
 
 def shape_of(annotation: object) -> Shape:
-    """Return the shape of a type; raises :exc:`NameError` for an annotation that is not defined."""
+    """Return the shape of a type. A class with annotations that are not defined has no fields."""
     return _Describer().of(annotation, None)
 
 
@@ -266,7 +271,7 @@ class _Describer:
     def of(self, annotation: Any, config: Any) -> Shape:
         kind, metadata = _unwrapped(annotation)
         shape = self._bare(kind, config)
-        self._serializers += sum(type(each).__name__.endswith("Serializer") for each in metadata)
+        self._serializers += sum(map(_may_serialize, metadata))
         if not isinstance(shape, Class):
             shape.annotation, shape.in_pydantic = annotation, config is not None
         if config is not None:
@@ -283,7 +288,8 @@ class _Describer:
         if kind in (Any, object) or isinstance(kind, TypeVar):
             return Anything()
         if origin in (Union, UnionType):
-            return Either([one for each in arguments for one in members_of(self.of(each, config))])
+            given = [each for each in arguments if each is not msgspec.UnsetType]
+            return Either([one for each in given for one in members_of(self.of(each, config))])
         if origin is Literal:
             return _literal(arguments, config)
         if not isinstance(origin, type):
@@ -297,7 +303,7 @@ class _Describer:
         if origin in (dict, abc.Mapping, abc.MutableMapping):
             key, value = arguments or (Any, Any)
             return Entries(self.of(key, config), self.of(value, config), cls=dict)
-        if issubclass(origin, Enum):
+        if issubclass(origin, Enum) and all(type(each.value) in _SCALARS for each in origin):
             return Choice({(type(each.value), each.value): each for each in origin}, cls=origin)
         if origin.__module__.startswith("pydantic.") and origin.__name__ in _OF_PYDANTIC:
             return Scalar(cls=_OF_PYDANTIC[origin.__name__], has_rules=True)
@@ -318,18 +324,26 @@ class _Describer:
             return shape
         described = Class(annotation=kind, cls=cls, in_pydantic=config is not None)
         self._classes[kind, id(config)] = described
+        with suppress(NameError):
+            if self._describe(described, config):
+                return described
+        del self._classes[kind, id(config)]
+        return Shape(cls=cls)
+
+    def _describe(self, shape: Class, config: Any) -> bool:
+        """Fill in the fields of a class; return whether it is of a kind that has them."""
+        cls = shape.cls
         if is_pydantic(cls):
-            self._model(described)
+            self._model(shape)
         elif issubclass(cls, Struct):
-            self._struct(described)
+            self._struct(shape)
         elif dataclasses.is_dataclass(cls):
-            self._dataclass(described, config)
+            self._dataclass(shape, config)
         elif hasattr(cls, "__total__") or (issubclass(cls, tuple) and hasattr(cls, "_fields")):
-            self._collection(described, config)
+            self._collection(shape, config)
         else:
-            del self._classes[kind, id(config)]
-            return Shape(cls=cls)
-        return described
+            return False
+        return True
 
     def _dataclass(self, shape: Class, config: Any) -> None:
         cls, hints = shape.cls, _hints(shape.annotation)
@@ -413,7 +427,7 @@ class _Describer:
         serialized = {
             name for each in hooks.field_serializers.values() for name in each.info.fields
         }
-        options: dict[str, bool] = {"strict": False}
+        options: dict[str, bool] = {}
         for name, info in (getattr(cls, "__pydantic_fields__", None) or cls.model_fields).items():
             serializers = self._serializers
             kind = Annotated[info.annotation, *info.metadata] if info.metadata else info.annotation
@@ -423,8 +437,9 @@ class _Describer:
             aliases = _aliases(info) if config.get("validate_by_alias", True) else []
             member.names = tuple(dict.fromkeys((info.serialization_alias or name, *aliases, name)))
             member.key, member.is_excluded = (*aliases, name)[0], bool(info.exclude)
-            if info.validation_alias is not None and not aliases:  # it is read from a path
-                options["by_name"] = shape.takes_unknown_fields = True
+            member.is_renamed = member.key != member.names[0] and not member.is_excluded
+            if info.validation_alias is not None and not _aliases(info):  # it is read from a path
+                options["by_name"] = shape.takes_unknown_fields = member.is_renamed = True
             member.has_serializer = bool(
                 serialized & {name, "*"}
                 or serializers != self._serializers
@@ -432,7 +447,8 @@ class _Describer:
             )
             self._serializers = serializers
             shape.members.append(member)
-        shape.build = partial(cls.__pydantic_validator__.validate_python, **options)
+        shape.build = partial(cls.__pydantic_validator__.validate_python, strict=False, **options)
+        shape.build_from_json = partial(cls.__pydantic_validator__.validate_json, **options)
         shape.writes_itself = bool(hooks.model_serializers)
         shape.takes_unknown_fields |= config.get("extra") == "allow" or any(
             each.info.mode != "after"
@@ -448,7 +464,7 @@ class _Describer:
             or hasattr(cls, "__post_init__")
             or any(each.startswith(_CHANGING_CONFIG) for each in config)
         )
-        shape.has_plain_equality = cls.__eq__.__module__.startswith("pydantic.")
+        shape.has_plain_equality = getattr(cls.__eq__, "__module__", "").startswith("pydantic.")
 
 
 def serialized_field(model: object, member: Member) -> object:
@@ -484,6 +500,12 @@ def _unwrapped(kind: Any) -> tuple[Any, tuple[object, ...]]:
             kind = kind.__value__
         else:
             return NoneType if kind is None else kind, metadata
+
+
+def _may_serialize(metadata: object) -> bool:
+    """Return whether an annotation of pydantic may change what is written, as ``Json`` does."""
+    only_reads = type(metadata).__name__.endswith(("Validator", "Discriminator", "Tag"))
+    return hasattr(metadata, "__get_pydantic_core_schema__") and not only_reads
 
 
 def _recurs(alias: object, kind: object) -> bool:

@@ -181,6 +181,8 @@ class Stores:
                 each is not member and fit(each, branches[index]) <= rank for each in members
             )
             store = self._of(member, branches[index])
+            if isinstance(member, shapes.Scalar):  # its class has selected it
+                store = self._pair(member, branches[index])
             join = target.joins[index] if isinstance(target, Union) else unchanged
             stores.append(store if join is unchanged else _joined(store, join))
         if len(best) > 1 and isinstance(member, shapes.Class):

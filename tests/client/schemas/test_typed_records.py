@@ -20,6 +20,7 @@ from ottla.client import (
     Producer,
     SchemaMismatchError,
     SchemaNotFoundError,
+    SchemaRegistry,
     SchemaRegistryError,
     TopicNotLoadedError,
     Worker,
@@ -181,6 +182,29 @@ async def test_reader_ignores_unknown_fields_and_fills_in_defaults(advertising, 
     await send(advertising, ANN)
 
     assert (await first(advertising, value_type=Newer)).value == Newer("ann")
+
+
+@pytest.mark.parametrize("status", [403, 503])
+async def test_renamed_field_waits_for_the_versions_unless_they_are_forbidden(
+    advertising, fake, status, caplog
+):
+    @dataclass
+    class Renamed:
+        years: int = 0
+
+    fake.add("web-value", USER)
+    renamed = {"name": "years", "type": "int", "default": 0, "aliases": ["age"]}
+    fake.add("web-value", {**USER, "fields": [renamed]})
+    await send(advertising, ANN)
+    registry = SchemaRegistry(fake.url)
+    await registry.codec(1)
+    fake.failure, fake.requests = (status, {"error_code": status * 100 + 1, "message": "no"}), []
+    reading = asyncio.create_task(first(advertising, value_type=Renamed, schema_registry=registry))
+    await until(lambda: reading.done() or len(fake.requests) > 1)
+    fake.failure = None
+
+    assert (await reading).value == Renamed(30 if status == 503 else 0)
+    assert ("cannot be followed" in caplog.text) == (status == 403)
 
 
 async def test_id_in_a_header_is_used(advertising, fake):
