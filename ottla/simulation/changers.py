@@ -50,6 +50,7 @@ CUSTOMERS: Final = TopicPartition("customers", 0)
 RELAY_GROUP: Final = "relay"
 
 HURRIED_MS: Final = 60
+ADMIN_RETRY_MS: Final = 300
 
 PARTITIONS_ADDED_MAX: Final = 4
 """By one :class:`Mover`, in new and in existing topics; each makes a seed slower."""
@@ -134,12 +135,16 @@ class Changer(CoroutineClient):
 
         await self.insist(ask)
 
-    async def _administer(self, request: Request, is_done: Callable[[ClusterImage], bool]) -> None:
+    async def _administer(self, request: Request, is_done: Callable[[ClusterImage], bool]) -> int:
+        """Send a request until it has taken effect; return how often it was sent."""
+        attempts, retry_ms = 0, 0
         while not is_done(self._plan.invariants.image):
             process = self._plan.machines[self.any_broker()].process
-            if process is not None and process.is_serving:
+            if process is not None and process.is_serving and self.world.now_ms >= retry_ms:
                 process.submit(request)
-            await self.wait(20, 80)
+                attempts, retry_ms = attempts + 1, self.world.now_ms + ADMIN_RETRY_MS
+            await self.wait(5, 20)
+        return attempts
 
 
 class Mover(Changer):
@@ -167,8 +172,11 @@ class Mover(Changer):
     async def _add_topic(self) -> None:
         self._added += 1
         topic = self._plan.new_topic(f"temporary{self._added}", {})
-        await self._administer(CreateTopics(topics=(topic,)), lambda i: topic.name in i.topics)
-        await self._write(TopicPartition(topic.name, 0))
+        request, partition = CreateTopics(topics=(topic,)), TopicPartition(topic.name, 0)
+        attempts = await self._administer(request, lambda image: topic.name in image.topics)
+        await self._write(partition)
+        if attempts > 1:  # a late attempt could create it again after its deletion
+            del self._written[partition]
 
     async def _add_partition(self) -> None:
         self._added += 1
