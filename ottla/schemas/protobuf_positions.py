@@ -58,6 +58,15 @@ def without_placeholders(file: FileDescriptorProto) -> FileDescriptorProto:
     return arranged
 
 
+def path_in(file: FileDescriptorProto, full_name: str) -> list[int]:
+    """Return the positions that lead from a file to one of its messages."""
+    path, messages = [], file.message_type
+    for name in f".{full_name}".removeprefix(f".{file.package}".rstrip(".")).split(".")[1:]:
+        path.append([one.name for one in messages].index(name))
+        messages = messages[path[-1]].nested_type
+    return path
+
+
 def messages_by_name(file: FileDescriptorProto) -> dict[str, DescriptorProto]:
     """Return all messages by their names below the package, with a leading dot."""
     return {f"{scope}.{one.name}": one for scope, messages, _ in _scopes(file) for one in messages}

@@ -1,16 +1,22 @@
-"""A Protobuf text that version 0.3.0 stored keeps its id, and the positions of its messages."""
+"""A registered Protobuf text keeps its id and the positions of its messages, also from 0.3.0."""
 
 import base64
 
+import pytest
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
+from google.protobuf.descriptor_pool import DescriptorPool
+from google.protobuf.message_factory import GetMessageClass
 
+from ottla.client import Consumer, Producer
 from ottla.client.schemas.copy_plan import plan_copy
 from ottla.client.schemas.copying import RegistryCopy
 from ottla.client.schemas.registry import SchemaRegistry
 from ottla.model.replacing import replace
+from ottla.schemas import checks
 from ottla.schemas.checks import InProcessSchemaChecker
 from ottla.schemas.model import Identity
 from tests.registry.served import BrokerWithoutProcesses, served
+from tests.schemas.formats import protobuf
 
 TEXT = 'syntax = "proto3"; message Outer { map<string, string> labels = 1; message First {} }'
 EARLIER, NOW = ["LabelsEntry", "First"], ["First", "LabelsEntry"]
@@ -67,3 +73,23 @@ async def test_copy_keeps_the_positions():
         assert await nested(target, earlier) == EARLIER
         again = await plan_copy(*clients, prefix="", progress=str)
         assert (again.imports, again.conflicts) == ([], [])
+
+
+@pytest.mark.parametrize(
+    ("kind", "path"), [(UpgradedBroker, b"\4\0\2"), (BrokerWithoutProcesses, b"\4\0\0")]
+)
+async def test_producer_of_a_generated_class_uses_the_registered_text(kind, path):
+    compiled = checks.serialize(replace(protobuf(TEXT), is_stored=True))
+    file = DescriptorPool().AddSerializedFile(base64.b64decode(compiled))
+    first = GetMessageClass(file.message_types_by_name["Outer"].nested_types_by_name["First"])
+    async with served(kind=kind) as api:
+        schema_id = await api.register("money-value", body(TEXT))
+        address = str(api.broker.addresses.grpc)
+
+        async with Producer(address, value_schema="protobuf") as producer:
+            await producer.send_and_wait("money", first())
+
+        async with Consumer(
+            "money", bootstrap_servers=address, auto_offset_reset="earliest"
+        ) as consumer:
+            assert (await consumer.getone()).value == schema_id.to_bytes(5) + path

@@ -12,7 +12,9 @@ import base64
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
+
+from google.protobuf.descriptor_pb2 import FileDescriptorProto
 
 from ottla.client.schemas.deriving import avro_schema, json_schema
 from ottla.client.schemas.errors import (
@@ -29,10 +31,13 @@ from ottla.schemas.codec.base import SchemaMismatchError
 from ottla.schemas.codec.formats import codec_for
 from ottla.schemas.codec.framing import Part, encode_message_path, prefix_of
 from ottla.schemas.codec.json_values import write_json
-from ottla.schemas.codec.protobuf import path_of
 from ottla.schemas.codec.protobuf_types import Descriptor
 from ottla.schemas.model import Reference, ResolvedSchema, Schema, SchemaType
 from ottla.schemas.parsing import is_built_in_import
+from ottla.schemas.protobuf_positions import declared_first, path_in
+
+if TYPE_CHECKING:
+    from ottla.client.schemas.registry import RegisteredSchema
 
 Encode: TypeAlias = Callable[[Any], bytes]
 
@@ -127,8 +132,9 @@ class SchemaWriter:
             )
         if message is not None:
             descriptor = message.DESCRIPTOR
-            schema_id = await self._register(subject, await self._file_schema(descriptor.file, {}))
-            prefix = prefix_of(schema_id) + encode_message_path(path_of(descriptor))
+            version, file = await self._register_file(subject, descriptor.file, {})
+            path = path_in(file, descriptor.full_name)
+            prefix = prefix_of(version.id) + encode_message_path(path)
             return lambda each: prefix + each.SerializeToString(deterministic=part == "key")
         if chosen == "json":
             schema_id = await self._register_json(subject, kind)
@@ -138,17 +144,28 @@ class SchemaWriter:
         write = codec.writer(kind, is_key=part == "key")
         return _framed(await self._register(subject, schema), write)
 
-    async def _file_schema(self, file: Descriptor, registered: dict[str, Reference]) -> Schema:
-        """Return a Protobuf file's schema, after registering each import under its path."""
+    async def _register_file(
+        self, subject: str, file: Descriptor, registered: dict[str, Reference]
+    ) -> tuple[RegisteredSchema, FileDescriptorProto]:
+        """Return a Protobuf file's version and its positions, after registering its imports."""
         imports = [each for each in file.dependencies if not is_built_in_import(each.name)]
         for each in imports:
             if each.name not in registered:
-                schema = await self._file_schema(each, registered)
-                await self._register(each.name, schema)
-                version = (await self._registry.look_up(each.name, schema)).version
-                registered[each.name] = Reference(each.name, each.name, version)
-        text = base64.b64encode(file.serialized_pb).decode()
-        return Schema(SchemaType.PROTOBUF, text, tuple(registered[each.name] for each in imports))
+                version, _ = await self._register_file(each.name, each, registered)
+                registered[each.name] = Reference(each.name, each.name, version.version)
+        references = tuple(registered[each.name] for each in imports)
+
+        def schema_of(form: FileDescriptorProto) -> Schema:
+            text = base64.b64encode(form.SerializeToString()).decode()
+            return Schema(SchemaType.PROTOBUF, text, references)
+
+        own = FileDescriptorProto.FromString(file.serialized_pb)
+        as_text = declared_first(own)  # The subject may have the file's text.
+        for form in [own] if as_text == own else [own, as_text]:
+            with suppress(SchemaNotFoundError):
+                return await self._registry.look_up(subject, schema_of(form)), form
+        await self._registry.register(subject, schema_of(own))
+        return await self._registry.look_up(subject, schema_of(own)), own
 
     async def _register_json(self, subject: str, kind: type) -> int:
         try:
