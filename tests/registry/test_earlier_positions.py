@@ -11,6 +11,7 @@ from ottla.client import Consumer, Producer
 from ottla.client.schemas.copy_plan import plan_copy
 from ottla.client.schemas.copying import RegistryCopy
 from ottla.client.schemas.registry import SchemaRegistry
+from ottla.model.errors import OttlaError
 from ottla.model.replacing import replace
 from ottla.schemas import checks
 from ottla.schemas.checks import InProcessSchemaChecker
@@ -41,6 +42,13 @@ class UpgradedBroker(BrokerWithoutProcesses):
 
 def body(text):
     return {"schemaType": "PROTOBUF", "schema": text}
+
+
+def first_class(text):
+    """Return the class that protoc generates for ``Outer.First``."""
+    compiled = checks.serialize(replace(protobuf(text), is_stored=True))
+    file = DescriptorPool().AddSerializedFile(base64.b64decode(compiled))
+    return GetMessageClass(file.message_types_by_name["Outer"].nested_types_by_name["First"])
 
 
 async def serialized(api, schema_id):
@@ -79,17 +87,36 @@ async def test_copy_keeps_the_positions():
     ("kind", "path"), [(UpgradedBroker, b"\4\0\2"), (BrokerWithoutProcesses, b"\4\0\0")]
 )
 async def test_producer_of_a_generated_class_uses_the_registered_text(kind, path):
-    compiled = checks.serialize(replace(protobuf(TEXT), is_stored=True))
-    file = DescriptorPool().AddSerializedFile(base64.b64decode(compiled))
-    first = GetMessageClass(file.message_types_by_name["Outer"].nested_types_by_name["First"])
     async with served(kind=kind) as api:
         schema_id = await api.register("money-value", body(TEXT))
         address = str(api.broker.addresses.grpc)
 
         async with Producer(address, value_schema="protobuf") as producer:
-            await producer.send_and_wait("money", first())
+            await producer.send_and_wait("money", first_class(TEXT)())
 
         async with Consumer(
             "money", bootstrap_servers=address, auto_offset_reset="earliest"
         ) as consumer:
             assert (await consumer.getone()).value == schema_id.to_bytes(5) + path
+
+
+async def test_sibling_at_the_position_of_a_generated_class_is_not_read_as_that_class():
+    text = TEXT.replace("message First {}", "message First {} message Second {}")
+    async with served() as api:
+        schema_id = await api.register("money-value", body(text))
+        address = str(api.broker.addresses.grpc)
+        async with Producer(address) as producer:
+            for position in (b"\0", b"\2"):
+                await producer.send_and_wait(
+                    "money", schema_id.to_bytes(5) + b"\4\0" + position, partition=0
+                )
+
+        async with Consumer(
+            "money",
+            bootstrap_servers=address,
+            auto_offset_reset="earliest",
+            value_type=first_class(text),
+        ) as consumer:
+            assert (await consumer.getone()).offset == 0
+            with pytest.raises(OttlaError, match="Second"):
+                await consumer.getone()

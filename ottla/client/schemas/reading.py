@@ -214,7 +214,7 @@ class TypedReader:
         return self._plain(data)
 
     @cached_property
-    def _own_path(self) -> tuple[int, ...]:
+    def _own_path(self) -> tuple[int, ...] | None:
         from ottla.schemas.codec.protobuf import path_of  # noqa: PLC0415 -- rarely needed
 
         return path_of(self._message.DESCRIPTOR)

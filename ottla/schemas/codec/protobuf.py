@@ -17,6 +17,7 @@ from typing import Any, Final, TypeAlias
 
 from google.protobuf import json_format
 from google.protobuf.descriptor import FieldDescriptor
+from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from google.protobuf.message import DecodeError, EncodeError
 from google.protobuf.message_factory import GetMessageClass
 
@@ -51,6 +52,7 @@ from ottla.schemas.codec.scalars import JsonFraction
 from ottla.schemas.codec.schema_types import Record, Single, Type, is_shallow, reachable
 from ottla.schemas.errors import InvalidSchemaError
 from ottla.schemas.model import SchemaType
+from ottla.schemas.protobuf_positions import declared_first, path_in
 
 Message: TypeAlias = Any
 Path: TypeAlias = tuple[int, ...]
@@ -224,11 +226,11 @@ def messages_of(file: Descriptor) -> Iterator[tuple[tuple[int, ...], Descriptor]
         found += [((*path, index), each) for index, each in enumerate(message.nested_types)]
 
 
-def path_of(message: Descriptor) -> Path:
-    """Return the path of a message in its own file."""
-    return next(
-        path for path, each in messages_of(message.file) if each.full_name == message.full_name
-    )
+def path_of(message: Descriptor) -> Path | None:
+    """Return the path of a message in its own file; ``None`` if the file's text gives another."""
+    file = FileDescriptorProto.FromString(message.file.serialized_pb)
+    path = path_in(file, message.full_name)
+    return tuple(path) if path == path_in(declared_first(file), message.full_name) else None
 
 
 class _Reading:
