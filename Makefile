@@ -139,8 +139,9 @@ integration: $(READY) ## only the tests that start broker processes
 streams: $(STREAMS)  ## ottla.streams, in an environment of its own
 	@.venv-streams/bin/python -m pytest -q --no-skips tests/streams
 
-upgrade: $(STREAMS)  ## every release beside this version: its data, its programs, rolling upgrades; QUICK=1
-	@$(PYTEST) -m upgrade $(if $(QUICK),--quick -k "not three and not command_line and not its_own") tests/upgrade
+upgrade: $(STREAMS)  ## every release beside this version: its data, its programs, rolling upgrades; QUICK=1 RELEASE=0.3.0
+	@$(PYTEST) -n 2 --dist loadscope -m upgrade $(if $(QUICK),--quick) tests/upgrade \
+	  -k "$(or $(RELEASE),test_)$(if $(QUICK), and not three and not command_line and not its_own)"
 
 browser: $(READY)    ## work with the console in Chromium, which it installs on Debian; CHROMIUM=PATH
 	@scripts/setup-browser

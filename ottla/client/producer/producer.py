@@ -150,8 +150,7 @@ class Producer:
 
         Raises:
             BufferFullError: the buffer was full for ``max_block_ms``.
-            MessageTooLargeError: the record is larger than ``max_request_size``; without that,
-                than both 1 MiB and the topic's ``max.message.bytes``.
+            MessageTooLargeError: the record exceeds the limits described at ``max_request_size``.
             UnknownTopicOrPartitionError: the topic or partition does not exist.
             OttlaError: the producer is not running (``ClientClosedError``), or has failed.
         """
