@@ -9,7 +9,10 @@ from ottla.controller.state_machine import MetadataStateMachine
 from ottla.controller.topics import TopicDefaults
 from ottla.model.administration import ConfigChange, ConfigOperation
 from ottla.model.ids import MetadataOffset
+from ottla.model.metadata_levels import KEPT_JOBS
+from ottla.model.queues import KEEP_UNFINISHED
 from tests.controller.metadata import Metadata
+from tests.controller.test_features import level
 
 SESSION, HEARTBEAT = "consumer.session.timeout.ms", "consumer.heartbeat.interval.ms"
 
@@ -115,3 +118,13 @@ def test_share_setting_is_stored_in_canonical_form(metadata, key, value, stored)
 )
 def test_invalid_share_setting_is_rejected(metadata, key, value):
     assert alter(metadata, **{key: value}) == "INVALID_CONFIG"
+
+
+def test_keeping_unfinished_records_needs_the_level_at_which_all_replicas_obey() -> None:
+    metadata = Metadata(of_first_version=True)
+    metadata.submit(level(KEPT_JOBS - 1))
+    assert alter(metadata, **{KEEP_UNFINISHED: "true"}) == "INVALID_REQUEST"
+
+    metadata.submit(level(KEPT_JOBS))
+
+    assert alter(metadata, **{KEEP_UNFINISHED: "true"}) == "NONE"
