@@ -98,7 +98,9 @@ class Meter:
         return calls, writes + self._operations()
 
     def _operations(self):
-        return sum(disk.operations for disk in self._disks)
+        """The journal's witness is left out: it is written after the response, and not synced."""
+        counts = (each for disk in self._disks for each in disk.counts.copy().items())
+        return sum(count for kind, count in counts if kind != "overwrite_cached")
 
     async def least(self, *, clients, partitions):
         """Heartbeats and timers add to some rounds, so each function's fewest calls count."""
