@@ -18,6 +18,7 @@ from ottla.coordinator.requests import CommitOffsets, CommittingTransaction
 from ottla.model.errors import (
     InvalidProducerEpochError,
     InvalidTransactionStateError,
+    OperationNotAttemptedError,
     OttlaError,
     OutOfOrderSequenceError,
     ProducerFencedError,
@@ -181,7 +182,9 @@ class TransactionalProducer:
     ) -> None:
         async def add(services: Services) -> object:
             outcomes = await services.transactions.add_partitions(self._id, producer, partitions)
-            return next((each for each in outcomes if each is not None), outcomes)
+            errors = filter(None, outcomes)
+            causes = (each for each in errors if not isinstance(each, OperationNotAttemptedError))
+            return next(causes, outcomes)
 
         await self._ask(add)
         if group is not None:
