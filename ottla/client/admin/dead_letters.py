@@ -253,11 +253,12 @@ class _Run:
         try:
             offsets = OffsetSet.parse(each.id for each in letters)
             await self.commit(offsets, list(new.values()) if resends else ())
-        except TransactionAbortableError as error:
-            if not isinstance(error.__cause__, _OF_ONE_RECORD):
+        except (TransactionAbortableError, MessageTooLargeError) as error:
+            cause = error if isinstance(error, MessageTooLargeError) else error.__cause__
+            if not isinstance(cause, _OF_ONE_RECORD):
                 raise
             if len(letters) == 1:
-                self.skipped[letters[0].id] = str(error.__cause__)
+                self.skipped[letters[0].id] = str(cause)
                 return
             # A record that its topic rejects must not hold back the others.
             await self._resolve(letters[: len(letters) // 2], resends=resends)

@@ -186,8 +186,7 @@ class Producer:
             )
         if end_span is not None:
             handle.add_done_callback(end_span)
-        if accumulator.touched:
-            # A batch is ready: let the sender run, or a loop over this would starve it.
+        if accumulator.touched:  # a batch is ready; a loop over this must not starve the sender
             await asyncio.sleep(0)
         return handle
 
