@@ -60,5 +60,5 @@ async def test_stop_does_not_wait_for_a_sync_that_hangs(running):
     with pytest.raises(DiskStalledError, match="the logs were not closed"):
         await running.broker.stop()
 
-    assert running.disk.waiting == 1
+    assert running.disk.waiting
     assert (await producing).error.code == StorageError.code

@@ -87,8 +87,11 @@ class Journal:
         self._files = 0
         self._size_bytes = 0
         self._witness: Witness | None = None
-        self.may_have_witness: Callable[[], bool] = lambda: False
-        """Whether no older version will open the directory, and leave the witness outdated."""
+        self.may_have_witness: Callable[[], bool] | None = None
+        """Whether no older version will open the directory, and leave the witness outdated.
+
+        It is unknown until the broker has its metadata.
+        """
         self.is_pinned = False
         self.next_number = 0
         self.wants_file = True
@@ -128,8 +131,9 @@ class Journal:
 
         Raises :exc:`OSError`.
         """
+        create = create or (self.may_have_witness is not None and self.may_have_witness())
         try:
-            if self._witness is None and self._size_bytes and (create or self.may_have_witness()):
+            if self._witness is None and self._size_bytes and create:
                 path = self.directory.with_name(WITNESS_FILE)
                 self._witness = Witness(path, file_system=self._file_system)
             if self._witness is not None:
