@@ -167,7 +167,7 @@ def _twin(node: _Node, name: str) -> _Node:
     def read(source: _Input, depth: int) -> object:
         source.spend(VALUE_BYTES + len(name))
         fields = node(source, depth)
-        return {BRANCH_KEY: name, **fields} if source.as_json else Branch(name, fields)
+        return {BRANCH_KEY: name, **fields} if source.as_json else Branch.named(name, fields)
 
     return read
 

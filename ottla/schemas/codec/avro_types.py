@@ -272,5 +272,5 @@ def _from_default(schema: Parsed, default: object) -> object:
         case "record" | "error", dict():
             fields = (field for field in schema.fields if field.name in default)
             values = {each.name: _from_default(each.type, default[each.name]) for each in fields}
-            return Branch(schema.fullname, values)
+            return Branch.named(schema.fullname, values)
     return default

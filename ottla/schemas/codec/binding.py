@@ -17,8 +17,21 @@ from ottla.schemas.codec.storing import Stores, instance_store
 
 def plain_writer(target: Type, serialize: Write, *, is_json: bool, is_key: bool = False) -> Write:
     """Return the function that encodes dictionaries, lists and scalars."""
-    stores = PlainStores(partial(instance_store, is_key=is_key), is_key=is_key, is_json=is_json)
-    return _writer(stores.of(target), serialize)
+    stores = partial(
+        PlainStores, partial(instance_store, is_key=is_key), is_key=is_key, is_json=is_json
+    )
+    quick = _writer(stores(is_quick=True).of(target), serialize)
+    thorough = _writer(stores().of(target), serialize)
+
+    def write(value: object) -> bytes:
+        try:
+            return quick(value)
+        except DecodingLimitError:
+            raise
+        except SchemaMismatchError:  # only the thorough conversion names every field
+            return thorough(value)
+
+    return write
 
 
 def class_writer(

@@ -132,7 +132,9 @@ class _Loaders:
             rivals = [name for name in names if name != type_name(branch)]
             load = self.of(shape, branch, others, rivals)
             is_twin = branch in twins
-            loads.append(_chain(load, partial(Branch, type_name(branch))) if is_twin else load)
+            loads.append(
+                _chain(load, partial(Branch.named, type_name(branch))) if is_twin else load
+            )
         if (split := written.split) is not None:
 
             def load_branch(raw: object) -> object:

@@ -51,6 +51,7 @@ CLASSES_MAX: Final = 1_000
 """Pairs of a class and a type whose conversions are kept."""
 
 _BRANCH_ORDER: Final = ("boolean", "int", "long", "double", "float", "enum", "string", "uuid")
+_MAPPINGS: Final = (dict, Mapping)  # the first is quick to test
 _SEQUENCES: Final = (list, tuple, set, frozenset)
 
 
@@ -66,15 +67,22 @@ class PlainStores:
     """Builds conversions, which raise :exc:`SchemaMismatchError`.
 
     ``of_class`` converts the instances of classes among plain values. With ``is_json``, null
-    stands for the default of a Protobuf field, as Protobuf's JSON mapping specifies.
+    stands for the default of a Protobuf field, as Protobuf's JSON mapping specifies. With
+    ``is_quick``, fields take :func:`with_shortcut`.
     """
 
     def __init__(
-        self, of_class: InstanceStore, *, is_key: bool = False, is_json: bool = False
+        self,
+        of_class: InstanceStore,
+        *,
+        is_key: bool = False,
+        is_json: bool = False,
+        is_quick: bool = False,
     ) -> None:
         self._of_class: InstanceStore = lru_cache(CLASSES_MAX)(of_class)
         self._is_key = is_key
         self._is_json = is_json
+        self._is_quick = is_quick
         self._built: dict[Type, Convert] = {}
 
     def of(self, target: Type) -> Convert:
@@ -105,12 +113,12 @@ class PlainStores:
             case Union():
                 return self._union(target)
             case Record():
-                return self._only(Mapping, self._record(target), target)
+                return self._only(_MAPPINGS, self._record(target), target)
             case Array():
                 store = array_store(self.of(target.item), is_key=self._is_key)
                 return self._only(_SEQUENCES, store, target)
         store = map_store(self.key(target.key), self.of(target.value), target, is_key=self._is_key)
-        return self._only(Mapping, store, target)
+        return self._only(_MAPPINGS, store, target)
 
     def _only(self, classes: Any, store: Convert, target: Type) -> Convert:
         expected = "an array" if isinstance(target, Array) else "an object"
@@ -166,10 +174,12 @@ class PlainStores:
 
     def _record(self, target: Record) -> Convert:
         @cache  # on first use, because a record may contain itself
-        def prepared() -> tuple[dict[str, tuple[str, Convert]], dict[str, Convert], Any]:
+        def prepared() -> tuple[
+            dict[str, tuple[str, type | None, Convert]], dict[str, Convert], Any
+        ]:
             fields = target.fields.values()
-            stores = {each.json_name: (each.name, self._field(each)) for each in fields}
-            stores |= {each.name: (each.name, self._field(each)) for each in fields}
+            stores = {each.json_name: (each.name, *self._field(each)) for each in fields}
+            stores |= {each.name: (each.name, *self._field(each)) for each in fields}
             stores.pop("", None)
             defaults = {
                 each.name: default_store(each, self)
@@ -186,10 +196,10 @@ class PlainStores:
                     if key not in stores:
                         _check_branch_key(key, item, target)
                         continue
-                    name, convert = stores[key]
+                    name, native, convert = stores[key]
                     if name in raw:
                         raise SchemaMismatchError(f"{name} is given under two names")  # noqa: TRY301
-                    raw[name] = convert(item)
+                    raw[name] = item if type(item) is native else convert(item)
                 if len(raw) < len(target.fields):
                     for key, default in defaults.items():
                         if key not in raw:
@@ -200,11 +210,11 @@ class PlainStores:
 
         return store
 
-    def _field(self, field: Field) -> Convert:
-        store = self.of(field.type)
+    def _field(self, field: Field) -> tuple[type | None, Convert]:
+        store = strict = self.of(field.type)
         if self._is_json and field.number is not None and not isinstance(field.type, Union):
-            return lambda value: None if value is None else store(value)
-        return store
+            store = lambda value: None if value is None else strict(value)  # noqa: E731
+        return with_shortcut(store, field.type) if self._is_quick else (None, store)
 
     def _union(self, target: Union) -> Convert:
         if target.split is None and not any(isinstance(each, Map) for each in target.branches):
@@ -360,6 +370,20 @@ def map_store(convert_key: Convert, convert: Convert, target: Map, *, is_key: bo
         return dict(sorted(raw.items(), key=itemgetter(0))) if is_key else raw
 
     return store
+
+
+def with_shortcut(store: Convert, target: Type) -> tuple[type | None, Convert]:
+    """Return the class whose values a field takes as they are, and the conversion of others.
+
+    The library checks those values, without naming the field.
+    """
+    if isinstance(target, Union) and target.split is None:
+        index = int(is_null(target.branches[0]))
+        cls, join = with_shortcut(store, target.branches[index])[0], target.joins[index]
+        if cls is None or join is unchanged:
+            return cls, store
+        return None, lambda value: join(value) if type(value) is cls else store(value)
+    return target.python if isinstance(target, Single) and target.is_native else None, store
 
 
 def default_store(field: Field, stores: PlainStores) -> Convert:

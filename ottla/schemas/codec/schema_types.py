@@ -22,11 +22,14 @@ BRANCH_KEY: Final = "-type"
 class Branch(dict[str, Any]):
     """A decoded record that only its ``name`` tells from another one of its union."""
 
-    __slots__ = ("name",)
+    name = ""
 
-    def __init__(self, name: str, fields: dict[str, Any]) -> None:
-        super().__init__(fields)
-        self.name = name
+    @classmethod
+    def named(cls, name: str, fields: dict[str, Any]) -> Branch:
+        """Return a record with its name. The constructor stays that of ``dict``."""
+        branch = cls(fields)
+        branch.name = name
+        return branch
 
 
 class Single(Struct, eq=False, kw_only=True):

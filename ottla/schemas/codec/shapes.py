@@ -439,7 +439,8 @@ class _Describer:
             member.key, member.is_excluded = (*aliases, name)[0], bool(info.exclude)
             member.is_renamed = member.key != member.names[0] and not member.is_excluded
             if info.validation_alias is not None and not _aliases(info):  # it is read from a path
-                options["by_name"] = shape.takes_unknown_fields = member.is_renamed = True
+                shape.takes_unknown_fields = member.is_renamed = True
+                options = {"by_name": True} if _has_by_name() else {}
             member.has_serializer = bool(
                 serialized & {name, "*"}
                 or serializers != self._serializers
@@ -524,6 +525,10 @@ def _literal(values: tuple[Any, ...], config: Any) -> Shape:
         for cls, each in by_type.items()
     ]
     return members[0] if len(members) == 1 else Either(members)
+
+
+def _has_by_name() -> bool:
+    return tuple(map(int, import_module("pydantic").VERSION.split(".")[:2])) >= (2, 11)
 
 
 def _aliases(info: Any) -> list[str]:

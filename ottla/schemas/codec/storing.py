@@ -11,6 +11,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from enum import Enum
 from functools import partial
+from types import NoneType
 from typing import Any, TypeAlias
 from uuid import UUID
 
@@ -25,6 +26,7 @@ from ottla.schemas.codec.plain_storing import (
     check_oneofs,
     default_store,
     map_store,
+    with_shortcut,
 )
 from ottla.schemas.codec.schema_types import (
     Array,
@@ -242,7 +244,8 @@ class Stores:
                 if member.default is msgspec.UNSET:
                     store = _unless_unset(store, default_store(field, self._plain))
                     self.needs_proof = True
-                native = None if self._is_lenient else _native_class(member, field.type)
+                is_quick = not self._is_lenient and _is_native(member, field.type)
+                native, store = with_shortcut(store, field.type) if is_quick else (None, store)
                 steps.append((field.name, get, native, store))
         for name, field in missing.items():
             if field.number is None or field.default is msgspec.NODEFAULT:
@@ -296,11 +299,11 @@ def instance_store(cls: type, target: Type, *, is_key: bool) -> Convert | None:
     return Stores(is_key=is_key).build(shape, target)
 
 
-def _native_class(member: shapes.Member, target: Type) -> type | None:
-    is_native = (
-        isinstance(target, Single) and target.is_native and target.python is member.shape.cls
-    )
-    return member.shape.cls if is_native and not member.has_serializer else None
+def _is_native(member: shapes.Member, target: Type) -> bool:
+    """Return whether a member declares just the scalar that the field has, with or without null."""
+    declared = {each.cls for each in shapes.members_of(member.shape)} - {NoneType}
+    stored = {getattr(each, "python", None) for each in branches_of(target)} - {NoneType}
+    return declared == stored and not member.has_serializer
 
 
 def _joined(store: Convert, join: Convert) -> Convert:
