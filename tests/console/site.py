@@ -27,10 +27,6 @@ class Site(SecuredBroker):
         )
         self.worker = worker
 
-    @property
-    def address(self):
-        return str(self.broker.addresses.grpc)
-
     async def topic(self, partitions=1, **configs):
         name = f"topic-{next(_NUMBERS)}"
         await self.admin.create_topics([NewTopic(name, partitions, configs=configs)])
