@@ -9,6 +9,7 @@ keys from a topic that it compacts only for a while.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import count
 from typing import Final, NamedTuple
@@ -25,6 +26,7 @@ from ottla.controller.requests import (
 )
 from ottla.coordinator.requests import CommitOffsets, OffsetToCommit
 from ottla.model.administration import ConfigChange
+from ottla.model.errors import OffsetOutOfRangeError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
@@ -194,7 +196,8 @@ class Mover(Changer):
             ledger = self._plan.invariants.ledger(source)
             ledger.deleted(end_offset := ledger.committed_end)
             request = Ask(lambda served: served.offsets.delete_records([(source, end_offset)]))
-            await self._insist_at_leader(source, request)
+            with suppress(OffsetOutOfRangeError):  # of a deposed leader
+                await self._insist_at_leader(source, request)
         else:
             deletion = DeleteTopics(names=(source.topic,))
             await self._administer(deletion, lambda image: source.topic not in image.topics)
