@@ -99,6 +99,7 @@ def test_warm_shutdown_keeps_the_lock_acknowledges_and_returns_prefetched_tasks(
         assert worker.process.wait(30) == 0
     with site.worker() as worker:
         worker.wait_for("echo prefetched")
+        assert worker.end() == 0  # a kill could precede the acknowledgement
     site.send("unknown")
     with site.worker():
         ((value, _),) = dead_letters(site.address, site.queue, 1)

@@ -118,11 +118,11 @@ class CompactionProcess:
 
     async def stop(self) -> None:
         """See :class:`CompactionRunner`."""
-        process, self._process = self._process, None
         self._gives_way = False
-        if process is not None:
-            self._killed = process
-            await process.kill(wait_s=COMPACTION_EXIT_MS / 1000)
+        if self._process is not None:
+            self._killed = self._process
+            await self._process.kill(wait_s=COMPACTION_EXIT_MS / 1000)
+            self._process = None  # only now: after a cancellation, the next call waits for the exit
 
     async def _next_line(self, process: ChildProcess, job: CompactionJob) -> bytes:
         """Wait for a report while the process reads; raises :exc:`TimeoutError` if it stalls."""
