@@ -170,6 +170,12 @@ bench-peers: $(BENCH) ## beside Apache Kafka and NATS JetStream; ONLY=ordinary,c
 	  $(if $(SYSTEMS),--systems $(SYSTEMS)) $(if $(WARM),--warm $(WARM)) $(if $(SCALE),--scale $(SCALE)) \
 	  $(if $(QUICK),--quick) $(if $(DOCS),--docs)
 
+.PHONY: bench-compare
+bench-compare: $(BENCH) ## two versions in turns; BASE=COMMIT|DIRECTORY NEW=. ONLY=waiting,lone ROUNDS=3 BASE_PYTHON= NEW_PYTHON=
+	@$(PY) -m benchmarks.compare --base "$(or $(BASE),HEAD)" $(if $(NEW),--new "$(NEW)") $(if $(ONLY),--only $(ONLY)) \
+	  $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SCALE),--scale $(SCALE)) \
+	  $(if $(BASE_PYTHON),--base-python "$(BASE_PYTHON)") $(if $(NEW_PYTHON),--new-python "$(NEW_PYTHON)")
+
 compat: $(READY)     ## other people's clients and tests; ONLY=SUITE[,..] CASE=X QUICK=1 RECORD=1 DOCS=1 TARGET=kafka
 	@$(PY) -m compat $(if $(ONLY),--only $(ONLY)) $(if $(CASE),--case $(CASE)) $(if $(QUICK),--quick) \
 	  $(if $(RECORD),--record) $(if $(DOCS),--update-docs) $(if $(TARGET),--target $(TARGET)) \

@@ -6,7 +6,7 @@ make bench-peers ONLY=queues            # workers, scheduled records, Celery bes
 make bench-peers ONLY=lone,commit       # single works of it
 make bench-peers ONLY=secure ROUNDS=5   # some scenarios again; the results of the others stay
 make bench-peers SYSTEMS=ottla,kafka    # some of ottla, kafka, nats, limit
-make bench-peers WARM=90 SCALE=3        # a longer warm-up at most, in seconds; longer rounds
+make bench-peers WARM=90 SCALE=3        # seconds of warm-up at most (0: none); longer rounds
 make bench-peers ROUNDS=0 DOCS=1        # install, measure nothing; kept results into the manual
 make bench-peers QUICK=1                # whether it works, with Ottla; the figures mean nothing
 
@@ -23,25 +23,15 @@ import signal
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
 from benchmarks.load.tool import BenchmarkError
-from benchmarks.peers import (
-    authorization,
-    curve,
-    failover,
-    latency,
-    ordinary,
-    page,
-    plots,
-    queues,
-    start,
-    throughput,
-)
+from benchmarks.peers import ordinary, page, plots
 from benchmarks.peers.bench import Bench, install, say
 from benchmarks.peers.results import Results, Round
+from benchmarks.peers.scenarios import GROUPS, SCENARIOS, some_of
 from benchmarks.systems.apache_kafka import ApacheKafka
 from benchmarks.systems.bare_brokers import BareBrokers
 from benchmarks.systems.jetstream import JetStream
@@ -51,26 +41,9 @@ from compat.checkout import NoCommitError, clean_commit
 from compat.installation import ROOT
 from compat.verdict import NotAvailableError, SetupFailedError, conclude, status_of
 
-SCENARIOS: Final = {
-    **ordinary.WORKS,
-    "curve": curve.measure,
-    "wide": ordinary.wide,
-    "queues": queues.measure,
-    "secure": throughput.secured,
-    "authorization": authorization.measure,
-    "one": throughput.one_broker,
-    "three": throughput.three_brokers,
-    "latency": latency.measure,
-    "failover": failover.measure,
-    "start": start.measure,
-}
 KINDS: Final = {"ottla": Ottla, "kafka": ApacheKafka, "nats": JetStream, "limit": BareBrokers}
 MANUAL: Final = ROOT / "docs" / "benchmarks.md"
 
-_GROUPS: Final = {
-    "ordinary": list(ordinary.WORKS),
-    "bulk": ["secure", "authorization", "one", "three", "latency", "failover", "start"],
-}
 _PART_OF: Final = {
     **dict.fromkeys(ordinary.WORKS, page.ORDINARY),
     "curve": page.CURVE,
@@ -166,9 +139,9 @@ def _options() -> argparse.Namespace:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     add = parser.add_argument
-    names = ", ".join([*_GROUPS, *SCENARIOS])
-    add("--only", type=_some_of(SCENARIOS, _GROUPS), default=list(SCENARIOS), help=names)
-    add("--systems", type=_some_of(KINDS, {}), help=", ".join(KINDS))
+    names = ", ".join([*GROUPS, *SCENARIOS])
+    add("--only", type=some_of(SCENARIOS, GROUPS), default=list(SCENARIOS), help=names)
+    add("--systems", type=some_of(KINDS, {}), help=", ".join(KINDS))
     add("--rounds", type=int, help="of each system at each work")
     add("--scale", type=float, help="multiplies the duration of rounds")
     add(
@@ -189,18 +162,6 @@ def _options() -> argparse.Namespace:
     if options.rounds < 0 or options.scale < 0.01:
         parser.error("--rounds is 0 or more, --scale 0.01 or more")
     return options
-
-
-def _some_of(
-    names: Collection[str], groups: Mapping[str, Sequence[str]]
-) -> Callable[[str], list[str]]:
-    def parse(text: str) -> list[str]:
-        chosen = {name for word in text.split(",") for name in groups.get(word, [word])}
-        if not chosen <= set(names):
-            raise argparse.ArgumentTypeError(f"choose from {','.join([*groups, *names])}")
-        return [name for name in names if name in chosen]
-
-    return parse
 
 
 if __name__ == "__main__":

@@ -87,6 +87,9 @@ class Bench:
     scale: float
     """Of every duration."""
     warm_up_max_s: float
+    """With 0 there is no warm-up."""
+    lead_in_s: float = 0.5
+    """How long ordinary traffic runs before it is measured."""
     commit: str | None = field(default_factory=lambda: commit_if_clean(ROOT))
     """At the start of the run; a round names it only if the checkout is still the same."""
     scenario: str = ""
@@ -137,7 +140,7 @@ class Bench:
     def warm_up(self, system: System, work: Callable[[], object], part: float = 1.0) -> None:
         """Do the work, and again while a JVM compiles for it, within a part of the time."""
         end_s = time.monotonic() + part * self.warm_up_max_s
-        while True:
+        while self.warm_up_max_s:
             meter = Meter(system)
             work()
             share = meter.compiling_s() / (meter.brokers_s() + meter.client_s())

@@ -6,7 +6,6 @@ share the running systems. A system gets one long warm-up, and a short one for e
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from functools import partial
@@ -58,7 +57,7 @@ def warm_topics(
         first_warm_up = franz_go(bench, _WARM_UP)
         for system in bench.systems(brokers, of=KafkaProtocolSystem):
             with bench.attempt(system.name):
-                if system not in bench.warmed:
+                if bench.warm_up_max_s and system not in bench.warmed:
                     with system.topic(PARTITIONS) as load:
                         work = partial(first_warm_up, system, load)
                         bench.warm_up(system, work, _FIRST_WARM_UP_PART)
@@ -78,10 +77,12 @@ def wide(bench: Bench) -> None:
         bench.stop()  # faster than deleting the topics
 
 
-def _applications(partitions: int, flags: Flags, bench: Bench, *, warm_clients: int = 0) -> None:
+def _applications(
+    partitions: int, flags: Flags, bench: Bench, *, warm_clients: int = 0, brokers: int = 3
+) -> None:
     """A JVM compiles by the count of calls, so a lone client warms it up too slowly."""
     warm_up = franz_go(bench, {**flags, "clients": warm_clients} if warm_clients else flags)
-    with warm_topics(bench, partitions, warm_up) as loads:
+    with warm_topics(bench, partitions, warm_up, brokers=brokers) as loads:
         _rounds(bench, loads, franz_go(bench, flags))
 
 
@@ -100,9 +101,9 @@ def _java(bench: Bench) -> None:
 
 def _python(flags: Flags, bench: Bench) -> None:
     """``ottla.client`` speaks gRPC, so Apache Kafka gets the same load from aiokafka."""
-    command = [sys.executable, "-m", "benchmarks.load.python_tasks"]
 
     def run(system: System, load: Load) -> Figures:
+        command = [*system.python, "-m", "benchmarks.load.python_tasks"]
         client = {"client": "aiokafka"}
         if isinstance(system, Ottla):
             client = {"client": "ottla", "brokers": addresses_of(system.peer_ports)}
@@ -116,7 +117,10 @@ def _rounds(bench: Bench, loads: Mapping[System, Load], run: Run) -> None:
     for system in bench.turns(list(loads)):
         with bench.attempt(system.name):
             meter = bench.quiet_meter(system)
-            bench.record(bench.scenario, system, run(system, loads[system]), meter.doubts())
+            processes.reset_peaks(system.pids)
+            figures = run(system, loads[system])
+            figures["MB"] = max(map(processes.peak_mb, system.pids))
+            bench.record(bench.scenario, system, figures, meter.doubts())
 
 
 def _target(load: Load) -> dict[str, object]:
@@ -124,7 +128,7 @@ def _target(load: Load) -> dict[str, object]:
 
 
 def _run_windowed(bench: Bench, system: System, command: list[str], flags: Flags) -> Figures:
-    durations = {"lead-in": 0.5, "seconds": 2.5}
+    durations = {"lead-in": bench.lead_in_s, "seconds": 2.5}
     scaled = {name: flags.get(name, default) * bench.scale for name, default in durations.items()}
     command = [*command, *programs.flags({**flags, **scaled})]
     return programs.run_windowed(command, partial(_brokers_s, system))

@@ -7,7 +7,6 @@ With several leaders, librdkafka waits at each in turn, and that would be all th
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Mapping
 from functools import partial
 from typing import Final
@@ -33,7 +32,7 @@ def measure(bench: Bench) -> None:
     """Run all of it. Redis takes part if any other peer does."""
     systems = bench.systems(3, of=(KafkaProtocolSystem, JetStream))
     for system in systems:
-        if isinstance(system, ApacheKafka) and bench.warm_up_max_s:
+        if isinstance(system, ApacheKafka):
             with bench.attempt(system.name):
                 flags = {"workers": 4, "rounds": 0, "warm": _WARM_UP_S}
                 bench.warm_up(system, partial(_jobs, bench, system, "", flags), _WARM_UP_PART)
@@ -57,6 +56,12 @@ def measure(bench: Bench) -> None:
             _run(bench, redis, "celery", "celery_tasks", {"broker": url})
 
 
+def workers(count: int, bench: Bench) -> None:
+    """Run ``ottla.client.Worker`` alone."""
+    for system in bench.systems(3, of=Ottla):
+        _jobs(bench, system, f"worker {count}", {"workers": count, "client": "ottla"})
+
+
 def _jobs(bench: Bench, system: System, work: str, flags: Mapping[str, object]) -> None:
     is_nats = isinstance(system, JetStream)
     with system.topic() as load:
@@ -78,7 +83,7 @@ def _run(bench: Bench, system: System, work: str, load: str, flags: Mapping[str,
     given = {"rounds": bench.rounds, "seconds": _SECONDS * bench.scale, **flags}
     meter = bench.quiet_meter(system)
     rounds = programs.run_rounds(
-        [sys.executable, "-m", f"benchmarks.load.{load}", *programs.flags(given)]
+        [*system.python, "-m", f"benchmarks.load.{load}", *programs.flags(given)]
     )
     doubts = meter.doubts()
     say(f"  {work or 'warm-up'}, {system.name}: took {meter.seconds():.0f} s")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Sequence
 from importlib import metadata
 
@@ -19,7 +18,7 @@ class Ottla(KafkaProtocolSystem):
     syncs = True
 
     def _command(self, broker: int) -> Sequence[str]:
-        return [sys.executable, "-m", "ottla", *self._arguments(broker)]
+        return [*self.python, "-m", "ottla", *self._arguments(broker)]
 
     def _arguments(self, broker: int) -> Sequence[str]:
         settings = self._common_settings(broker) | {

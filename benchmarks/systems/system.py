@@ -7,6 +7,7 @@ import os
 import shutil
 import socket
 import subprocess
+import sys
 import tempfile
 import time
 from abc import ABC, abstractmethod
@@ -31,6 +32,8 @@ class System(ABC):
     """Whether its start and its fail-over mean anything."""
     syncs: ClassVar[bool] = False
     """Whether it acknowledges only what is synced, unless a topic has ``write.caching``."""
+    python: ClassVar[Sequence[str]] = (sys.executable,)
+    """The command that runs its Python clients, and Ottla's brokers."""
 
     def __init__(self, directory: Path, size: int) -> None:
         """Install what is missing, or raise :exc:`~compat.verdict.NotAvailableError`."""
@@ -93,9 +96,9 @@ class System(ABC):
         replicas: int | None = None,
         configs: Mapping[str, str] | None = None,
     ) -> Iterator[Load]:
-        """Give the load tool for a new topic, by default with a replica on every broker."""
+        """Give the load tool for a new topic, by default with up to three replicas."""
         name = next(self._topics)
-        self._create(name, partitions, replicas or self.size, configs or {})
+        self._create(name, partitions, replicas or min(3, self.size), configs or {})
         self.wait_in_sync(name)
         addresses, settings = self._reach(name)
         yield Load(

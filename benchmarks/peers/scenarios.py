@@ -1,0 +1,50 @@
+"""The scenarios, by the names that ``ONLY=`` takes."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import Final
+
+from benchmarks.peers import (
+    authorization,
+    curve,
+    failover,
+    latency,
+    ordinary,
+    queues,
+    start,
+    throughput,
+)
+
+SCENARIOS: Final = {
+    **ordinary.WORKS,
+    "curve": curve.measure,
+    "wide": ordinary.wide,
+    "queues": queues.measure,
+    "secure": throughput.secured,
+    "authorization": authorization.measure,
+    "one": throughput.one_broker,
+    "three": throughput.three_brokers,
+    "latency": latency.measure,
+    "failover": failover.measure,
+    "start": start.measure,
+}
+GROUPS: Final = {
+    "ordinary": list(ordinary.WORKS),
+    "bulk": ["secure", "authorization", "one", "three", "latency", "failover", "start"],
+}
+
+
+def some_of(
+    names: Collection[str], groups: Mapping[str, Sequence[str]]
+) -> Callable[[str], list[str]]:
+    """Return a parser of names and groups of names that are separated by commas."""
+
+    def parse(text: str) -> list[str]:
+        chosen = {name for word in text.split(",") for name in groups.get(word, [word])}
+        if not chosen <= set(names):
+            raise argparse.ArgumentTypeError(f"choose from {','.join([*groups, *names])}")
+        return [name for name in names if name in chosen]
+
+    return parse
