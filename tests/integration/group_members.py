@@ -8,7 +8,7 @@ import threading
 import time
 import warnings
 from collections.abc import Callable, Mapping
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import Any, Final, Protocol
 
 import aiokafka
@@ -105,12 +105,25 @@ class KafkaPython:
         )
 
     def poll(self) -> list[tuple[int, int]]:
-        # With less, kafka-python 3.0.12 may give up a join whose answer has just arrived.
         try:
+            self._finish_join()
             polled = self.consumer.poll(timeout_ms=500)
         except kafka.errors.KafkaConnectionError:
             return []  # its look for other brokers met the one that died; the next poll goes on
         return [(one.partition, one.offset) for records in polled.values() for one in records]
+
+    def _finish_join(self) -> None:
+        """Wait for a join that the previous poll left when it timed out.
+
+        kafka-python 3.0.12 discards a join that completes between two polls, and starts another.
+        Worse, if the leader rejoins because of new metadata, computing the assignment removes
+        that reason: the next poll ignores the join, and the member has no partitions and sends no
+        heartbeats for ever. No public method waits for a join.
+        """
+        coordinator = self.consumer._coordinator
+        if coordinator.rejoining:
+            coordinator.request_rejoin()
+            coordinator.ensure_active_group(timeout_ms=DEADLINE_S * 1000)
 
     def assigned(self) -> set[int]:
         return {one.partition for one in self.consumer.assignment()}
@@ -191,17 +204,16 @@ class Member:
 
     def _run(self) -> None:
         try:
-            client = self._new_client()
-            while not self._leaves.is_set():
-                polled = client.poll()
-                if polled:
-                    client.commit()
-                    self.polled += polled
-                assigned = client.assigned()
-                if assigned != self.assigned:
-                    self.assignments.append(assigned)
-                self.assigned = assigned
-            client.close()
+            with closing(self._new_client()) as client:
+                while not self._leaves.is_set():
+                    polled = client.poll()
+                    if polled:
+                        client.commit()
+                        self.polled += polled
+                    assigned = client.assigned()
+                    if assigned != self.assigned:
+                        self.assignments.append(assigned)
+                    self.assigned = assigned
         except BaseException as error:  # noqa: BLE001 -- raised again where the test looks
             self._failure = error
         finally:
