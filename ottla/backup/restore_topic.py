@@ -49,6 +49,11 @@ CLEAN_UP_TIMEOUT_S: Final = 5.0
 REQUESTS_IN_FLIGHT_MAX: Final = 2
 """Per partition. A third would only wait for the same disk."""
 
+THROTTLED_MAX_MS: Final = 15 * 60_000
+"""How long a restore retries while every request is throttled. A quota that only slows it down
+admits a request at least once per set of quota windows, 11 seconds by default.
+"""
+
 T = TypeVar("T")
 
 
@@ -58,6 +63,33 @@ class _Request(Struct, frozen=True):
     body: bytes
     records: int
     size_bytes: int
+
+
+class Throttling:
+    """Retries the throttled requests of one restore, for as long as any of them makes progress."""
+
+    def __init__(self, now_ms: Callable[[], float]) -> None:
+        self._now_ms = now_ms
+        self._since_ms: float | None = None
+        """The first rejection after the last success."""
+
+    async def retry(self, send: Callable[[], Awaitable[object]]) -> None:
+        """Call ``send``, which has its own backoff, until it is not throttled."""
+        while True:
+            try:
+                await send()
+            except ThrottlingQuotaExceededError as error:
+                if self._since_ms is None:
+                    self._since_ms = self._now_ms()
+                elif self._now_ms() - self._since_ms >= THROTTLED_MAX_MS:
+                    raise BackupError(
+                        f"the restore was throttled for {THROTTLED_MAX_MS // 60_000} minutes "
+                        f"without progress ({error}); raise that limit, or stop the clients that "
+                        "share it, and restore again"
+                    ) from error
+            else:
+                self._since_ms = None
+                return
 
 
 async def restore_topic(
@@ -73,6 +105,7 @@ async def restore_topic(
         raise BackupError(f"{min(internal)} is an internal topic; restore the whole cluster")
     created = await _create(admin, selection, name)
     leaders = Leaders(admin)
+    throttling = Throttling(leaders.session.connections.now_ms)
 
     async def restore(number: int) -> None:
         partition = topic.partitions[number]
@@ -88,10 +121,7 @@ async def restore_topic(
         send = partial(
             leaders.session.call_at, method=lambda b: b.restore_serialized, request=request.body
         )
-        while True:  # A quota slows the restore down for any length of time, but does not fail it.
-            with suppress(ThrottlingQuotaExceededError):
-                await leaders.call(partition, send)
-                break
+        await throttling.retry(partial(leaders.call, partition, send))
         advance(request.records, request.size_bytes)
 
     is_complete = False

@@ -1,11 +1,24 @@
-"""A topic's restore keeps two requests in flight, and its log gets them in order."""
+"""A topic's restore keeps two requests in flight, and its log gets them in order.
+
+It retries throttled requests for a limited time.
+"""
 
 import asyncio
 
 import pytest
 
-from ottla.backup.restore_topic import REQUESTS_IN_FLIGHT_MAX, send_in_order
-from ottla.model.errors import OffsetOutOfRangeError, PolicyViolationError
+from ottla.backup.errors import BackupError
+from ottla.backup.restore_topic import (
+    REQUESTS_IN_FLIGHT_MAX,
+    THROTTLED_MAX_MS,
+    Throttling,
+    send_in_order,
+)
+from ottla.model.errors import (
+    OffsetOutOfRangeError,
+    PolicyViolationError,
+    ThrottlingQuotaExceededError,
+)
 
 
 class Leader:
@@ -72,3 +85,40 @@ async def test_first_failure_is_raised_and_leaves_nothing_in_flight(delays):
         await leader.restore(range(9))
 
     assert (leader.log, leader.in_flight) == ([0, 1], 0)
+
+
+class Quota:
+    """Rejects a request until a given time. Each rejection takes a minute."""
+
+    def __init__(self):
+        self.now_ms = 0
+        self._throttling = Throttling(lambda: self.now_ms)
+
+    async def send(self, *, admitted_at_ms):
+        async def attempt():
+            await asyncio.sleep(0)
+            if self.now_ms < admitted_at_ms:
+                self.now_ms += 60_000
+                raise ThrottlingQuotaExceededError("producer_byte_rate is used up")
+
+        await self._throttling.retry(attempt)
+
+
+async def test_restore_that_is_throttled_without_progress_fails_with_the_reason():
+    quota = Quota()
+
+    with pytest.raises(BackupError, match=r"15 minutes without progress \(producer_byte_rate"):
+        await quota.send(admitted_at_ms=10 * THROTTLED_MAX_MS)
+
+    assert quota.now_ms == 60_000 + THROTTLED_MAX_MS
+
+
+async def test_throttled_request_is_retried_while_other_partitions_make_progress():
+    quota = Quota()
+    starved = asyncio.create_task(quota.send(admitted_at_ms=10 * THROTTLED_MAX_MS))
+
+    while not starved.done():
+        await quota.send(admitted_at_ms=quota.now_ms + THROTTLED_MAX_MS // 2)
+
+    await starved
+    assert quota.now_ms >= 10 * THROTTLED_MAX_MS
