@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 from contextlib import aclosing, asynccontextmanager
-from functools import cache, partial
+from functools import partial
 from urllib.parse import quote
 
 import grpc
@@ -26,6 +26,7 @@ from ottla.model.topic_names import SCHEDULED_RECORDS
 from ottla.record.builder import BatchBuilder
 from ottla.record.compression import Codec
 from ottla.v1.types_pb2 import Error
+from ottla.wire.frames import write_request_frame
 from ottla.wire.messages.incremental_alter_configs import (
     AlterableConfig,
     AlterConfigsResource,
@@ -141,18 +142,18 @@ async def share_fetch(broker, topic):
 def kafka_items(key, version, /, **values):
     """Kafka's protocol has no response for a request that cannot be parsed."""
 
-    @cache
-    def request():
+    def frame():
         message = filled(request_class(key), version, VALUES | values)
         (topic,) = getattr(message, "topic_data", None) or message.topics
         partitions = getattr(topic, "partition_data", None) or topic.partitions
         partitions *= 60_000
-        return message
+        return b"".join(write_request_frame(message.API_KEY, version, 0, "test", message))
 
     async def send(broker):
         async with kafka_connection(broker) as client:
             try:
-                return repr(await exchange(client, request(), version))
+                client.writer.write(broker.built(send, frame))
+                return repr(await client.receive_frame())
             except (asyncio.IncompleteReadError, ConnectionError):
                 return "disconnected"
 
@@ -284,6 +285,11 @@ def grpc_text(name, path):
     return grpc_limit(name, f"text in {path}", reason, lambda: nested(name, path, wide_text()))
 
 
+def grpc_repeated(name, path):
+    reason = "INVALID_ARGUMENT.* fields that are unknown or repeated"
+    return grpc_limit(name, f"repeated {path}", reason, lambda: nested(name, path, b"") * MIB)
+
+
 def grpc_batches(name, path):
     reason = "INVALID_ARGUMENT.* more than 100000 batches"
     return grpc_limit(name, "batches", reason, lambda: nested(name, path, batch(b"") * 200_000))
@@ -375,7 +381,7 @@ async def console_read(route, broker, topic):
 
 def console_form(path):
     async def send(broker):
-        body = broker.built(send, lambda: b"value=" + b"x" * 10 * MIB)
+        body = broker.built(send, lambda: b"value=" + b"x" * 2 * MIB)
         return await http_rejection(broker, "POST", path, body)
 
     return Oversized("form", send, "413")
@@ -414,11 +420,16 @@ async def redirects_by_kafka(broker, changes):
 # --- The rows ---
 
 
-def too_large(write, reason="larger than the topic's max.message.bytes"):
+def record_of(size_bytes, write, reason="larger than the topic's max.message.bytes"):
     async def send(broker):
-        return await write(broker, TOPIC, broker.built(send, lambda: b"x" * 10 * MIB))
+        return await write(broker, TOPIC, broker.built(send, lambda: b"x" * size_bytes))
 
-    return Oversized("record", send, reason)
+    return Oversized(f"record of {size_bytes} bytes", send, reason)
+
+
+def too_large(write):
+    """A record just above the limit, and one that takes the path of large requests."""
+    return record_of(MIB, write), record_of(10 * MIB, write)
 
 
 def writer(request, write, *oversized, variant="", requires="write topic", **entrance):
@@ -455,15 +466,15 @@ def reader(request, read, *oversized, requires="read topic"):
 def publisher(name):
     write = partial(publish, name)
     lists = (grpc_items(name, path, topic=TOPIC) for path in ("records", "records.headers"))
-    return writer(name, write, too_large(write), *lists, grpc_text(name, "records.headers.key"))
+    return writer(name, write, *too_large(write), *lists, grpc_text(name, "records.headers.key"))
 
 
 def producer(name):
     write, write_records = partial(produce, name), partial(produce_records, name)
     lists = ("partitions", "partitions.records", "partitions.records.headers")
     return [
-        *writer(name, write, too_large(write), grpc_batches(name, "partitions.batches")),
-        *writer(name, write_records, too_large(write_records),
+        *writer(name, write, *too_large(write), grpc_batches(name, "partitions.batches")),
+        *writer(name, write_records, *too_large(write_records),
                 *(grpc_items(name, path) for path in lists), variant="as a message"),
     ]  # fmt: skip
 
@@ -484,10 +495,10 @@ PAGE, IN_GROUP = "/topics/{topic}/records/{partition}/{offset}", "read topic and
 PAGES = ("/topics/{topic}/records", PAGE, f"{PAGE}/value", f"{PAGE}/again")
 
 RECORD_ROWS = [
-    *writer("PRODUCE", kafka_produce, too_large(kafka_produce),
+    *writer("PRODUCE", kafka_produce, *too_large(kafka_produce),
             kafka_items("PRODUCE", 12, records=None, transactional_id=None)),
     # The target is known only after decoding, so the rate of its prefix does not apply.
-    *writer("PRODUCE", schedule, too_large(schedule, "cannot be scheduled"),
+    *writer("PRODUCE", schedule, record_of(8 * MIB, schedule, "cannot be scheduled"),
             variant="on a schedule", quota_owners=("user",)),
     reader("FETCH", kafka_fetch, kafka_items("FETCH", 12)),
     reader("SHARE_FETCH", share_fetch, kafka_items("SHARE_FETCH", 2, acknowledgement_batches=[]),
@@ -497,7 +508,8 @@ RECORD_ROWS = [
     *publisher("PubSub.PublishStream"),
     *producer("Log.Produce"),
     *producer("Log.ProduceStream"),
-    *writer("Backups.RestoreBatches", restore, grpc_batches("Backups.RestoreBatches", "batches"),
+    *writer("Backups.RestoreBatches", restore, grpc_repeated("Backups.RestoreBatches", "topic"),
+            grpc_batches("Backups.RestoreBatches", "batches"),
             grpc_text("Backups.RestoreBatches", "topic"),
             requires="write topic and alter_configs topic",
             topic_configs={"restore.incomplete": "true"}, is_serial=True),
@@ -508,19 +520,19 @@ RECORD_ROWS = [
     reader("ShareGroups.Consume", consume,
            grpc_items("ShareGroups.Consume", "acknowledgements.ranges"), requires=IN_GROUP),
 
-    *writer("POST /v1/topics/{topic}/records", post_record, too_large(post_record),
+    *writer("POST /v1/topics/{topic}/records", post_record, *too_large(post_record),
             http_body("lines", RECORDS, "400.* more than 10000 lines", lambda: b"1\n" * 5 * MIB,
                       "application/x-ndjson"),
             http_body("text", RECORDS, "413.* max.message.bytes",
                       lambda: b'"%s"' % wide_text())),
-    *writer("POST /v1/topics/{topic}/batch", post_batch, too_large(post_batch),
+    *writer("POST /v1/topics/{topic}/batch", post_batch, *too_large(post_batch),
             http_body("records", BATCH, "400.* more than 50000 records",
                       lambda: b'{"records": [%s{}]}' % (b"{}," * 3 * MIB)),
             http_body("text", BATCH, "413.* unless they are ASCII",
                       lambda: b'{"records": [{"key": "\\ud83d\\ude00%s"}]}' % (b"t" * 33 * MIB))),
     reader("GET /v1/topics/{topic}/records", poll, http_query(RECORDS),
            http_body("acknowledgements", "/v1/acknowledgements", "413",
-                     lambda: b'{"ack": [%s""]}' % (b'"",' * MIB))),
+                     lambda: b'{"ack": [%s""]}' % (b'"",' * 2 * MIB))),
     reader("GET /v1/topics/{topic}/events", events, http_query(f"/v1/topics/{TOPIC}/events")),
 
     *writer("POST /topics/{topic}/records", console_send, console_form(f"/topics/{TOPIC}/records")),

@@ -71,6 +71,7 @@ class Entrance(NamedTuple):
     """How records pass through a request. Each function takes a ``SecuredBroker`` first."""
 
     oversized: tuple[Oversized, ...]
+    """The first is sent most often, so it should be the cheapest."""
     write: Callable[..., Awaitable[str]] | None = None
     """Takes a topic, a value and headers; returns the reason for a rejection, or nothing."""
     read: Callable[[Any, str], Awaitable[str]] | None = None

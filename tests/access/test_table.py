@@ -227,24 +227,22 @@ async def limited():
 @pytest.mark.faults
 @pytest.mark.timeout(600)
 @pytest.mark.skipif(sys.platform != "linux", reason="other systems do not limit address space")
-@pytest.mark.parametrize(
-    "oversized",
-    [
-        pytest.param(each, id=f"{name}: {each.limit}")
-        for name, entrance in ENTRANCES.items()
-        for each in entrance.oversized
-    ],
-)
-async def test_200_oversized_requests_are_rejected_within_512_mib(limited, oversized):
-    before_bytes, seconds = limited.resident_bytes(), []
+@pytest.mark.parametrize("name", ENTRANCES)
+async def test_200_oversized_requests_are_rejected_within_512_mib(limited, name):
+    """Each limit gets enough of them to exceed the 40 MiB twice if they stayed in memory."""
+    before_bytes = limited.resident_bytes()
+    first, *others = ENTRANCES[name].oversized
+    counts = {first: 200 - 20 * len(others)} | dict.fromkeys(others, 20)
 
-    for _ in range(200):
-        began_s = time.monotonic()
-        reason = await oversized.send(limited)
-        seconds.append(time.monotonic() - began_s)
-        assert re.search(oversized.reason, reason, re.DOTALL), reason[:500]
+    for oversized, count in counts.items():
+        seconds = []
+        for _ in range(count):
+            began_s = time.monotonic()
+            reason = await oversized.send(limited)
+            seconds.append(time.monotonic() - began_s)
+            assert re.search(oversized.reason, reason, re.DOTALL), (oversized.limit, reason[:500])
+        assert statistics.median(seconds) < 2, oversized.limit
 
-    assert statistics.median(seconds) < 2
     await until(lambda: limited.resident_bytes() < before_bytes + 40 * MIB)
     assert "MemoryError" not in limited.process.stderr()
     assert not await kafka_produce(limited, TOPIC, b"1")
