@@ -1,4 +1,4 @@
-"""Whoever keeps retention from deleting a topic's records needs a right on that topic."""
+"""A user who keeps retention from deleting a topic's records needs a right on that topic."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Records that get the offsets of lost ones are not taken for finished, whoever stored them."""
+"""Records that get the offsets of lost ones are not taken for finished, on any broker."""
 
 from contextlib import contextmanager
 

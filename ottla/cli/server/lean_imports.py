@@ -24,7 +24,7 @@ def lean_imports() -> Iterator[None]:
 def _import_raft_alone() -> None:
     """Import pysyncobj as where ``cryptography`` is not installed, which saves 7 MB.
 
-    It wants that for a transport of its own. Whoever imports it afterwards gets it.
+    pysyncobj needs it only for its own transport. Later imports of ``cryptography`` succeed.
     """
     if "cryptography" in sys.modules:
         return

@@ -5,8 +5,8 @@ such a letter into a dead-letter topic only if it may write to that topic itself
 need no mark, and stay resendable through upgrades and restores.
 
 **Reading.** Brokers copy a group's failed records to the topic that the group's settings name. So
-whoever made these settings must be allowed to read the source. A group may begin to read a topic
-at any time, so that user is stored with the setting, and checked before each write.
+the user who made these settings must be allowed to read the source. A group may begin to read a
+topic at any time, so that user is stored with the setting, and checked before each write.
 """
 
 from __future__ import annotations

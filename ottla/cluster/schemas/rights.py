@@ -1,7 +1,7 @@
 """Who may do what with a subject. Kafka's ACLs have no resource type for subjects.
 
 * ``T-key`` and ``T-value`` follow the rules of topic ``T``.
-* Any other subject may be shared by all topics. Whoever may describe some topic may read it.
+* Any other subject may be shared by all topics. A user who may describe some topic may read it.
 * ALTER on the cluster allows everything, and is the only right that allows the rest: changing other
   subjects or the whole registry, and importing, which chooses ids.
 """

@@ -60,7 +60,7 @@ class _Failures(threading.local):
 
 
 failed_branches: Final = _Failures()
-"""Whoever converts a whole value sets ``count`` to 0."""
+"""The binding resets ``count`` to 0 before it converts a whole value."""
 
 
 class PlainStores:
