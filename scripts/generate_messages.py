@@ -49,7 +49,6 @@ KINDS = {
 }
 TYPES = {"bool": "bool", "float64": "float", "string": "str", "uuid": "UUID", "bytes": "bytes"}
 ZEROES = {"bool": False, "float64": 0.0, "string": "", "bytes": b""}
-LINE_MAX = 100
 
 Entity: TypeAlias = type[Any]
 
@@ -258,21 +257,18 @@ def span(present: list[int], all_versions: list[int]) -> str:
     return str(first) if first == last else f"{first}-{last}"
 
 
-def default_of(shape: Shape, structure: str, *, always_nullable: bool) -> tuple[str, str, str]:
-    """Return the type, the parameter's default and the value of an attribute, as source text."""
+def default_of(shape: Shape, structure: str, *, always_nullable: bool) -> tuple[str, str]:
+    """Return the type and the default of an attribute, as source text."""
     if shape.array:
         element = structure or TYPES.get(shape.kind, "int")
-        if shape.nullable:
-            return f"list[{element}] | None", "None", ""
-        return f"list[{element}] | None", "None", "[]"
+        return container_default(f"list[{element}]", "list", is_optional=shape.nullable)
     if structure:
-        empty = "" if shape.nullable or shape.tag >= 0 else f"{structure}()"
-        return f"{structure} | None", "None", empty
+        return container_default(structure, structure, is_optional=shape.nullable or shape.tag >= 0)
     if shape.kind == "records":
-        return "Buffer | None", "None", ""
+        return "Buffer | None", "None"
     name = TYPES.get(shape.kind, "int")
     if shape.kind == "uuid":
-        return name, "NO_UUID", ""
+        return name, "NO_UUID"
     default: Any = shape.default
     if default is dataclasses.MISSING:
         default = None if always_nullable else ZEROES.get(shape.kind, 0)
@@ -282,7 +278,14 @@ def default_of(shape: Shape, structure: str, *, always_nullable: bool) -> tuple[
     if default is not None:
         default = {"bool": bool, "float": float, "str": str, "bytes": bytes}.get(name, int)(default)
     text = json.dumps(default) if isinstance(default, str) else repr(default)
-    return name + (" | None" if shape.nullable else ""), text, ""
+    return name + (" | None" if shape.nullable else ""), text
+
+
+def container_default(annotation: str, factory: str, *, is_optional: bool) -> tuple[str, str]:
+    """Return the type and the default of a list or a structure."""
+    if is_optional:
+        return f"{annotation} | None", "None"
+    return annotation, f"field(default_factory={factory})"
 
 
 def source_of(definition: Definition, names: dict[tuple[str, str], str]) -> Iterator[str]:
@@ -292,22 +295,19 @@ def source_of(definition: Definition, names: dict[tuple[str, str], str]) -> Iter
         versions = definition.versions
         yield ""
         yield ""
-        yield f"class {names[definition.root, structure.name]}(Message):"
+        yield f"class {names[definition.root, structure.name]}(GeneratedMessage, kw_only=True):"
         if is_root:
             flexible = span(definition.flexible, versions)
             yield f'    """Versions {versions[0]} to {versions[-1]}."""'
         else:
             yield f'    """Inside :class:`{definition.root}`."""'
         yield ""
-        slots = [f'"{field.name}",' for field in structure.fields]
-        yield from wrapped("    __slots__ = (", slots, ")")
         if is_root:
             yield f"    API_KEY = {definition.api_key}"
             yield f'    VERSIONS = "{versions[0]}-{versions[-1]}"'
             yield f'    FLEXIBLE = "{flexible}"'
         rows = []
-        parameters = []
-        assignments = []
+        attributes = []
         for field in structure.fields:
             shape = field.newest
             assert all(
@@ -318,19 +318,12 @@ def source_of(definition: Definition, names: dict[tuple[str, str], str]) -> Iter
             inner = names[definition.root, shape.structure.__name__] if shape.structure else ""
             rows.append(row_of(field, inner, versions))
             always = all(old.nullable for old in field.shapes.values())
-            annotation, default, empty = default_of(widest(field), inner, always_nullable=always)
-            parameters.append(f"{field.name}: {annotation} = {default},")
-            value = f"{empty} if {field.name} is None else {field.name}" if empty else field.name
-            assignments.append(f"        self.{field.name} = {value}")
-        yield from wrapped("    FIELDS = (", rows, ")", always=True)
-        yield ""
-        if parameters:
-            yield "    def __init__("
-            yield "        self,"
-            yield "        *,"
-            yield from (f"        {parameter}" for parameter in parameters)
-            yield "    ) -> None:"
-            yield from assignments
+            annotation, default = default_of(widest(field), inner, always_nullable=always)
+            attributes.append(f"    {field.name}: {annotation} = {default}")
+        yield from wrapped("    FIELDS = (", rows, ")")
+        if attributes:
+            yield ""
+            yield from attributes
 
 
 def widest(field: FieldHistory) -> Shape:
@@ -355,11 +348,10 @@ def row_of(field: FieldHistory, inner: str, versions: list[int]) -> str:
     return f"Field({', '.join(parts)}),"
 
 
-def wrapped(opening: str, parts: list[str], closing: str, *, always: bool = False) -> Iterator[str]:
-    """Yield a bracket on one line if it fits, else one part a line."""
-    line = opening + (" ".join(parts) if len(parts) == 1 else " ".join(parts).rstrip(",")) + closing
-    if len(line) <= LINE_MAX and not (always and parts):
-        yield line
+def wrapped(opening: str, parts: list[str], closing: str) -> Iterator[str]:
+    """Yield a bracket with one part per line."""
+    if not parts:
+        yield opening + closing
         return
     yield opening
     yield from (f"        {part}" for part in parts)
@@ -377,8 +369,10 @@ def module_of(definitions: list[Definition]) -> str:
     lines += ["from __future__ import annotations", ""]
     if "UUID" in text:
         lines += ["from uuid import UUID", ""]
+    if "field(" in text:
+        lines += ["from msgspec import field", ""]
     no_uuid = "NO_UUID, " if "NO_UUID" in text else ""
-    imported = f"{no_uuid}{buffer}Field, Message"
+    imported = f"{no_uuid}{buffer}Field, GeneratedMessage"
     lines += [f"from ottla.wire.schema import {imported}"]
     return "\n".join([*lines, text, ""])
 

@@ -22,7 +22,7 @@ from uuid import UUID
 
 from ottla.wire.malformed import bad_count, bad_flag, bad_length, bad_null, too_many
 from ottla.wire.plan import FORMATS, SIZES, Step, element_size_min, make_plan
-from ottla.wire.schema import Message
+from ottla.wire.schema import GeneratedMessage, Message
 from ottla.wire.source import Source
 from ottla.wire.varint import read_uvarint, skip_tags
 
@@ -73,9 +73,13 @@ class _ReaderCompiler:
     def _structure(self, target: str, kind: type[Message]) -> None:
         source = self._source
         plan = make_plan(kind, self._version)
-        source(f"{target} = new({source.constant(kind.__name__, kind)})")
-        for step in plan.absent + plan.tagged:
-            self._default(target, step)
+        name = source.constant(kind.__name__, kind)
+        if issubclass(kind, GeneratedMessage):
+            source(f"{target} = {name}()")
+        else:  # without its __init__, which is written in Python
+            source(f"{target} = new({name})")
+            for step in plan.absent + plan.tagged:
+                self._default(target, step)
         count = ""
         plain = list(plan.plain)
         while plain:

@@ -7,15 +7,16 @@ its default). A class below ``ottla.wire.messages`` is one such table, :attr:`Me
 with the union of the fields of all versions as its attributes, so that a handler is written once
 and ignores versions unless they differ in meaning. The codec is compiled from the table.
 
-The classes are written out in full, with slots and ``__init__``, instead of using ``dataclass``.
-That costs nothing at import, whereas the decorator takes half a millisecond per class: for three
-hundred classes, as long as a broker's whole startup.
+The generated classes are Structs of msgspec, which are created in C, unlike a class with its own
+``__init__``, and defined quickly, unlike a ``dataclass``.
 """
 
 from __future__ import annotations
 
 from typing import ClassVar, Final, NamedTuple, TypeAlias
 from uuid import UUID
+
+from msgspec import Struct
 
 Buffer: TypeAlias = bytes | bytearray | memoryview
 
@@ -91,3 +92,7 @@ class Message:  # noqa: PLW1641 -- what can be changed is not hashed
     def __repr__(self) -> str:
         values = ", ".join(f"{field.name}={getattr(self, field.name)!r}" for field in self.FIELDS)
         return f"{type(self).__name__}({values})"
+
+
+class GeneratedMessage(Struct, Message):
+    """The base of the classes in :mod:`ottla.wire.messages`."""

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class AddOffsetsToTxnRequest(Message):
+class AddOffsetsToTxnRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 4."""
 
-    __slots__ = ("transactional_id", "producer_id", "producer_epoch", "group_id")
     API_KEY = 25
     VERSIONS = "0-4"
     FLEXIBLE = "3+"
@@ -19,24 +18,15 @@ class AddOffsetsToTxnRequest(Message):
         Field("group_id", "string", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        transactional_id: str = "",
-        producer_id: int = 0,
-        producer_epoch: int = 0,
-        group_id: str = "",
-    ) -> None:
-        self.transactional_id = transactional_id
-        self.producer_id = producer_id
-        self.producer_epoch = producer_epoch
-        self.group_id = group_id
+    transactional_id: str = ""
+    producer_id: int = 0
+    producer_epoch: int = 0
+    group_id: str = ""
 
 
-class AddOffsetsToTxnResponse(Message):
+class AddOffsetsToTxnResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 4."""
 
-    __slots__ = ("throttle_time_ms", "error_code")
     API_KEY = 25
     VERSIONS = "0-4"
     FLEXIBLE = "3+"
@@ -45,11 +35,5 @@ class AddOffsetsToTxnResponse(Message):
         Field("error_code", "int16", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
+    throttle_time_ms: int = 0
+    error_code: int = 0

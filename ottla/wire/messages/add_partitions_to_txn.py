@@ -2,32 +2,26 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class AddPartitionsToTxnTopic(Message):
+class AddPartitionsToTxnTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`AddPartitionsToTxnRequest`."""
 
-    __slots__ = ("name", "partitions")
     FIELDS = (
         Field("name", "string", "0+"),
         Field("partitions", "int32", "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        partitions: list[int] | None = None,
-    ) -> None:
-        self.name = name
-        self.partitions = [] if partitions is None else partitions
+    name: str = ""
+    partitions: list[int] = field(default_factory=list)
 
 
-class AddPartitionsToTxnTransaction(Message):
+class AddPartitionsToTxnTransaction(GeneratedMessage, kw_only=True):
     """Inside :class:`AddPartitionsToTxnRequest`."""
 
-    __slots__ = ("transactional_id", "producer_id", "producer_epoch", "verify_only", "topics")
     FIELDS = (
         Field("transactional_id", "string", "4+"),
         Field("producer_id", "int64", "4+"),
@@ -36,32 +30,16 @@ class AddPartitionsToTxnTransaction(Message):
         Field("topics", AddPartitionsToTxnTopic, "4+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        transactional_id: str = "",
-        producer_id: int = 0,
-        producer_epoch: int = 0,
-        verify_only: bool = False,
-        topics: list[AddPartitionsToTxnTopic] | None = None,
-    ) -> None:
-        self.transactional_id = transactional_id
-        self.producer_id = producer_id
-        self.producer_epoch = producer_epoch
-        self.verify_only = verify_only
-        self.topics = [] if topics is None else topics
+    transactional_id: str = ""
+    producer_id: int = 0
+    producer_epoch: int = 0
+    verify_only: bool = False
+    topics: list[AddPartitionsToTxnTopic] = field(default_factory=list)
 
 
-class AddPartitionsToTxnRequest(Message):
+class AddPartitionsToTxnRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 5."""
 
-    __slots__ = (
-        "transactions",
-        "v3_and_below_transactional_id",
-        "v3_and_below_producer_id",
-        "v3_and_below_producer_epoch",
-        "v3_and_below_topics",
-    )
     API_KEY = 24
     VERSIONS = "0-5"
     FLEXIBLE = "3+"
@@ -73,88 +51,52 @@ class AddPartitionsToTxnRequest(Message):
         Field("v3_and_below_topics", AddPartitionsToTxnTopic, "0-3", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        transactions: list[AddPartitionsToTxnTransaction] | None = None,
-        v3_and_below_transactional_id: str = "",
-        v3_and_below_producer_id: int = 0,
-        v3_and_below_producer_epoch: int = 0,
-        v3_and_below_topics: list[AddPartitionsToTxnTopic] | None = None,
-    ) -> None:
-        self.transactions = [] if transactions is None else transactions
-        self.v3_and_below_transactional_id = v3_and_below_transactional_id
-        self.v3_and_below_producer_id = v3_and_below_producer_id
-        self.v3_and_below_producer_epoch = v3_and_below_producer_epoch
-        self.v3_and_below_topics = [] if v3_and_below_topics is None else v3_and_below_topics
+    transactions: list[AddPartitionsToTxnTransaction] = field(default_factory=list)
+    v3_and_below_transactional_id: str = ""
+    v3_and_below_producer_id: int = 0
+    v3_and_below_producer_epoch: int = 0
+    v3_and_below_topics: list[AddPartitionsToTxnTopic] = field(default_factory=list)
 
 
-class AddPartitionsToTxnPartitionResult(Message):
+class AddPartitionsToTxnPartitionResult(GeneratedMessage, kw_only=True):
     """Inside :class:`AddPartitionsToTxnResponse`."""
 
-    __slots__ = ("partition_index", "partition_error_code")
     FIELDS = (
         Field("partition_index", "int32", "0+"),
         Field("partition_error_code", "int16", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        partition_error_code: int = 0,
-    ) -> None:
-        self.partition_index = partition_index
-        self.partition_error_code = partition_error_code
+    partition_index: int = 0
+    partition_error_code: int = 0
 
 
-class AddPartitionsToTxnTopicResult(Message):
+class AddPartitionsToTxnTopicResult(GeneratedMessage, kw_only=True):
     """Inside :class:`AddPartitionsToTxnResponse`."""
 
-    __slots__ = ("name", "results_by_partition")
     FIELDS = (
         Field("name", "string", "0+"),
         Field("results_by_partition", AddPartitionsToTxnPartitionResult, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        results_by_partition: list[AddPartitionsToTxnPartitionResult] | None = None,
-    ) -> None:
-        self.name = name
-        self.results_by_partition = [] if results_by_partition is None else results_by_partition
+    name: str = ""
+    results_by_partition: list[AddPartitionsToTxnPartitionResult] = field(default_factory=list)
 
 
-class AddPartitionsToTxnResult(Message):
+class AddPartitionsToTxnResult(GeneratedMessage, kw_only=True):
     """Inside :class:`AddPartitionsToTxnResponse`."""
 
-    __slots__ = ("transactional_id", "topic_results")
     FIELDS = (
         Field("transactional_id", "string", "4+"),
         Field("topic_results", AddPartitionsToTxnTopicResult, "4+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        transactional_id: str = "",
-        topic_results: list[AddPartitionsToTxnTopicResult] | None = None,
-    ) -> None:
-        self.transactional_id = transactional_id
-        self.topic_results = [] if topic_results is None else topic_results
+    transactional_id: str = ""
+    topic_results: list[AddPartitionsToTxnTopicResult] = field(default_factory=list)
 
 
-class AddPartitionsToTxnResponse(Message):
+class AddPartitionsToTxnResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 5."""
 
-    __slots__ = (
-        "throttle_time_ms",
-        "error_code",
-        "results_by_transaction",
-        "results_by_topic_v3_and_below",
-    )
     API_KEY = 24
     VERSIONS = "0-5"
     FLEXIBLE = "3+"
@@ -165,15 +107,7 @@ class AddPartitionsToTxnResponse(Message):
         Field("results_by_topic_v3_and_below", AddPartitionsToTxnTopicResult, "0-3", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        results_by_transaction: list[AddPartitionsToTxnResult] | None = None,
-        results_by_topic_v3_and_below: list[AddPartitionsToTxnTopicResult] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.results_by_transaction = [] if results_by_transaction is None else results_by_transaction
-        self.results_by_topic_v3_and_below = [] if results_by_topic_v3_and_below is None else results_by_topic_v3_and_below
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    results_by_transaction: list[AddPartitionsToTxnResult] = field(default_factory=list)
+    results_by_topic_v3_and_below: list[AddPartitionsToTxnTopicResult] = field(default_factory=list)

@@ -4,42 +4,28 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from ottla.wire.schema import NO_UUID, Field, Message
+from msgspec import field
+
+from ottla.wire.schema import NO_UUID, Field, GeneratedMessage
 
 
-class Listener(Message):
+class Listener(GeneratedMessage, kw_only=True):
     """Inside :class:`AddRaftVoterRequest`."""
 
-    __slots__ = ("name", "host", "port")
     FIELDS = (
         Field("name", "string", "0+"),
         Field("host", "string", "0+"),
         Field("port", "uint16", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        host: str = "",
-        port: int = 0,
-    ) -> None:
-        self.name = name
-        self.host = host
-        self.port = port
+    name: str = ""
+    host: str = ""
+    port: int = 0
 
 
-class AddRaftVoterRequest(Message):
+class AddRaftVoterRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 1."""
 
-    __slots__ = (
-        "cluster_id",
-        "timeout_ms",
-        "voter_id",
-        "voter_directory_id",
-        "listeners",
-        "ack_when_committed",
-    )
     API_KEY = 80
     VERSIONS = "0-1"
     FLEXIBLE = "0+"
@@ -52,28 +38,17 @@ class AddRaftVoterRequest(Message):
         Field("ack_when_committed", "bool", "1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        cluster_id: str | None = None,
-        timeout_ms: int = 0,
-        voter_id: int = 0,
-        voter_directory_id: UUID = NO_UUID,
-        listeners: list[Listener] | None = None,
-        ack_when_committed: bool = True,
-    ) -> None:
-        self.cluster_id = cluster_id
-        self.timeout_ms = timeout_ms
-        self.voter_id = voter_id
-        self.voter_directory_id = voter_directory_id
-        self.listeners = [] if listeners is None else listeners
-        self.ack_when_committed = ack_when_committed
+    cluster_id: str | None = None
+    timeout_ms: int = 0
+    voter_id: int = 0
+    voter_directory_id: UUID = NO_UUID
+    listeners: list[Listener] = field(default_factory=list)
+    ack_when_committed: bool = True
 
 
-class AddRaftVoterResponse(Message):
+class AddRaftVoterResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 1."""
 
-    __slots__ = ("throttle_time_ms", "error_code", "error_message")
     API_KEY = 80
     VERSIONS = "0-1"
     FLEXIBLE = "0+"
@@ -83,13 +58,6 @@ class AddRaftVoterResponse(Message):
         Field("error_message", "string", "0+", nullable="0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        error_message: str | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.error_message = error_message
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    error_message: str | None = None

@@ -2,73 +2,52 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class RequestEntityData(Message):
+class RequestEntityData(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterClientQuotasRequest`."""
 
-    __slots__ = ("entity_type", "entity_name")
     FIELDS = (
         Field("entity_type", "string", "0+"),
         Field("entity_name", "string", "0+", nullable="0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        entity_type: str = "",
-        entity_name: str | None = None,
-    ) -> None:
-        self.entity_type = entity_type
-        self.entity_name = entity_name
+    entity_type: str = ""
+    entity_name: str | None = None
 
 
-class OpData(Message):
+class OpData(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterClientQuotasRequest`."""
 
-    __slots__ = ("key", "value", "remove")
     FIELDS = (
         Field("key", "string", "0+"),
         Field("value", "float64", "0+"),
         Field("remove", "bool", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        key: str = "",
-        value: float = 0.0,
-        remove: bool = False,
-    ) -> None:
-        self.key = key
-        self.value = value
-        self.remove = remove
+    key: str = ""
+    value: float = 0.0
+    remove: bool = False
 
 
-class RequestEntryData(Message):
+class RequestEntryData(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterClientQuotasRequest`."""
 
-    __slots__ = ("entity", "ops")
     FIELDS = (
         Field("entity", RequestEntityData, "0+", array=True),
         Field("ops", OpData, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        entity: list[RequestEntityData] | None = None,
-        ops: list[OpData] | None = None,
-    ) -> None:
-        self.entity = [] if entity is None else entity
-        self.ops = [] if ops is None else ops
+    entity: list[RequestEntityData] = field(default_factory=list)
+    ops: list[OpData] = field(default_factory=list)
 
 
-class AlterClientQuotasRequest(Message):
+class AlterClientQuotasRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 1."""
 
-    __slots__ = ("entries", "validate_only")
     API_KEY = 49
     VERSIONS = "0-1"
     FLEXIBLE = "1+"
@@ -77,61 +56,39 @@ class AlterClientQuotasRequest(Message):
         Field("validate_only", "bool", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        entries: list[RequestEntryData] | None = None,
-        validate_only: bool = False,
-    ) -> None:
-        self.entries = [] if entries is None else entries
-        self.validate_only = validate_only
+    entries: list[RequestEntryData] = field(default_factory=list)
+    validate_only: bool = False
 
 
-class ResponseEntityData(Message):
+class ResponseEntityData(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterClientQuotasResponse`."""
 
-    __slots__ = ("entity_type", "entity_name")
     FIELDS = (
         Field("entity_type", "string", "0+"),
         Field("entity_name", "string", "0+", nullable="0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        entity_type: str = "",
-        entity_name: str | None = None,
-    ) -> None:
-        self.entity_type = entity_type
-        self.entity_name = entity_name
+    entity_type: str = ""
+    entity_name: str | None = None
 
 
-class ResponseEntryData(Message):
+class ResponseEntryData(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterClientQuotasResponse`."""
 
-    __slots__ = ("error_code", "error_message", "entity")
     FIELDS = (
         Field("error_code", "int16", "0+"),
         Field("error_message", "string", "0+", nullable="0+"),
         Field("entity", ResponseEntityData, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        error_code: int = 0,
-        error_message: str | None = None,
-        entity: list[ResponseEntityData] | None = None,
-    ) -> None:
-        self.error_code = error_code
-        self.error_message = error_message
-        self.entity = [] if entity is None else entity
+    error_code: int = 0
+    error_message: str | None = None
+    entity: list[ResponseEntityData] = field(default_factory=list)
 
 
-class AlterClientQuotasResponse(Message):
+class AlterClientQuotasResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 1."""
 
-    __slots__ = ("throttle_time_ms", "entries")
     API_KEY = 49
     VERSIONS = "0-1"
     FLEXIBLE = "1+"
@@ -140,11 +97,5 @@ class AlterClientQuotasResponse(Message):
         Field("entries", ResponseEntryData, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        entries: list[ResponseEntryData] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.entries = [] if entries is None else entries
+    throttle_time_ms: int = 0
+    entries: list[ResponseEntryData] = field(default_factory=list)

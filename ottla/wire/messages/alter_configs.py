@@ -2,54 +2,40 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class AlterableConfig(Message):
+class AlterableConfig(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterConfigsRequest`."""
 
-    __slots__ = ("name", "value")
     FIELDS = (
         Field("name", "string", "0+"),
         Field("value", "string", "0+", nullable="0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        value: str | None = None,
-    ) -> None:
-        self.name = name
-        self.value = value
+    name: str = ""
+    value: str | None = None
 
 
-class AlterConfigsResource(Message):
+class AlterConfigsResource(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterConfigsRequest`."""
 
-    __slots__ = ("resource_type", "resource_name", "configs")
     FIELDS = (
         Field("resource_type", "int8", "0+"),
         Field("resource_name", "string", "0+"),
         Field("configs", AlterableConfig, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        resource_type: int = 0,
-        resource_name: str = "",
-        configs: list[AlterableConfig] | None = None,
-    ) -> None:
-        self.resource_type = resource_type
-        self.resource_name = resource_name
-        self.configs = [] if configs is None else configs
+    resource_type: int = 0
+    resource_name: str = ""
+    configs: list[AlterableConfig] = field(default_factory=list)
 
 
-class AlterConfigsRequest(Message):
+class AlterConfigsRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 2."""
 
-    __slots__ = ("resources", "validate_only")
     API_KEY = 33
     VERSIONS = "0-2"
     FLEXIBLE = "2+"
@@ -58,20 +44,13 @@ class AlterConfigsRequest(Message):
         Field("validate_only", "bool", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        resources: list[AlterConfigsResource] | None = None,
-        validate_only: bool = False,
-    ) -> None:
-        self.resources = [] if resources is None else resources
-        self.validate_only = validate_only
+    resources: list[AlterConfigsResource] = field(default_factory=list)
+    validate_only: bool = False
 
 
-class AlterConfigsResourceResponse(Message):
+class AlterConfigsResourceResponse(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterConfigsResponse`."""
 
-    __slots__ = ("error_code", "error_message", "resource_type", "resource_name")
     FIELDS = (
         Field("error_code", "int16", "0+"),
         Field("error_message", "string", "0+", nullable="0+"),
@@ -79,24 +58,15 @@ class AlterConfigsResourceResponse(Message):
         Field("resource_name", "string", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        error_code: int = 0,
-        error_message: str | None = None,
-        resource_type: int = 0,
-        resource_name: str = "",
-    ) -> None:
-        self.error_code = error_code
-        self.error_message = error_message
-        self.resource_type = resource_type
-        self.resource_name = resource_name
+    error_code: int = 0
+    error_message: str | None = None
+    resource_type: int = 0
+    resource_name: str = ""
 
 
-class AlterConfigsResponse(Message):
+class AlterConfigsResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 2."""
 
-    __slots__ = ("throttle_time_ms", "responses")
     API_KEY = 33
     VERSIONS = "0-2"
     FLEXIBLE = "2+"
@@ -105,11 +75,5 @@ class AlterConfigsResponse(Message):
         Field("responses", AlterConfigsResourceResponse, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        responses: list[AlterConfigsResourceResponse] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.responses = [] if responses is None else responses
+    throttle_time_ms: int = 0
+    responses: list[AlterConfigsResourceResponse] = field(default_factory=list)

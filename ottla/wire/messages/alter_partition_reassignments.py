@@ -2,51 +2,38 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class ReassignablePartition(Message):
+class ReassignablePartition(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterPartitionReassignmentsRequest`."""
 
-    __slots__ = ("partition_index", "replicas")
     FIELDS = (
         Field("partition_index", "int32", "0+"),
         Field("replicas", "int32", "0+", nullable="0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        replicas: list[int] | None = None,
-    ) -> None:
-        self.partition_index = partition_index
-        self.replicas = replicas
+    partition_index: int = 0
+    replicas: list[int] | None = None
 
 
-class ReassignableTopic(Message):
+class ReassignableTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterPartitionReassignmentsRequest`."""
 
-    __slots__ = ("name", "partitions")
     FIELDS = (
         Field("name", "string", "0+"),
         Field("partitions", ReassignablePartition, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        partitions: list[ReassignablePartition] | None = None,
-    ) -> None:
-        self.name = name
-        self.partitions = [] if partitions is None else partitions
+    name: str = ""
+    partitions: list[ReassignablePartition] = field(default_factory=list)
 
 
-class AlterPartitionReassignmentsRequest(Message):
+class AlterPartitionReassignmentsRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 1."""
 
-    __slots__ = ("timeout_ms", "allow_replication_factor_change", "topics")
     API_KEY = 45
     VERSIONS = "0-1"
     FLEXIBLE = "0+"
@@ -56,69 +43,40 @@ class AlterPartitionReassignmentsRequest(Message):
         Field("topics", ReassignableTopic, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        timeout_ms: int = 60000,
-        allow_replication_factor_change: bool = True,
-        topics: list[ReassignableTopic] | None = None,
-    ) -> None:
-        self.timeout_ms = timeout_ms
-        self.allow_replication_factor_change = allow_replication_factor_change
-        self.topics = [] if topics is None else topics
+    timeout_ms: int = 60000
+    allow_replication_factor_change: bool = True
+    topics: list[ReassignableTopic] = field(default_factory=list)
 
 
-class ReassignablePartitionResponse(Message):
+class ReassignablePartitionResponse(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterPartitionReassignmentsResponse`."""
 
-    __slots__ = ("partition_index", "error_code", "error_message")
     FIELDS = (
         Field("partition_index", "int32", "0+"),
         Field("error_code", "int16", "0+"),
         Field("error_message", "string", "0+", nullable="0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        error_code: int = 0,
-        error_message: str | None = None,
-    ) -> None:
-        self.partition_index = partition_index
-        self.error_code = error_code
-        self.error_message = error_message
+    partition_index: int = 0
+    error_code: int = 0
+    error_message: str | None = None
 
 
-class ReassignableTopicResponse(Message):
+class ReassignableTopicResponse(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterPartitionReassignmentsResponse`."""
 
-    __slots__ = ("name", "partitions")
     FIELDS = (
         Field("name", "string", "0+"),
         Field("partitions", ReassignablePartitionResponse, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        partitions: list[ReassignablePartitionResponse] | None = None,
-    ) -> None:
-        self.name = name
-        self.partitions = [] if partitions is None else partitions
+    name: str = ""
+    partitions: list[ReassignablePartitionResponse] = field(default_factory=list)
 
 
-class AlterPartitionReassignmentsResponse(Message):
+class AlterPartitionReassignmentsResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 1."""
 
-    __slots__ = (
-        "throttle_time_ms",
-        "allow_replication_factor_change",
-        "error_code",
-        "error_message",
-        "responses",
-    )
     API_KEY = 45
     VERSIONS = "0-1"
     FLEXIBLE = "0+"
@@ -130,17 +88,8 @@ class AlterPartitionReassignmentsResponse(Message):
         Field("responses", ReassignableTopicResponse, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        allow_replication_factor_change: bool = True,
-        error_code: int = 0,
-        error_message: str | None = None,
-        responses: list[ReassignableTopicResponse] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.allow_replication_factor_change = allow_replication_factor_change
-        self.error_code = error_code
-        self.error_message = error_message
-        self.responses = [] if responses is None else responses
+    throttle_time_ms: int = 0
+    allow_replication_factor_change: bool = True
+    error_code: int = 0
+    error_message: str | None = None
+    responses: list[ReassignableTopicResponse] = field(default_factory=list)

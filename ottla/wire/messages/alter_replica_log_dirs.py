@@ -2,51 +2,38 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class AlterReplicaLogDirTopic(Message):
+class AlterReplicaLogDirTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterReplicaLogDirsRequest`."""
 
-    __slots__ = ("name", "partitions")
     FIELDS = (
         Field("name", "string", "1+"),
         Field("partitions", "int32", "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        partitions: list[int] | None = None,
-    ) -> None:
-        self.name = name
-        self.partitions = [] if partitions is None else partitions
+    name: str = ""
+    partitions: list[int] = field(default_factory=list)
 
 
-class AlterReplicaLogDir(Message):
+class AlterReplicaLogDir(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterReplicaLogDirsRequest`."""
 
-    __slots__ = ("path", "topics")
     FIELDS = (
         Field("path", "string", "1+"),
         Field("topics", AlterReplicaLogDirTopic, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        path: str = "",
-        topics: list[AlterReplicaLogDirTopic] | None = None,
-    ) -> None:
-        self.path = path
-        self.topics = [] if topics is None else topics
+    path: str = ""
+    topics: list[AlterReplicaLogDirTopic] = field(default_factory=list)
 
 
-class AlterReplicaLogDirsRequest(Message):
+class AlterReplicaLogDirsRequest(GeneratedMessage, kw_only=True):
     """Versions 1 to 2."""
 
-    __slots__ = ("dirs",)
     API_KEY = 34
     VERSIONS = "1-2"
     FLEXIBLE = "2+"
@@ -54,56 +41,36 @@ class AlterReplicaLogDirsRequest(Message):
         Field("dirs", AlterReplicaLogDir, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        dirs: list[AlterReplicaLogDir] | None = None,
-    ) -> None:
-        self.dirs = [] if dirs is None else dirs
+    dirs: list[AlterReplicaLogDir] = field(default_factory=list)
 
 
-class AlterReplicaLogDirPartitionResult(Message):
+class AlterReplicaLogDirPartitionResult(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterReplicaLogDirsResponse`."""
 
-    __slots__ = ("partition_index", "error_code")
     FIELDS = (
         Field("partition_index", "int32", "1+"),
         Field("error_code", "int16", "1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        error_code: int = 0,
-    ) -> None:
-        self.partition_index = partition_index
-        self.error_code = error_code
+    partition_index: int = 0
+    error_code: int = 0
 
 
-class AlterReplicaLogDirTopicResult(Message):
+class AlterReplicaLogDirTopicResult(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterReplicaLogDirsResponse`."""
 
-    __slots__ = ("topic_name", "partitions")
     FIELDS = (
         Field("topic_name", "string", "1+"),
         Field("partitions", AlterReplicaLogDirPartitionResult, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_name: str = "",
-        partitions: list[AlterReplicaLogDirPartitionResult] | None = None,
-    ) -> None:
-        self.topic_name = topic_name
-        self.partitions = [] if partitions is None else partitions
+    topic_name: str = ""
+    partitions: list[AlterReplicaLogDirPartitionResult] = field(default_factory=list)
 
 
-class AlterReplicaLogDirsResponse(Message):
+class AlterReplicaLogDirsResponse(GeneratedMessage, kw_only=True):
     """Versions 1 to 2."""
 
-    __slots__ = ("throttle_time_ms", "results")
     API_KEY = 34
     VERSIONS = "1-2"
     FLEXIBLE = "2+"
@@ -112,11 +79,5 @@ class AlterReplicaLogDirsResponse(Message):
         Field("results", AlterReplicaLogDirTopicResult, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        results: list[AlterReplicaLogDirTopicResult] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.results = [] if results is None else results
+    throttle_time_ms: int = 0
+    results: list[AlterReplicaLogDirTopicResult] = field(default_factory=list)

@@ -4,51 +4,38 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from ottla.wire.schema import NO_UUID, Field, Message
+from msgspec import field
+
+from ottla.wire.schema import NO_UUID, Field, GeneratedMessage
 
 
-class AlterShareGroupOffsetsRequestPartition(Message):
+class AlterShareGroupOffsetsRequestPartition(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterShareGroupOffsetsRequest`."""
 
-    __slots__ = ("partition_index", "start_offset")
     FIELDS = (
         Field("partition_index", "int32", "0+"),
         Field("start_offset", "int64", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        start_offset: int = 0,
-    ) -> None:
-        self.partition_index = partition_index
-        self.start_offset = start_offset
+    partition_index: int = 0
+    start_offset: int = 0
 
 
-class AlterShareGroupOffsetsRequestTopic(Message):
+class AlterShareGroupOffsetsRequestTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterShareGroupOffsetsRequest`."""
 
-    __slots__ = ("topic_name", "partitions")
     FIELDS = (
         Field("topic_name", "string", "0+"),
         Field("partitions", AlterShareGroupOffsetsRequestPartition, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_name: str = "",
-        partitions: list[AlterShareGroupOffsetsRequestPartition] | None = None,
-    ) -> None:
-        self.topic_name = topic_name
-        self.partitions = [] if partitions is None else partitions
+    topic_name: str = ""
+    partitions: list[AlterShareGroupOffsetsRequestPartition] = field(default_factory=list)
 
 
-class AlterShareGroupOffsetsRequest(Message):
+class AlterShareGroupOffsetsRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("group_id", "topics")
     API_KEY = 91
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -57,64 +44,41 @@ class AlterShareGroupOffsetsRequest(Message):
         Field("topics", AlterShareGroupOffsetsRequestTopic, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        group_id: str = "",
-        topics: list[AlterShareGroupOffsetsRequestTopic] | None = None,
-    ) -> None:
-        self.group_id = group_id
-        self.topics = [] if topics is None else topics
+    group_id: str = ""
+    topics: list[AlterShareGroupOffsetsRequestTopic] = field(default_factory=list)
 
 
-class AlterShareGroupOffsetsResponsePartition(Message):
+class AlterShareGroupOffsetsResponsePartition(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterShareGroupOffsetsResponse`."""
 
-    __slots__ = ("partition_index", "error_code", "error_message")
     FIELDS = (
         Field("partition_index", "int32", "0+"),
         Field("error_code", "int16", "0+"),
         Field("error_message", "string", "0+", nullable="0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        error_code: int = 0,
-        error_message: str | None = None,
-    ) -> None:
-        self.partition_index = partition_index
-        self.error_code = error_code
-        self.error_message = error_message
+    partition_index: int = 0
+    error_code: int = 0
+    error_message: str | None = None
 
 
-class AlterShareGroupOffsetsResponseTopic(Message):
+class AlterShareGroupOffsetsResponseTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterShareGroupOffsetsResponse`."""
 
-    __slots__ = ("topic_name", "topic_id", "partitions")
     FIELDS = (
         Field("topic_name", "string", "0+"),
         Field("topic_id", "uuid", "0+"),
         Field("partitions", AlterShareGroupOffsetsResponsePartition, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_name: str = "",
-        topic_id: UUID = NO_UUID,
-        partitions: list[AlterShareGroupOffsetsResponsePartition] | None = None,
-    ) -> None:
-        self.topic_name = topic_name
-        self.topic_id = topic_id
-        self.partitions = [] if partitions is None else partitions
+    topic_name: str = ""
+    topic_id: UUID = NO_UUID
+    partitions: list[AlterShareGroupOffsetsResponsePartition] = field(default_factory=list)
 
 
-class AlterShareGroupOffsetsResponse(Message):
+class AlterShareGroupOffsetsResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("throttle_time_ms", "error_code", "error_message", "responses")
     API_KEY = 91
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -125,15 +89,7 @@ class AlterShareGroupOffsetsResponse(Message):
         Field("responses", AlterShareGroupOffsetsResponseTopic, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        error_message: str | None = None,
-        responses: list[AlterShareGroupOffsetsResponseTopic] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.error_message = error_message
-        self.responses = [] if responses is None else responses
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    error_message: str | None = None
+    responses: list[AlterShareGroupOffsetsResponseTopic] = field(default_factory=list)

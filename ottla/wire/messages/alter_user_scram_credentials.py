@@ -2,32 +2,26 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class ScramCredentialDeletion(Message):
+class ScramCredentialDeletion(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterUserScramCredentialsRequest`."""
 
-    __slots__ = ("name", "mechanism")
     FIELDS = (
         Field("name", "string", "0+"),
         Field("mechanism", "int8", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        mechanism: int = 0,
-    ) -> None:
-        self.name = name
-        self.mechanism = mechanism
+    name: str = ""
+    mechanism: int = 0
 
 
-class ScramCredentialUpsertion(Message):
+class ScramCredentialUpsertion(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterUserScramCredentialsRequest`."""
 
-    __slots__ = ("name", "mechanism", "iterations", "salt", "salted_password")
     FIELDS = (
         Field("name", "string", "0+"),
         Field("mechanism", "int8", "0+"),
@@ -36,26 +30,16 @@ class ScramCredentialUpsertion(Message):
         Field("salted_password", "bytes", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        mechanism: int = 0,
-        iterations: int = 0,
-        salt: bytes = b'',
-        salted_password: bytes = b'',
-    ) -> None:
-        self.name = name
-        self.mechanism = mechanism
-        self.iterations = iterations
-        self.salt = salt
-        self.salted_password = salted_password
+    name: str = ""
+    mechanism: int = 0
+    iterations: int = 0
+    salt: bytes = b''
+    salted_password: bytes = b''
 
 
-class AlterUserScramCredentialsRequest(Message):
+class AlterUserScramCredentialsRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("deletions", "upsertions")
     API_KEY = 51
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -64,42 +48,27 @@ class AlterUserScramCredentialsRequest(Message):
         Field("upsertions", ScramCredentialUpsertion, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        deletions: list[ScramCredentialDeletion] | None = None,
-        upsertions: list[ScramCredentialUpsertion] | None = None,
-    ) -> None:
-        self.deletions = [] if deletions is None else deletions
-        self.upsertions = [] if upsertions is None else upsertions
+    deletions: list[ScramCredentialDeletion] = field(default_factory=list)
+    upsertions: list[ScramCredentialUpsertion] = field(default_factory=list)
 
 
-class AlterUserScramCredentialsResult(Message):
+class AlterUserScramCredentialsResult(GeneratedMessage, kw_only=True):
     """Inside :class:`AlterUserScramCredentialsResponse`."""
 
-    __slots__ = ("user", "error_code", "error_message")
     FIELDS = (
         Field("user", "string", "0+"),
         Field("error_code", "int16", "0+"),
         Field("error_message", "string", "0+", nullable="0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        user: str = "",
-        error_code: int = 0,
-        error_message: str | None = None,
-    ) -> None:
-        self.user = user
-        self.error_code = error_code
-        self.error_message = error_message
+    user: str = ""
+    error_code: int = 0
+    error_message: str | None = None
 
 
-class AlterUserScramCredentialsResponse(Message):
+class AlterUserScramCredentialsResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("throttle_time_ms", "results")
     API_KEY = 51
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -108,11 +77,5 @@ class AlterUserScramCredentialsResponse(Message):
         Field("results", AlterUserScramCredentialsResult, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        results: list[AlterUserScramCredentialsResult] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.results = [] if results is None else results
+    throttle_time_ms: int = 0
+    results: list[AlterUserScramCredentialsResult] = field(default_factory=list)

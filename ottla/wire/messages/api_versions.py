@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class ApiVersionsRequest(Message):
+class ApiVersionsRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 5."""
 
-    __slots__ = ("client_software_name", "client_software_version", "cluster_id", "node_id")
     API_KEY = 18
     VERSIONS = "0-5"
     FLEXIBLE = "3+"
@@ -19,98 +20,57 @@ class ApiVersionsRequest(Message):
         Field("node_id", "int32", "5+"),
     )
 
-    def __init__(
-        self,
-        *,
-        client_software_name: str = "",
-        client_software_version: str = "",
-        cluster_id: str | None = None,
-        node_id: int = -1,
-    ) -> None:
-        self.client_software_name = client_software_name
-        self.client_software_version = client_software_version
-        self.cluster_id = cluster_id
-        self.node_id = node_id
+    client_software_name: str = ""
+    client_software_version: str = ""
+    cluster_id: str | None = None
+    node_id: int = -1
 
 
-class ApiVersion(Message):
+class ApiVersion(GeneratedMessage, kw_only=True):
     """Inside :class:`ApiVersionsResponse`."""
 
-    __slots__ = ("api_key", "min_version", "max_version")
     FIELDS = (
         Field("api_key", "int16", "0+"),
         Field("min_version", "int16", "0+"),
         Field("max_version", "int16", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        api_key: int = 0,
-        min_version: int = 0,
-        max_version: int = 0,
-    ) -> None:
-        self.api_key = api_key
-        self.min_version = min_version
-        self.max_version = max_version
+    api_key: int = 0
+    min_version: int = 0
+    max_version: int = 0
 
 
-class SupportedFeatureKey(Message):
+class SupportedFeatureKey(GeneratedMessage, kw_only=True):
     """Inside :class:`ApiVersionsResponse`."""
 
-    __slots__ = ("name", "min_version", "max_version")
     FIELDS = (
         Field("name", "string", "3+"),
         Field("min_version", "int16", "3+"),
         Field("max_version", "int16", "3+"),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        min_version: int = 0,
-        max_version: int = 0,
-    ) -> None:
-        self.name = name
-        self.min_version = min_version
-        self.max_version = max_version
+    name: str = ""
+    min_version: int = 0
+    max_version: int = 0
 
 
-class FinalizedFeatureKey(Message):
+class FinalizedFeatureKey(GeneratedMessage, kw_only=True):
     """Inside :class:`ApiVersionsResponse`."""
 
-    __slots__ = ("name", "max_version_level", "min_version_level")
     FIELDS = (
         Field("name", "string", "3+"),
         Field("max_version_level", "int16", "3+"),
         Field("min_version_level", "int16", "3+"),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        max_version_level: int = 0,
-        min_version_level: int = 0,
-    ) -> None:
-        self.name = name
-        self.max_version_level = max_version_level
-        self.min_version_level = min_version_level
+    name: str = ""
+    max_version_level: int = 0
+    min_version_level: int = 0
 
 
-class ApiVersionsResponse(Message):
+class ApiVersionsResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 5."""
 
-    __slots__ = (
-        "error_code",
-        "api_keys",
-        "throttle_time_ms",
-        "supported_features",
-        "finalized_features_epoch",
-        "finalized_features",
-        "zk_migration_ready",
-    )
     API_KEY = 18
     VERSIONS = "0-5"
     FLEXIBLE = "3+"
@@ -124,21 +84,10 @@ class ApiVersionsResponse(Message):
         Field("zk_migration_ready", "bool", "3+", tag=3, tagged="3+"),
     )
 
-    def __init__(
-        self,
-        *,
-        error_code: int = 0,
-        api_keys: list[ApiVersion] | None = None,
-        throttle_time_ms: int = 0,
-        supported_features: list[SupportedFeatureKey] | None = None,
-        finalized_features_epoch: int = -1,
-        finalized_features: list[FinalizedFeatureKey] | None = None,
-        zk_migration_ready: bool = False,
-    ) -> None:
-        self.error_code = error_code
-        self.api_keys = [] if api_keys is None else api_keys
-        self.throttle_time_ms = throttle_time_ms
-        self.supported_features = [] if supported_features is None else supported_features
-        self.finalized_features_epoch = finalized_features_epoch
-        self.finalized_features = [] if finalized_features is None else finalized_features
-        self.zk_migration_ready = zk_migration_ready
+    error_code: int = 0
+    api_keys: list[ApiVersion] = field(default_factory=list)
+    throttle_time_ms: int = 0
+    supported_features: list[SupportedFeatureKey] = field(default_factory=list)
+    finalized_features_epoch: int = -1
+    finalized_features: list[FinalizedFeatureKey] = field(default_factory=list)
+    zk_migration_ready: bool = False

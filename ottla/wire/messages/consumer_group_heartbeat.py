@@ -4,43 +4,26 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from ottla.wire.schema import NO_UUID, Field, Message
+from msgspec import field
+
+from ottla.wire.schema import NO_UUID, Field, GeneratedMessage
 
 
-class RequestTopicPartitions(Message):
+class RequestTopicPartitions(GeneratedMessage, kw_only=True):
     """Inside :class:`ConsumerGroupHeartbeatRequest`."""
 
-    __slots__ = ("topic_id", "partitions")
     FIELDS = (
         Field("topic_id", "uuid", "0+"),
         Field("partitions", "int32", "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_id: UUID = NO_UUID,
-        partitions: list[int] | None = None,
-    ) -> None:
-        self.topic_id = topic_id
-        self.partitions = [] if partitions is None else partitions
+    topic_id: UUID = NO_UUID
+    partitions: list[int] = field(default_factory=list)
 
 
-class ConsumerGroupHeartbeatRequest(Message):
+class ConsumerGroupHeartbeatRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 1."""
 
-    __slots__ = (
-        "group_id",
-        "member_id",
-        "member_epoch",
-        "instance_id",
-        "rack_id",
-        "rebalance_timeout_ms",
-        "subscribed_topic_names",
-        "subscribed_topic_regex",
-        "server_assignor",
-        "topic_partitions",
-    )
     API_KEY = 68
     VERSIONS = "0-1"
     FLEXIBLE = "0+"
@@ -57,79 +40,43 @@ class ConsumerGroupHeartbeatRequest(Message):
         Field("topic_partitions", RequestTopicPartitions, "0+", nullable="0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        group_id: str = "",
-        member_id: str = "",
-        member_epoch: int = 0,
-        instance_id: str | None = None,
-        rack_id: str | None = None,
-        rebalance_timeout_ms: int = -1,
-        subscribed_topic_names: list[str] | None = None,
-        subscribed_topic_regex: str | None = None,
-        server_assignor: str | None = None,
-        topic_partitions: list[RequestTopicPartitions] | None = None,
-    ) -> None:
-        self.group_id = group_id
-        self.member_id = member_id
-        self.member_epoch = member_epoch
-        self.instance_id = instance_id
-        self.rack_id = rack_id
-        self.rebalance_timeout_ms = rebalance_timeout_ms
-        self.subscribed_topic_names = subscribed_topic_names
-        self.subscribed_topic_regex = subscribed_topic_regex
-        self.server_assignor = server_assignor
-        self.topic_partitions = topic_partitions
+    group_id: str = ""
+    member_id: str = ""
+    member_epoch: int = 0
+    instance_id: str | None = None
+    rack_id: str | None = None
+    rebalance_timeout_ms: int = -1
+    subscribed_topic_names: list[str] | None = None
+    subscribed_topic_regex: str | None = None
+    server_assignor: str | None = None
+    topic_partitions: list[RequestTopicPartitions] | None = None
 
 
-class ResponseTopicPartitions(Message):
+class ResponseTopicPartitions(GeneratedMessage, kw_only=True):
     """Inside :class:`ConsumerGroupHeartbeatResponse`."""
 
-    __slots__ = ("topic_id", "partitions")
     FIELDS = (
         Field("topic_id", "uuid", "0+"),
         Field("partitions", "int32", "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_id: UUID = NO_UUID,
-        partitions: list[int] | None = None,
-    ) -> None:
-        self.topic_id = topic_id
-        self.partitions = [] if partitions is None else partitions
+    topic_id: UUID = NO_UUID
+    partitions: list[int] = field(default_factory=list)
 
 
-class Assignment(Message):
+class Assignment(GeneratedMessage, kw_only=True):
     """Inside :class:`ConsumerGroupHeartbeatResponse`."""
 
-    __slots__ = ("topic_partitions",)
     FIELDS = (
         Field("topic_partitions", ResponseTopicPartitions, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_partitions: list[ResponseTopicPartitions] | None = None,
-    ) -> None:
-        self.topic_partitions = [] if topic_partitions is None else topic_partitions
+    topic_partitions: list[ResponseTopicPartitions] = field(default_factory=list)
 
 
-class ConsumerGroupHeartbeatResponse(Message):
+class ConsumerGroupHeartbeatResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 1."""
 
-    __slots__ = (
-        "throttle_time_ms",
-        "error_code",
-        "error_message",
-        "member_id",
-        "member_epoch",
-        "heartbeat_interval_ms",
-        "assignment",
-    )
     API_KEY = 68
     VERSIONS = "0-1"
     FLEXIBLE = "0+"
@@ -143,21 +90,10 @@ class ConsumerGroupHeartbeatResponse(Message):
         Field("assignment", Assignment, "0+", nullable="0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        error_message: str | None = None,
-        member_id: str | None = None,
-        member_epoch: int = 0,
-        heartbeat_interval_ms: int = 0,
-        assignment: Assignment | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.error_message = error_message
-        self.member_id = member_id
-        self.member_epoch = member_epoch
-        self.heartbeat_interval_ms = heartbeat_interval_ms
-        self.assignment = assignment
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    error_message: str | None = None
+    member_id: str | None = None
+    member_epoch: int = 0
+    heartbeat_interval_ms: int = 0
+    assignment: Assignment | None = None

@@ -2,32 +2,26 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class TopicPartition(Message):
+class TopicPartition(GeneratedMessage, kw_only=True):
     """Inside :class:`ConsumerProtocolAssignment`."""
 
-    __slots__ = ("topic", "partitions")
     FIELDS = (
         Field("topic", "string", "0+"),
         Field("partitions", "int32", "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic: str = "",
-        partitions: list[int] | None = None,
-    ) -> None:
-        self.topic = topic
-        self.partitions = [] if partitions is None else partitions
+    topic: str = ""
+    partitions: list[int] = field(default_factory=list)
 
 
-class ConsumerProtocolAssignment(Message):
+class ConsumerProtocolAssignment(GeneratedMessage, kw_only=True):
     """Versions 0 to 3."""
 
-    __slots__ = ("assigned_partitions", "user_data")
     API_KEY = -1
     VERSIONS = "0-3"
     FLEXIBLE = ""
@@ -36,11 +30,5 @@ class ConsumerProtocolAssignment(Message):
         Field("user_data", "bytes", "0+", nullable="0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        assigned_partitions: list[TopicPartition] | None = None,
-        user_data: bytes | None = None,
-    ) -> None:
-        self.assigned_partitions = [] if assigned_partitions is None else assigned_partitions
-        self.user_data = user_data
+    assigned_partitions: list[TopicPartition] = field(default_factory=list)
+    user_data: bytes | None = None

@@ -2,32 +2,26 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class TopicPartition(Message):
+class TopicPartition(GeneratedMessage, kw_only=True):
     """Inside :class:`ConsumerProtocolSubscription`."""
 
-    __slots__ = ("topic", "partitions")
     FIELDS = (
         Field("topic", "string", "1+"),
         Field("partitions", "int32", "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic: str = "",
-        partitions: list[int] | None = None,
-    ) -> None:
-        self.topic = topic
-        self.partitions = [] if partitions is None else partitions
+    topic: str = ""
+    partitions: list[int] = field(default_factory=list)
 
 
-class ConsumerProtocolSubscription(Message):
+class ConsumerProtocolSubscription(GeneratedMessage, kw_only=True):
     """Versions 0 to 3."""
 
-    __slots__ = ("topics", "user_data", "owned_partitions", "generation_id", "rack_id")
     API_KEY = -1
     VERSIONS = "0-3"
     FLEXIBLE = ""
@@ -39,17 +33,8 @@ class ConsumerProtocolSubscription(Message):
         Field("rack_id", "string", "3+", nullable="3+"),
     )
 
-    def __init__(
-        self,
-        *,
-        topics: list[str] | None = None,
-        user_data: bytes | None = None,
-        owned_partitions: list[TopicPartition] | None = None,
-        generation_id: int = -1,
-        rack_id: str | None = None,
-    ) -> None:
-        self.topics = [] if topics is None else topics
-        self.user_data = user_data
-        self.owned_partitions = [] if owned_partitions is None else owned_partitions
-        self.generation_id = generation_id
-        self.rack_id = rack_id
+    topics: list[str] = field(default_factory=list)
+    user_data: bytes | None = None
+    owned_partitions: list[TopicPartition] = field(default_factory=list)
+    generation_id: int = -1
+    rack_id: str | None = None

@@ -2,21 +2,14 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class AclCreation(Message):
+class AclCreation(GeneratedMessage, kw_only=True):
     """Inside :class:`CreateAclsRequest`."""
 
-    __slots__ = (
-        "resource_type",
-        "resource_name",
-        "resource_pattern_type",
-        "principal",
-        "host",
-        "operation",
-        "permission_type",
-    )
     FIELDS = (
         Field("resource_type", "int8", "1+"),
         Field("resource_name", "string", "1+"),
@@ -27,30 +20,18 @@ class AclCreation(Message):
         Field("permission_type", "int8", "1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        resource_type: int = 0,
-        resource_name: str = "",
-        resource_pattern_type: int = 3,
-        principal: str = "",
-        host: str = "",
-        operation: int = 0,
-        permission_type: int = 0,
-    ) -> None:
-        self.resource_type = resource_type
-        self.resource_name = resource_name
-        self.resource_pattern_type = resource_pattern_type
-        self.principal = principal
-        self.host = host
-        self.operation = operation
-        self.permission_type = permission_type
+    resource_type: int = 0
+    resource_name: str = ""
+    resource_pattern_type: int = 3
+    principal: str = ""
+    host: str = ""
+    operation: int = 0
+    permission_type: int = 0
 
 
-class CreateAclsRequest(Message):
+class CreateAclsRequest(GeneratedMessage, kw_only=True):
     """Versions 1 to 3."""
 
-    __slots__ = ("creations",)
     API_KEY = 30
     VERSIONS = "1-3"
     FLEXIBLE = "2+"
@@ -58,37 +39,24 @@ class CreateAclsRequest(Message):
         Field("creations", AclCreation, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        creations: list[AclCreation] | None = None,
-    ) -> None:
-        self.creations = [] if creations is None else creations
+    creations: list[AclCreation] = field(default_factory=list)
 
 
-class AclCreationResult(Message):
+class AclCreationResult(GeneratedMessage, kw_only=True):
     """Inside :class:`CreateAclsResponse`."""
 
-    __slots__ = ("error_code", "error_message")
     FIELDS = (
         Field("error_code", "int16", "1+"),
         Field("error_message", "string", "1+", nullable="1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        error_code: int = 0,
-        error_message: str | None = None,
-    ) -> None:
-        self.error_code = error_code
-        self.error_message = error_message
+    error_code: int = 0
+    error_message: str | None = None
 
 
-class CreateAclsResponse(Message):
+class CreateAclsResponse(GeneratedMessage, kw_only=True):
     """Versions 1 to 3."""
 
-    __slots__ = ("throttle_time_ms", "results")
     API_KEY = 30
     VERSIONS = "1-3"
     FLEXIBLE = "2+"
@@ -97,11 +65,5 @@ class CreateAclsResponse(Message):
         Field("results", AclCreationResult, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        results: list[AclCreationResult] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.results = [] if results is None else results
+    throttle_time_ms: int = 0
+    results: list[AclCreationResult] = field(default_factory=list)

@@ -2,51 +2,38 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class CreatePartitionsAssignment(Message):
+class CreatePartitionsAssignment(GeneratedMessage, kw_only=True):
     """Inside :class:`CreatePartitionsRequest`."""
 
-    __slots__ = ("broker_ids",)
     FIELDS = (
         Field("broker_ids", "int32", "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        broker_ids: list[int] | None = None,
-    ) -> None:
-        self.broker_ids = [] if broker_ids is None else broker_ids
+    broker_ids: list[int] = field(default_factory=list)
 
 
-class CreatePartitionsTopic(Message):
+class CreatePartitionsTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`CreatePartitionsRequest`."""
 
-    __slots__ = ("name", "count", "assignments")
     FIELDS = (
         Field("name", "string", "0+"),
         Field("count", "int32", "0+"),
         Field("assignments", CreatePartitionsAssignment, "0+", nullable="0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        count: int = 0,
-        assignments: list[CreatePartitionsAssignment] | None = None,
-    ) -> None:
-        self.name = name
-        self.count = count
-        self.assignments = assignments
+    name: str = ""
+    count: int = 0
+    assignments: list[CreatePartitionsAssignment] | None = None
 
 
-class CreatePartitionsRequest(Message):
+class CreatePartitionsRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 3."""
 
-    __slots__ = ("topics", "timeout_ms", "validate_only")
     API_KEY = 37
     VERSIONS = "0-3"
     FLEXIBLE = "2+"
@@ -56,44 +43,28 @@ class CreatePartitionsRequest(Message):
         Field("validate_only", "bool", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        topics: list[CreatePartitionsTopic] | None = None,
-        timeout_ms: int = 0,
-        validate_only: bool = False,
-    ) -> None:
-        self.topics = [] if topics is None else topics
-        self.timeout_ms = timeout_ms
-        self.validate_only = validate_only
+    topics: list[CreatePartitionsTopic] = field(default_factory=list)
+    timeout_ms: int = 0
+    validate_only: bool = False
 
 
-class CreatePartitionsTopicResult(Message):
+class CreatePartitionsTopicResult(GeneratedMessage, kw_only=True):
     """Inside :class:`CreatePartitionsResponse`."""
 
-    __slots__ = ("name", "error_code", "error_message")
     FIELDS = (
         Field("name", "string", "0+"),
         Field("error_code", "int16", "0+"),
         Field("error_message", "string", "0+", nullable="0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        error_code: int = 0,
-        error_message: str | None = None,
-    ) -> None:
-        self.name = name
-        self.error_code = error_code
-        self.error_message = error_message
+    name: str = ""
+    error_code: int = 0
+    error_message: str | None = None
 
 
-class CreatePartitionsResponse(Message):
+class CreatePartitionsResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 3."""
 
-    __slots__ = ("throttle_time_ms", "results")
     API_KEY = 37
     VERSIONS = "0-3"
     FLEXIBLE = "2+"
@@ -102,11 +73,5 @@ class CreatePartitionsResponse(Message):
         Field("results", CreatePartitionsTopicResult, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        results: list[CreatePartitionsTopicResult] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.results = [] if results is None else results
+    throttle_time_ms: int = 0
+    results: list[CreatePartitionsTopicResult] = field(default_factory=list)

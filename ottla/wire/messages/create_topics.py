@@ -4,51 +4,38 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from ottla.wire.schema import NO_UUID, Field, Message
+from msgspec import field
+
+from ottla.wire.schema import NO_UUID, Field, GeneratedMessage
 
 
-class CreatableReplicaAssignment(Message):
+class CreatableReplicaAssignment(GeneratedMessage, kw_only=True):
     """Inside :class:`CreateTopicsRequest`."""
 
-    __slots__ = ("partition_index", "broker_ids")
     FIELDS = (
         Field("partition_index", "int32", "2+"),
         Field("broker_ids", "int32", "2+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        broker_ids: list[int] | None = None,
-    ) -> None:
-        self.partition_index = partition_index
-        self.broker_ids = [] if broker_ids is None else broker_ids
+    partition_index: int = 0
+    broker_ids: list[int] = field(default_factory=list)
 
 
-class CreatableTopicConfig(Message):
+class CreatableTopicConfig(GeneratedMessage, kw_only=True):
     """Inside :class:`CreateTopicsRequest`."""
 
-    __slots__ = ("name", "value")
     FIELDS = (
         Field("name", "string", "2+"),
         Field("value", "string", "2+", nullable="2+"),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        value: str | None = None,
-    ) -> None:
-        self.name = name
-        self.value = value
+    name: str = ""
+    value: str | None = None
 
 
-class CreatableTopic(Message):
+class CreatableTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`CreateTopicsRequest`."""
 
-    __slots__ = ("name", "num_partitions", "replication_factor", "assignments", "configs")
     FIELDS = (
         Field("name", "string", "2+"),
         Field("num_partitions", "int32", "2+"),
@@ -57,26 +44,16 @@ class CreatableTopic(Message):
         Field("configs", CreatableTopicConfig, "2+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        num_partitions: int = 0,
-        replication_factor: int = 0,
-        assignments: list[CreatableReplicaAssignment] | None = None,
-        configs: list[CreatableTopicConfig] | None = None,
-    ) -> None:
-        self.name = name
-        self.num_partitions = num_partitions
-        self.replication_factor = replication_factor
-        self.assignments = [] if assignments is None else assignments
-        self.configs = [] if configs is None else configs
+    name: str = ""
+    num_partitions: int = 0
+    replication_factor: int = 0
+    assignments: list[CreatableReplicaAssignment] = field(default_factory=list)
+    configs: list[CreatableTopicConfig] = field(default_factory=list)
 
 
-class CreateTopicsRequest(Message):
+class CreateTopicsRequest(GeneratedMessage, kw_only=True):
     """Versions 2 to 7."""
 
-    __slots__ = ("topics", "timeout_ms", "validate_only")
     API_KEY = 19
     VERSIONS = "2-7"
     FLEXIBLE = "5+"
@@ -86,22 +63,14 @@ class CreateTopicsRequest(Message):
         Field("validate_only", "bool", "2+"),
     )
 
-    def __init__(
-        self,
-        *,
-        topics: list[CreatableTopic] | None = None,
-        timeout_ms: int = 60000,
-        validate_only: bool = False,
-    ) -> None:
-        self.topics = [] if topics is None else topics
-        self.timeout_ms = timeout_ms
-        self.validate_only = validate_only
+    topics: list[CreatableTopic] = field(default_factory=list)
+    timeout_ms: int = 60000
+    validate_only: bool = False
 
 
-class CreatableTopicConfigs(Message):
+class CreatableTopicConfigs(GeneratedMessage, kw_only=True):
     """Inside :class:`CreateTopicsResponse`."""
 
-    __slots__ = ("name", "value", "read_only", "config_source", "is_sensitive")
     FIELDS = (
         Field("name", "string", "5+"),
         Field("value", "string", "5+", nullable="5+"),
@@ -110,35 +79,16 @@ class CreatableTopicConfigs(Message):
         Field("is_sensitive", "bool", "5+"),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        value: str | None = None,
-        read_only: bool = False,
-        config_source: int = -1,
-        is_sensitive: bool = False,
-    ) -> None:
-        self.name = name
-        self.value = value
-        self.read_only = read_only
-        self.config_source = config_source
-        self.is_sensitive = is_sensitive
+    name: str = ""
+    value: str | None = None
+    read_only: bool = False
+    config_source: int = -1
+    is_sensitive: bool = False
 
 
-class CreatableTopicResult(Message):
+class CreatableTopicResult(GeneratedMessage, kw_only=True):
     """Inside :class:`CreateTopicsResponse`."""
 
-    __slots__ = (
-        "name",
-        "topic_id",
-        "error_code",
-        "error_message",
-        "topic_config_error_code",
-        "num_partitions",
-        "replication_factor",
-        "configs",
-    )
     FIELDS = (
         Field("name", "string", "2+"),
         Field("topic_id", "uuid", "7+"),
@@ -150,32 +100,19 @@ class CreatableTopicResult(Message):
         Field("configs", CreatableTopicConfigs, "5+", nullable="5+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        topic_id: UUID = NO_UUID,
-        error_code: int = 0,
-        error_message: str | None = None,
-        topic_config_error_code: int = 0,
-        num_partitions: int = -1,
-        replication_factor: int = -1,
-        configs: list[CreatableTopicConfigs] | None = None,
-    ) -> None:
-        self.name = name
-        self.topic_id = topic_id
-        self.error_code = error_code
-        self.error_message = error_message
-        self.topic_config_error_code = topic_config_error_code
-        self.num_partitions = num_partitions
-        self.replication_factor = replication_factor
-        self.configs = configs
+    name: str = ""
+    topic_id: UUID = NO_UUID
+    error_code: int = 0
+    error_message: str | None = None
+    topic_config_error_code: int = 0
+    num_partitions: int = -1
+    replication_factor: int = -1
+    configs: list[CreatableTopicConfigs] | None = None
 
 
-class CreateTopicsResponse(Message):
+class CreateTopicsResponse(GeneratedMessage, kw_only=True):
     """Versions 2 to 7."""
 
-    __slots__ = ("throttle_time_ms", "topics")
     API_KEY = 19
     VERSIONS = "2-7"
     FLEXIBLE = "5+"
@@ -184,11 +121,5 @@ class CreateTopicsResponse(Message):
         Field("topics", CreatableTopicResult, "2+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        topics: list[CreatableTopicResult] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.topics = [] if topics is None else topics
+    throttle_time_ms: int = 0
+    topics: list[CreatableTopicResult] = field(default_factory=list)

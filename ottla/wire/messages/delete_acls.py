@@ -2,21 +2,14 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class DeleteAclsFilter(Message):
+class DeleteAclsFilter(GeneratedMessage, kw_only=True):
     """Inside :class:`DeleteAclsRequest`."""
 
-    __slots__ = (
-        "resource_type_filter",
-        "resource_name_filter",
-        "pattern_type_filter",
-        "principal_filter",
-        "host_filter",
-        "operation",
-        "permission_type",
-    )
     FIELDS = (
         Field("resource_type_filter", "int8", "1+"),
         Field("resource_name_filter", "string", "1+", nullable="1+"),
@@ -27,30 +20,18 @@ class DeleteAclsFilter(Message):
         Field("permission_type", "int8", "1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        resource_type_filter: int = 0,
-        resource_name_filter: str | None = None,
-        pattern_type_filter: int = 3,
-        principal_filter: str | None = None,
-        host_filter: str | None = None,
-        operation: int = 0,
-        permission_type: int = 0,
-    ) -> None:
-        self.resource_type_filter = resource_type_filter
-        self.resource_name_filter = resource_name_filter
-        self.pattern_type_filter = pattern_type_filter
-        self.principal_filter = principal_filter
-        self.host_filter = host_filter
-        self.operation = operation
-        self.permission_type = permission_type
+    resource_type_filter: int = 0
+    resource_name_filter: str | None = None
+    pattern_type_filter: int = 3
+    principal_filter: str | None = None
+    host_filter: str | None = None
+    operation: int = 0
+    permission_type: int = 0
 
 
-class DeleteAclsRequest(Message):
+class DeleteAclsRequest(GeneratedMessage, kw_only=True):
     """Versions 1 to 3."""
 
-    __slots__ = ("filters",)
     API_KEY = 31
     VERSIONS = "1-3"
     FLEXIBLE = "2+"
@@ -58,28 +39,12 @@ class DeleteAclsRequest(Message):
         Field("filters", DeleteAclsFilter, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        filters: list[DeleteAclsFilter] | None = None,
-    ) -> None:
-        self.filters = [] if filters is None else filters
+    filters: list[DeleteAclsFilter] = field(default_factory=list)
 
 
-class DeleteAclsMatchingAcl(Message):
+class DeleteAclsMatchingAcl(GeneratedMessage, kw_only=True):
     """Inside :class:`DeleteAclsResponse`."""
 
-    __slots__ = (
-        "error_code",
-        "error_message",
-        "resource_type",
-        "resource_name",
-        "pattern_type",
-        "principal",
-        "host",
-        "operation",
-        "permission_type",
-    )
     FIELDS = (
         Field("error_code", "int16", "1+"),
         Field("error_message", "string", "1+", nullable="1+"),
@@ -92,56 +57,34 @@ class DeleteAclsMatchingAcl(Message):
         Field("permission_type", "int8", "1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        error_code: int = 0,
-        error_message: str | None = None,
-        resource_type: int = 0,
-        resource_name: str = "",
-        pattern_type: int = 3,
-        principal: str = "",
-        host: str = "",
-        operation: int = 0,
-        permission_type: int = 0,
-    ) -> None:
-        self.error_code = error_code
-        self.error_message = error_message
-        self.resource_type = resource_type
-        self.resource_name = resource_name
-        self.pattern_type = pattern_type
-        self.principal = principal
-        self.host = host
-        self.operation = operation
-        self.permission_type = permission_type
+    error_code: int = 0
+    error_message: str | None = None
+    resource_type: int = 0
+    resource_name: str = ""
+    pattern_type: int = 3
+    principal: str = ""
+    host: str = ""
+    operation: int = 0
+    permission_type: int = 0
 
 
-class DeleteAclsFilterResult(Message):
+class DeleteAclsFilterResult(GeneratedMessage, kw_only=True):
     """Inside :class:`DeleteAclsResponse`."""
 
-    __slots__ = ("error_code", "error_message", "matching_acls")
     FIELDS = (
         Field("error_code", "int16", "1+"),
         Field("error_message", "string", "1+", nullable="1+"),
         Field("matching_acls", DeleteAclsMatchingAcl, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        error_code: int = 0,
-        error_message: str | None = None,
-        matching_acls: list[DeleteAclsMatchingAcl] | None = None,
-    ) -> None:
-        self.error_code = error_code
-        self.error_message = error_message
-        self.matching_acls = [] if matching_acls is None else matching_acls
+    error_code: int = 0
+    error_message: str | None = None
+    matching_acls: list[DeleteAclsMatchingAcl] = field(default_factory=list)
 
 
-class DeleteAclsResponse(Message):
+class DeleteAclsResponse(GeneratedMessage, kw_only=True):
     """Versions 1 to 3."""
 
-    __slots__ = ("throttle_time_ms", "filter_results")
     API_KEY = 31
     VERSIONS = "1-3"
     FLEXIBLE = "2+"
@@ -150,11 +93,5 @@ class DeleteAclsResponse(Message):
         Field("filter_results", DeleteAclsFilterResult, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        filter_results: list[DeleteAclsFilterResult] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.filter_results = [] if filter_results is None else filter_results
+    throttle_time_ms: int = 0
+    filter_results: list[DeleteAclsFilterResult] = field(default_factory=list)

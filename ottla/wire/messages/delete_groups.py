@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class DeleteGroupsRequest(Message):
+class DeleteGroupsRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 3."""
 
-    __slots__ = ("groups_names",)
     API_KEY = 42
     VERSIONS = "0-3"
     FLEXIBLE = "2+"
@@ -16,40 +17,26 @@ class DeleteGroupsRequest(Message):
         Field("groups_names", "string", "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        groups_names: list[str] | None = None,
-    ) -> None:
-        self.groups_names = [] if groups_names is None else groups_names
+    groups_names: list[str] = field(default_factory=list)
 
 
-class DeletableGroupResult(Message):
+class DeletableGroupResult(GeneratedMessage, kw_only=True):
     """Inside :class:`DeleteGroupsResponse`."""
 
-    __slots__ = ("group_id", "error_code", "error_message")
     FIELDS = (
         Field("group_id", "string", "0+"),
         Field("error_code", "int16", "0+"),
         Field("error_message", "string", "3+", nullable="3+"),
     )
 
-    def __init__(
-        self,
-        *,
-        group_id: str = "",
-        error_code: int = 0,
-        error_message: str | None = None,
-    ) -> None:
-        self.group_id = group_id
-        self.error_code = error_code
-        self.error_message = error_message
+    group_id: str = ""
+    error_code: int = 0
+    error_message: str | None = None
 
 
-class DeleteGroupsResponse(Message):
+class DeleteGroupsResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 3."""
 
-    __slots__ = ("throttle_time_ms", "results")
     API_KEY = 42
     VERSIONS = "0-3"
     FLEXIBLE = "2+"
@@ -58,11 +45,5 @@ class DeleteGroupsResponse(Message):
         Field("results", DeletableGroupResult, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        results: list[DeletableGroupResult] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.results = [] if results is None else results
+    throttle_time_ms: int = 0
+    results: list[DeletableGroupResult] = field(default_factory=list)

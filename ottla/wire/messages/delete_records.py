@@ -2,51 +2,38 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class DeleteRecordsPartition(Message):
+class DeleteRecordsPartition(GeneratedMessage, kw_only=True):
     """Inside :class:`DeleteRecordsRequest`."""
 
-    __slots__ = ("partition_index", "offset")
     FIELDS = (
         Field("partition_index", "int32", "0+"),
         Field("offset", "int64", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        offset: int = 0,
-    ) -> None:
-        self.partition_index = partition_index
-        self.offset = offset
+    partition_index: int = 0
+    offset: int = 0
 
 
-class DeleteRecordsTopic(Message):
+class DeleteRecordsTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`DeleteRecordsRequest`."""
 
-    __slots__ = ("name", "partitions")
     FIELDS = (
         Field("name", "string", "0+"),
         Field("partitions", DeleteRecordsPartition, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        partitions: list[DeleteRecordsPartition] | None = None,
-    ) -> None:
-        self.name = name
-        self.partitions = [] if partitions is None else partitions
+    name: str = ""
+    partitions: list[DeleteRecordsPartition] = field(default_factory=list)
 
 
-class DeleteRecordsRequest(Message):
+class DeleteRecordsRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 2."""
 
-    __slots__ = ("topics", "timeout_ms")
     API_KEY = 21
     VERSIONS = "0-2"
     FLEXIBLE = "2+"
@@ -55,61 +42,39 @@ class DeleteRecordsRequest(Message):
         Field("timeout_ms", "int32", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        topics: list[DeleteRecordsTopic] | None = None,
-        timeout_ms: int = 0,
-    ) -> None:
-        self.topics = [] if topics is None else topics
-        self.timeout_ms = timeout_ms
+    topics: list[DeleteRecordsTopic] = field(default_factory=list)
+    timeout_ms: int = 0
 
 
-class DeleteRecordsPartitionResult(Message):
+class DeleteRecordsPartitionResult(GeneratedMessage, kw_only=True):
     """Inside :class:`DeleteRecordsResponse`."""
 
-    __slots__ = ("partition_index", "low_watermark", "error_code")
     FIELDS = (
         Field("partition_index", "int32", "0+"),
         Field("low_watermark", "int64", "0+"),
         Field("error_code", "int16", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        low_watermark: int = 0,
-        error_code: int = 0,
-    ) -> None:
-        self.partition_index = partition_index
-        self.low_watermark = low_watermark
-        self.error_code = error_code
+    partition_index: int = 0
+    low_watermark: int = 0
+    error_code: int = 0
 
 
-class DeleteRecordsTopicResult(Message):
+class DeleteRecordsTopicResult(GeneratedMessage, kw_only=True):
     """Inside :class:`DeleteRecordsResponse`."""
 
-    __slots__ = ("name", "partitions")
     FIELDS = (
         Field("name", "string", "0+"),
         Field("partitions", DeleteRecordsPartitionResult, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        partitions: list[DeleteRecordsPartitionResult] | None = None,
-    ) -> None:
-        self.name = name
-        self.partitions = [] if partitions is None else partitions
+    name: str = ""
+    partitions: list[DeleteRecordsPartitionResult] = field(default_factory=list)
 
 
-class DeleteRecordsResponse(Message):
+class DeleteRecordsResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 2."""
 
-    __slots__ = ("throttle_time_ms", "topics")
     API_KEY = 21
     VERSIONS = "0-2"
     FLEXIBLE = "2+"
@@ -118,11 +83,5 @@ class DeleteRecordsResponse(Message):
         Field("topics", DeleteRecordsTopicResult, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        topics: list[DeleteRecordsTopicResult] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.topics = [] if topics is None else topics
+    throttle_time_ms: int = 0
+    topics: list[DeleteRecordsTopicResult] = field(default_factory=list)

@@ -4,29 +4,24 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from ottla.wire.schema import NO_UUID, Field, Message
+from msgspec import field
+
+from ottla.wire.schema import NO_UUID, Field, GeneratedMessage
 
 
-class DeleteShareGroupOffsetsRequestTopic(Message):
+class DeleteShareGroupOffsetsRequestTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`DeleteShareGroupOffsetsRequest`."""
 
-    __slots__ = ("topic_name",)
     FIELDS = (
         Field("topic_name", "string", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_name: str = "",
-    ) -> None:
-        self.topic_name = topic_name
+    topic_name: str = ""
 
 
-class DeleteShareGroupOffsetsRequest(Message):
+class DeleteShareGroupOffsetsRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("group_id", "topics")
     API_KEY = 92
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -35,20 +30,13 @@ class DeleteShareGroupOffsetsRequest(Message):
         Field("topics", DeleteShareGroupOffsetsRequestTopic, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        group_id: str = "",
-        topics: list[DeleteShareGroupOffsetsRequestTopic] | None = None,
-    ) -> None:
-        self.group_id = group_id
-        self.topics = [] if topics is None else topics
+    group_id: str = ""
+    topics: list[DeleteShareGroupOffsetsRequestTopic] = field(default_factory=list)
 
 
-class DeleteShareGroupOffsetsResponseTopic(Message):
+class DeleteShareGroupOffsetsResponseTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`DeleteShareGroupOffsetsResponse`."""
 
-    __slots__ = ("topic_name", "topic_id", "error_code", "error_message")
     FIELDS = (
         Field("topic_name", "string", "0+"),
         Field("topic_id", "uuid", "0+"),
@@ -56,24 +44,15 @@ class DeleteShareGroupOffsetsResponseTopic(Message):
         Field("error_message", "string", "0+", nullable="0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_name: str = "",
-        topic_id: UUID = NO_UUID,
-        error_code: int = 0,
-        error_message: str | None = None,
-    ) -> None:
-        self.topic_name = topic_name
-        self.topic_id = topic_id
-        self.error_code = error_code
-        self.error_message = error_message
+    topic_name: str = ""
+    topic_id: UUID = NO_UUID
+    error_code: int = 0
+    error_message: str | None = None
 
 
-class DeleteShareGroupOffsetsResponse(Message):
+class DeleteShareGroupOffsetsResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("throttle_time_ms", "error_code", "error_message", "responses")
     API_KEY = 92
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -84,15 +63,7 @@ class DeleteShareGroupOffsetsResponse(Message):
         Field("responses", DeleteShareGroupOffsetsResponseTopic, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        error_message: str | None = None,
-        responses: list[DeleteShareGroupOffsetsResponseTopic] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.error_message = error_message
-        self.responses = [] if responses is None else responses
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    error_message: str | None = None
+    responses: list[DeleteShareGroupOffsetsResponseTopic] = field(default_factory=list)

@@ -4,32 +4,26 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from ottla.wire.schema import NO_UUID, Field, Message
+from msgspec import field
+
+from ottla.wire.schema import NO_UUID, Field, GeneratedMessage
 
 
-class DeleteTopicState(Message):
+class DeleteTopicState(GeneratedMessage, kw_only=True):
     """Inside :class:`DeleteTopicsRequest`."""
 
-    __slots__ = ("name", "topic_id")
     FIELDS = (
         Field("name", "string", "6+", nullable="6+"),
         Field("topic_id", "uuid", "6+"),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str | None = None,
-        topic_id: UUID = NO_UUID,
-    ) -> None:
-        self.name = name
-        self.topic_id = topic_id
+    name: str | None = None
+    topic_id: UUID = NO_UUID
 
 
-class DeleteTopicsRequest(Message):
+class DeleteTopicsRequest(GeneratedMessage, kw_only=True):
     """Versions 1 to 6."""
 
-    __slots__ = ("topics", "topic_names", "timeout_ms")
     API_KEY = 20
     VERSIONS = "1-6"
     FLEXIBLE = "4+"
@@ -39,22 +33,14 @@ class DeleteTopicsRequest(Message):
         Field("timeout_ms", "int32", "1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        topics: list[DeleteTopicState] | None = None,
-        topic_names: list[str] | None = None,
-        timeout_ms: int = 0,
-    ) -> None:
-        self.topics = [] if topics is None else topics
-        self.topic_names = [] if topic_names is None else topic_names
-        self.timeout_ms = timeout_ms
+    topics: list[DeleteTopicState] = field(default_factory=list)
+    topic_names: list[str] = field(default_factory=list)
+    timeout_ms: int = 0
 
 
-class DeletableTopicResult(Message):
+class DeletableTopicResult(GeneratedMessage, kw_only=True):
     """Inside :class:`DeleteTopicsResponse`."""
 
-    __slots__ = ("name", "topic_id", "error_code", "error_message")
     FIELDS = (
         Field("name", "string", "1+", nullable="6+"),
         Field("topic_id", "uuid", "6+"),
@@ -62,24 +48,15 @@ class DeletableTopicResult(Message):
         Field("error_message", "string", "5+", nullable="5+"),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str | None = "",
-        topic_id: UUID = NO_UUID,
-        error_code: int = 0,
-        error_message: str | None = None,
-    ) -> None:
-        self.name = name
-        self.topic_id = topic_id
-        self.error_code = error_code
-        self.error_message = error_message
+    name: str | None = ""
+    topic_id: UUID = NO_UUID
+    error_code: int = 0
+    error_message: str | None = None
 
 
-class DeleteTopicsResponse(Message):
+class DeleteTopicsResponse(GeneratedMessage, kw_only=True):
     """Versions 1 to 6."""
 
-    __slots__ = ("throttle_time_ms", "responses")
     API_KEY = 20
     VERSIONS = "1-6"
     FLEXIBLE = "4+"
@@ -88,11 +65,5 @@ class DeleteTopicsResponse(Message):
         Field("responses", DeletableTopicResult, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        responses: list[DeletableTopicResult] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.responses = [] if responses is None else responses
+    throttle_time_ms: int = 0
+    responses: list[DeletableTopicResult] = field(default_factory=list)

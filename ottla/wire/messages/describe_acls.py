@@ -2,21 +2,14 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class DescribeAclsRequest(Message):
+class DescribeAclsRequest(GeneratedMessage, kw_only=True):
     """Versions 1 to 3."""
 
-    __slots__ = (
-        "resource_type_filter",
-        "resource_name_filter",
-        "pattern_type_filter",
-        "principal_filter",
-        "host_filter",
-        "operation",
-        "permission_type",
-    )
     API_KEY = 29
     VERSIONS = "1-3"
     FLEXIBLE = "2+"
@@ -30,30 +23,18 @@ class DescribeAclsRequest(Message):
         Field("permission_type", "int8", "1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        resource_type_filter: int = 0,
-        resource_name_filter: str | None = None,
-        pattern_type_filter: int = 3,
-        principal_filter: str | None = None,
-        host_filter: str | None = None,
-        operation: int = 0,
-        permission_type: int = 0,
-    ) -> None:
-        self.resource_type_filter = resource_type_filter
-        self.resource_name_filter = resource_name_filter
-        self.pattern_type_filter = pattern_type_filter
-        self.principal_filter = principal_filter
-        self.host_filter = host_filter
-        self.operation = operation
-        self.permission_type = permission_type
+    resource_type_filter: int = 0
+    resource_name_filter: str | None = None
+    pattern_type_filter: int = 3
+    principal_filter: str | None = None
+    host_filter: str | None = None
+    operation: int = 0
+    permission_type: int = 0
 
 
-class AclDescription(Message):
+class AclDescription(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeAclsResponse`."""
 
-    __slots__ = ("principal", "host", "operation", "permission_type")
     FIELDS = (
         Field("principal", "string", "1+"),
         Field("host", "string", "1+"),
@@ -61,24 +42,15 @@ class AclDescription(Message):
         Field("permission_type", "int8", "1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        principal: str = "",
-        host: str = "",
-        operation: int = 0,
-        permission_type: int = 0,
-    ) -> None:
-        self.principal = principal
-        self.host = host
-        self.operation = operation
-        self.permission_type = permission_type
+    principal: str = ""
+    host: str = ""
+    operation: int = 0
+    permission_type: int = 0
 
 
-class DescribeAclsResource(Message):
+class DescribeAclsResource(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeAclsResponse`."""
 
-    __slots__ = ("resource_type", "resource_name", "pattern_type", "acls")
     FIELDS = (
         Field("resource_type", "int8", "1+"),
         Field("resource_name", "string", "1+"),
@@ -86,24 +58,15 @@ class DescribeAclsResource(Message):
         Field("acls", AclDescription, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        resource_type: int = 0,
-        resource_name: str = "",
-        pattern_type: int = 3,
-        acls: list[AclDescription] | None = None,
-    ) -> None:
-        self.resource_type = resource_type
-        self.resource_name = resource_name
-        self.pattern_type = pattern_type
-        self.acls = [] if acls is None else acls
+    resource_type: int = 0
+    resource_name: str = ""
+    pattern_type: int = 3
+    acls: list[AclDescription] = field(default_factory=list)
 
 
-class DescribeAclsResponse(Message):
+class DescribeAclsResponse(GeneratedMessage, kw_only=True):
     """Versions 1 to 3."""
 
-    __slots__ = ("throttle_time_ms", "error_code", "error_message", "resources")
     API_KEY = 29
     VERSIONS = "1-3"
     FLEXIBLE = "2+"
@@ -114,15 +77,7 @@ class DescribeAclsResponse(Message):
         Field("resources", DescribeAclsResource, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        error_message: str | None = None,
-        resources: list[DescribeAclsResource] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.error_message = error_message
-        self.resources = [] if resources is None else resources
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    error_message: str | None = None
+    resources: list[DescribeAclsResource] = field(default_factory=list)

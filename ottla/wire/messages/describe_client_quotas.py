@@ -2,35 +2,28 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class ComponentData(Message):
+class ComponentData(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeClientQuotasRequest`."""
 
-    __slots__ = ("entity_type", "match_type", "match")
     FIELDS = (
         Field("entity_type", "string", "0+"),
         Field("match_type", "int8", "0+"),
         Field("match", "string", "0+", nullable="0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        entity_type: str = "",
-        match_type: int = 0,
-        match: str | None = None,
-    ) -> None:
-        self.entity_type = entity_type
-        self.match_type = match_type
-        self.match = match
+    entity_type: str = ""
+    match_type: int = 0
+    match: str | None = None
 
 
-class DescribeClientQuotasRequest(Message):
+class DescribeClientQuotasRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 1."""
 
-    __slots__ = ("components", "strict")
     API_KEY = 48
     VERSIONS = "0-1"
     FLEXIBLE = "1+"
@@ -39,77 +32,49 @@ class DescribeClientQuotasRequest(Message):
         Field("strict", "bool", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        components: list[ComponentData] | None = None,
-        strict: bool = False,
-    ) -> None:
-        self.components = [] if components is None else components
-        self.strict = strict
+    components: list[ComponentData] = field(default_factory=list)
+    strict: bool = False
 
 
-class EntityData(Message):
+class EntityData(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeClientQuotasResponse`."""
 
-    __slots__ = ("entity_type", "entity_name")
     FIELDS = (
         Field("entity_type", "string", "0+"),
         Field("entity_name", "string", "0+", nullable="0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        entity_type: str = "",
-        entity_name: str | None = None,
-    ) -> None:
-        self.entity_type = entity_type
-        self.entity_name = entity_name
+    entity_type: str = ""
+    entity_name: str | None = None
 
 
-class ValueData(Message):
+class ValueData(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeClientQuotasResponse`."""
 
-    __slots__ = ("key", "value")
     FIELDS = (
         Field("key", "string", "0+"),
         Field("value", "float64", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        key: str = "",
-        value: float = 0.0,
-    ) -> None:
-        self.key = key
-        self.value = value
+    key: str = ""
+    value: float = 0.0
 
 
-class EntryData(Message):
+class EntryData(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeClientQuotasResponse`."""
 
-    __slots__ = ("entity", "values")
     FIELDS = (
         Field("entity", EntityData, "0+", array=True),
         Field("values", ValueData, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        entity: list[EntityData] | None = None,
-        values: list[ValueData] | None = None,
-    ) -> None:
-        self.entity = [] if entity is None else entity
-        self.values = [] if values is None else values
+    entity: list[EntityData] = field(default_factory=list)
+    values: list[ValueData] = field(default_factory=list)
 
 
-class DescribeClientQuotasResponse(Message):
+class DescribeClientQuotasResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 1."""
 
-    __slots__ = ("throttle_time_ms", "error_code", "error_message", "entries")
     API_KEY = 48
     VERSIONS = "0-1"
     FLEXIBLE = "1+"
@@ -120,15 +85,7 @@ class DescribeClientQuotasResponse(Message):
         Field("entries", EntryData, "0+", nullable="0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        error_message: str | None = None,
-        entries: list[EntryData] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.error_message = error_message
-        self.entries = entries
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    error_message: str | None = None
+    entries: list[EntryData] | None = None

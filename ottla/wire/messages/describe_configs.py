@@ -2,35 +2,28 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class DescribeConfigsResource(Message):
+class DescribeConfigsResource(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeConfigsRequest`."""
 
-    __slots__ = ("resource_type", "resource_name", "configuration_keys")
     FIELDS = (
         Field("resource_type", "int8", "1+"),
         Field("resource_name", "string", "1+"),
         Field("configuration_keys", "string", "1+", nullable="1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        resource_type: int = 0,
-        resource_name: str = "",
-        configuration_keys: list[str] | None = None,
-    ) -> None:
-        self.resource_type = resource_type
-        self.resource_name = resource_name
-        self.configuration_keys = configuration_keys
+    resource_type: int = 0
+    resource_name: str = ""
+    configuration_keys: list[str] | None = None
 
 
-class DescribeConfigsRequest(Message):
+class DescribeConfigsRequest(GeneratedMessage, kw_only=True):
     """Versions 1 to 4."""
 
-    __slots__ = ("resources", "include_synonyms", "include_documentation")
     API_KEY = 32
     VERSIONS = "1-4"
     FLEXIBLE = "4+"
@@ -40,53 +33,28 @@ class DescribeConfigsRequest(Message):
         Field("include_documentation", "bool", "3+"),
     )
 
-    def __init__(
-        self,
-        *,
-        resources: list[DescribeConfigsResource] | None = None,
-        include_synonyms: bool = False,
-        include_documentation: bool = False,
-    ) -> None:
-        self.resources = [] if resources is None else resources
-        self.include_synonyms = include_synonyms
-        self.include_documentation = include_documentation
+    resources: list[DescribeConfigsResource] = field(default_factory=list)
+    include_synonyms: bool = False
+    include_documentation: bool = False
 
 
-class DescribeConfigsSynonym(Message):
+class DescribeConfigsSynonym(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeConfigsResponse`."""
 
-    __slots__ = ("name", "value", "source")
     FIELDS = (
         Field("name", "string", "1+"),
         Field("value", "string", "1+", nullable="1+"),
         Field("source", "int8", "1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        value: str | None = None,
-        source: int = 0,
-    ) -> None:
-        self.name = name
-        self.value = value
-        self.source = source
+    name: str = ""
+    value: str | None = None
+    source: int = 0
 
 
-class DescribeConfigsResourceResult(Message):
+class DescribeConfigsResourceResult(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeConfigsResponse`."""
 
-    __slots__ = (
-        "name",
-        "value",
-        "read_only",
-        "config_source",
-        "is_sensitive",
-        "synonyms",
-        "config_type",
-        "documentation",
-    )
     FIELDS = (
         Field("name", "string", "1+"),
         Field("value", "string", "1+", nullable="1+"),
@@ -98,32 +66,19 @@ class DescribeConfigsResourceResult(Message):
         Field("documentation", "string", "3+", nullable="3+"),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        value: str | None = None,
-        read_only: bool = False,
-        config_source: int = -1,
-        is_sensitive: bool = False,
-        synonyms: list[DescribeConfigsSynonym] | None = None,
-        config_type: int = 0,
-        documentation: str | None = None,
-    ) -> None:
-        self.name = name
-        self.value = value
-        self.read_only = read_only
-        self.config_source = config_source
-        self.is_sensitive = is_sensitive
-        self.synonyms = [] if synonyms is None else synonyms
-        self.config_type = config_type
-        self.documentation = documentation
+    name: str = ""
+    value: str | None = None
+    read_only: bool = False
+    config_source: int = -1
+    is_sensitive: bool = False
+    synonyms: list[DescribeConfigsSynonym] = field(default_factory=list)
+    config_type: int = 0
+    documentation: str | None = None
 
 
-class DescribeConfigsResult(Message):
+class DescribeConfigsResult(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeConfigsResponse`."""
 
-    __slots__ = ("error_code", "error_message", "resource_type", "resource_name", "configs")
     FIELDS = (
         Field("error_code", "int16", "1+"),
         Field("error_message", "string", "1+", nullable="1+"),
@@ -132,26 +87,16 @@ class DescribeConfigsResult(Message):
         Field("configs", DescribeConfigsResourceResult, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        error_code: int = 0,
-        error_message: str | None = None,
-        resource_type: int = 0,
-        resource_name: str = "",
-        configs: list[DescribeConfigsResourceResult] | None = None,
-    ) -> None:
-        self.error_code = error_code
-        self.error_message = error_message
-        self.resource_type = resource_type
-        self.resource_name = resource_name
-        self.configs = [] if configs is None else configs
+    error_code: int = 0
+    error_message: str | None = None
+    resource_type: int = 0
+    resource_name: str = ""
+    configs: list[DescribeConfigsResourceResult] = field(default_factory=list)
 
 
-class DescribeConfigsResponse(Message):
+class DescribeConfigsResponse(GeneratedMessage, kw_only=True):
     """Versions 1 to 4."""
 
-    __slots__ = ("throttle_time_ms", "results")
     API_KEY = 32
     VERSIONS = "1-4"
     FLEXIBLE = "4+"
@@ -160,11 +105,5 @@ class DescribeConfigsResponse(Message):
         Field("results", DescribeConfigsResult, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        results: list[DescribeConfigsResult] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.results = [] if results is None else results
+    throttle_time_ms: int = 0
+    results: list[DescribeConfigsResult] = field(default_factory=list)

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class DescribeGroupsRequest(Message):
+class DescribeGroupsRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 6."""
 
-    __slots__ = ("groups", "include_authorized_operations")
     API_KEY = 15
     VERSIONS = "0-6"
     FLEXIBLE = "5+"
@@ -17,27 +18,13 @@ class DescribeGroupsRequest(Message):
         Field("include_authorized_operations", "bool", "3+"),
     )
 
-    def __init__(
-        self,
-        *,
-        groups: list[str] | None = None,
-        include_authorized_operations: bool = False,
-    ) -> None:
-        self.groups = [] if groups is None else groups
-        self.include_authorized_operations = include_authorized_operations
+    groups: list[str] = field(default_factory=list)
+    include_authorized_operations: bool = False
 
 
-class DescribedGroupMember(Message):
+class DescribedGroupMember(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeGroupsResponse`."""
 
-    __slots__ = (
-        "member_id",
-        "group_instance_id",
-        "client_id",
-        "client_host",
-        "member_metadata",
-        "member_assignment",
-    )
     FIELDS = (
         Field("member_id", "string", "0+"),
         Field("group_instance_id", "string", "4+", nullable="4+"),
@@ -47,37 +34,17 @@ class DescribedGroupMember(Message):
         Field("member_assignment", "bytes", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        member_id: str = "",
-        group_instance_id: str | None = None,
-        client_id: str = "",
-        client_host: str = "",
-        member_metadata: bytes = b'',
-        member_assignment: bytes = b'',
-    ) -> None:
-        self.member_id = member_id
-        self.group_instance_id = group_instance_id
-        self.client_id = client_id
-        self.client_host = client_host
-        self.member_metadata = member_metadata
-        self.member_assignment = member_assignment
+    member_id: str = ""
+    group_instance_id: str | None = None
+    client_id: str = ""
+    client_host: str = ""
+    member_metadata: bytes = b''
+    member_assignment: bytes = b''
 
 
-class DescribedGroup(Message):
+class DescribedGroup(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeGroupsResponse`."""
 
-    __slots__ = (
-        "error_code",
-        "error_message",
-        "group_id",
-        "group_state",
-        "protocol_type",
-        "protocol_data",
-        "members",
-        "authorized_operations",
-    )
     FIELDS = (
         Field("error_code", "int16", "0+"),
         Field("error_message", "string", "6+", nullable="6+"),
@@ -89,32 +56,19 @@ class DescribedGroup(Message):
         Field("authorized_operations", "int32", "3+"),
     )
 
-    def __init__(
-        self,
-        *,
-        error_code: int = 0,
-        error_message: str | None = None,
-        group_id: str = "",
-        group_state: str = "",
-        protocol_type: str = "",
-        protocol_data: str = "",
-        members: list[DescribedGroupMember] | None = None,
-        authorized_operations: int = -2147483648,
-    ) -> None:
-        self.error_code = error_code
-        self.error_message = error_message
-        self.group_id = group_id
-        self.group_state = group_state
-        self.protocol_type = protocol_type
-        self.protocol_data = protocol_data
-        self.members = [] if members is None else members
-        self.authorized_operations = authorized_operations
+    error_code: int = 0
+    error_message: str | None = None
+    group_id: str = ""
+    group_state: str = ""
+    protocol_type: str = ""
+    protocol_data: str = ""
+    members: list[DescribedGroupMember] = field(default_factory=list)
+    authorized_operations: int = -2147483648
 
 
-class DescribeGroupsResponse(Message):
+class DescribeGroupsResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 6."""
 
-    __slots__ = ("throttle_time_ms", "groups")
     API_KEY = 15
     VERSIONS = "0-6"
     FLEXIBLE = "5+"
@@ -123,11 +77,5 @@ class DescribeGroupsResponse(Message):
         Field("groups", DescribedGroup, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        groups: list[DescribedGroup] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.groups = [] if groups is None else groups
+    throttle_time_ms: int = 0
+    groups: list[DescribedGroup] = field(default_factory=list)

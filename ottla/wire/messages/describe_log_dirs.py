@@ -2,32 +2,26 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class DescribableLogDirTopic(Message):
+class DescribableLogDirTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeLogDirsRequest`."""
 
-    __slots__ = ("topic", "partitions")
     FIELDS = (
         Field("topic", "string", "1+"),
         Field("partitions", "int32", "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic: str = "",
-        partitions: list[int] | None = None,
-    ) -> None:
-        self.topic = topic
-        self.partitions = [] if partitions is None else partitions
+    topic: str = ""
+    partitions: list[int] = field(default_factory=list)
 
 
-class DescribeLogDirsRequest(Message):
+class DescribeLogDirsRequest(GeneratedMessage, kw_only=True):
     """Versions 1 to 5."""
 
-    __slots__ = ("topics",)
     API_KEY = 35
     VERSIONS = "1-5"
     FLEXIBLE = "2+"
@@ -35,18 +29,12 @@ class DescribeLogDirsRequest(Message):
         Field("topics", DescribableLogDirTopic, "1+", nullable="1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topics: list[DescribableLogDirTopic] | None = None,
-    ) -> None:
-        self.topics = topics
+    topics: list[DescribableLogDirTopic] | None = None
 
 
-class DescribeLogDirsPartition(Message):
+class DescribeLogDirsPartition(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeLogDirsResponse`."""
 
-    __slots__ = ("partition_index", "partition_size", "offset_lag", "is_future_key")
     FIELDS = (
         Field("partition_index", "int32", "1+"),
         Field("partition_size", "int64", "1+"),
@@ -54,43 +42,27 @@ class DescribeLogDirsPartition(Message):
         Field("is_future_key", "bool", "1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        partition_size: int = 0,
-        offset_lag: int = 0,
-        is_future_key: bool = False,
-    ) -> None:
-        self.partition_index = partition_index
-        self.partition_size = partition_size
-        self.offset_lag = offset_lag
-        self.is_future_key = is_future_key
+    partition_index: int = 0
+    partition_size: int = 0
+    offset_lag: int = 0
+    is_future_key: bool = False
 
 
-class DescribeLogDirsTopic(Message):
+class DescribeLogDirsTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeLogDirsResponse`."""
 
-    __slots__ = ("name", "partitions")
     FIELDS = (
         Field("name", "string", "1+"),
         Field("partitions", DescribeLogDirsPartition, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        partitions: list[DescribeLogDirsPartition] | None = None,
-    ) -> None:
-        self.name = name
-        self.partitions = [] if partitions is None else partitions
+    name: str = ""
+    partitions: list[DescribeLogDirsPartition] = field(default_factory=list)
 
 
-class DescribeLogDirsResult(Message):
+class DescribeLogDirsResult(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeLogDirsResponse`."""
 
-    __slots__ = ("error_code", "log_dir", "topics", "total_bytes", "usable_bytes", "is_cordoned")
     FIELDS = (
         Field("error_code", "int16", "1+"),
         Field("log_dir", "string", "1+"),
@@ -100,28 +72,17 @@ class DescribeLogDirsResult(Message):
         Field("is_cordoned", "bool", "5+"),
     )
 
-    def __init__(
-        self,
-        *,
-        error_code: int = 0,
-        log_dir: str = "",
-        topics: list[DescribeLogDirsTopic] | None = None,
-        total_bytes: int = -1,
-        usable_bytes: int = -1,
-        is_cordoned: bool = False,
-    ) -> None:
-        self.error_code = error_code
-        self.log_dir = log_dir
-        self.topics = [] if topics is None else topics
-        self.total_bytes = total_bytes
-        self.usable_bytes = usable_bytes
-        self.is_cordoned = is_cordoned
+    error_code: int = 0
+    log_dir: str = ""
+    topics: list[DescribeLogDirsTopic] = field(default_factory=list)
+    total_bytes: int = -1
+    usable_bytes: int = -1
+    is_cordoned: bool = False
 
 
-class DescribeLogDirsResponse(Message):
+class DescribeLogDirsResponse(GeneratedMessage, kw_only=True):
     """Versions 1 to 5."""
 
-    __slots__ = ("throttle_time_ms", "error_code", "results")
     API_KEY = 35
     VERSIONS = "1-5"
     FLEXIBLE = "2+"
@@ -131,13 +92,6 @@ class DescribeLogDirsResponse(Message):
         Field("results", DescribeLogDirsResult, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        results: list[DescribeLogDirsResult] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.results = [] if results is None else results
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    results: list[DescribeLogDirsResult] = field(default_factory=list)

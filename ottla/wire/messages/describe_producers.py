@@ -2,32 +2,26 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class TopicRequest(Message):
+class TopicRequest(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeProducersRequest`."""
 
-    __slots__ = ("name", "partition_indexes")
     FIELDS = (
         Field("name", "string", "0+"),
         Field("partition_indexes", "int32", "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        partition_indexes: list[int] | None = None,
-    ) -> None:
-        self.name = name
-        self.partition_indexes = [] if partition_indexes is None else partition_indexes
+    name: str = ""
+    partition_indexes: list[int] = field(default_factory=list)
 
 
-class DescribeProducersRequest(Message):
+class DescribeProducersRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("topics",)
     API_KEY = 61
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -35,25 +29,12 @@ class DescribeProducersRequest(Message):
         Field("topics", TopicRequest, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topics: list[TopicRequest] | None = None,
-    ) -> None:
-        self.topics = [] if topics is None else topics
+    topics: list[TopicRequest] = field(default_factory=list)
 
 
-class ProducerState(Message):
+class ProducerState(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeProducersResponse`."""
 
-    __slots__ = (
-        "producer_id",
-        "producer_epoch",
-        "last_sequence",
-        "last_timestamp",
-        "coordinator_epoch",
-        "current_txn_start_offset",
-    )
     FIELDS = (
         Field("producer_id", "int64", "0+"),
         Field("producer_epoch", "int32", "0+"),
@@ -63,28 +44,17 @@ class ProducerState(Message):
         Field("current_txn_start_offset", "int64", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        producer_id: int = 0,
-        producer_epoch: int = 0,
-        last_sequence: int = -1,
-        last_timestamp: int = -1,
-        coordinator_epoch: int = 0,
-        current_txn_start_offset: int = -1,
-    ) -> None:
-        self.producer_id = producer_id
-        self.producer_epoch = producer_epoch
-        self.last_sequence = last_sequence
-        self.last_timestamp = last_timestamp
-        self.coordinator_epoch = coordinator_epoch
-        self.current_txn_start_offset = current_txn_start_offset
+    producer_id: int = 0
+    producer_epoch: int = 0
+    last_sequence: int = -1
+    last_timestamp: int = -1
+    coordinator_epoch: int = 0
+    current_txn_start_offset: int = -1
 
 
-class PartitionResponse(Message):
+class PartitionResponse(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeProducersResponse`."""
 
-    __slots__ = ("partition_index", "error_code", "error_message", "active_producers")
     FIELDS = (
         Field("partition_index", "int32", "0+"),
         Field("error_code", "int16", "0+"),
@@ -92,43 +62,27 @@ class PartitionResponse(Message):
         Field("active_producers", ProducerState, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        error_code: int = 0,
-        error_message: str | None = None,
-        active_producers: list[ProducerState] | None = None,
-    ) -> None:
-        self.partition_index = partition_index
-        self.error_code = error_code
-        self.error_message = error_message
-        self.active_producers = [] if active_producers is None else active_producers
+    partition_index: int = 0
+    error_code: int = 0
+    error_message: str | None = None
+    active_producers: list[ProducerState] = field(default_factory=list)
 
 
-class TopicResponse(Message):
+class TopicResponse(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeProducersResponse`."""
 
-    __slots__ = ("name", "partitions")
     FIELDS = (
         Field("name", "string", "0+"),
         Field("partitions", PartitionResponse, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        partitions: list[PartitionResponse] | None = None,
-    ) -> None:
-        self.name = name
-        self.partitions = [] if partitions is None else partitions
+    name: str = ""
+    partitions: list[PartitionResponse] = field(default_factory=list)
 
 
-class DescribeProducersResponse(Message):
+class DescribeProducersResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("throttle_time_ms", "topics")
     API_KEY = 61
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -137,11 +91,5 @@ class DescribeProducersResponse(Message):
         Field("topics", TopicResponse, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        topics: list[TopicResponse] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.topics = [] if topics is None else topics
+    throttle_time_ms: int = 0
+    topics: list[TopicResponse] = field(default_factory=list)

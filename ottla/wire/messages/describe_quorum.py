@@ -4,48 +4,36 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from ottla.wire.schema import NO_UUID, Field, Message
+from msgspec import field
+
+from ottla.wire.schema import NO_UUID, Field, GeneratedMessage
 
 
-class RequestPartitionData(Message):
+class RequestPartitionData(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeQuorumRequest`."""
 
-    __slots__ = ("partition_index",)
     FIELDS = (
         Field("partition_index", "int32", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-    ) -> None:
-        self.partition_index = partition_index
+    partition_index: int = 0
 
 
-class RequestTopicData(Message):
+class RequestTopicData(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeQuorumRequest`."""
 
-    __slots__ = ("topic_name", "partitions")
     FIELDS = (
         Field("topic_name", "string", "0+"),
         Field("partitions", RequestPartitionData, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_name: str = "",
-        partitions: list[RequestPartitionData] | None = None,
-    ) -> None:
-        self.topic_name = topic_name
-        self.partitions = [] if partitions is None else partitions
+    topic_name: str = ""
+    partitions: list[RequestPartitionData] = field(default_factory=list)
 
 
-class DescribeQuorumRequest(Message):
+class DescribeQuorumRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 2."""
 
-    __slots__ = ("topics",)
     API_KEY = 55
     VERSIONS = "0-2"
     FLEXIBLE = "0+"
@@ -53,24 +41,12 @@ class DescribeQuorumRequest(Message):
         Field("topics", RequestTopicData, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topics: list[RequestTopicData] | None = None,
-    ) -> None:
-        self.topics = [] if topics is None else topics
+    topics: list[RequestTopicData] = field(default_factory=list)
 
 
-class ReplicaState(Message):
+class ReplicaState(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeQuorumResponse`."""
 
-    __slots__ = (
-        "replica_id",
-        "replica_directory_id",
-        "log_end_offset",
-        "last_fetch_timestamp",
-        "last_caught_up_timestamp",
-    )
     FIELDS = (
         Field("replica_id", "int32", "0+"),
         Field("replica_directory_id", "uuid", "2+"),
@@ -79,35 +55,16 @@ class ReplicaState(Message):
         Field("last_caught_up_timestamp", "int64", "1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        replica_id: int = 0,
-        replica_directory_id: UUID = NO_UUID,
-        log_end_offset: int = 0,
-        last_fetch_timestamp: int = -1,
-        last_caught_up_timestamp: int = -1,
-    ) -> None:
-        self.replica_id = replica_id
-        self.replica_directory_id = replica_directory_id
-        self.log_end_offset = log_end_offset
-        self.last_fetch_timestamp = last_fetch_timestamp
-        self.last_caught_up_timestamp = last_caught_up_timestamp
+    replica_id: int = 0
+    replica_directory_id: UUID = NO_UUID
+    log_end_offset: int = 0
+    last_fetch_timestamp: int = -1
+    last_caught_up_timestamp: int = -1
 
 
-class ResponsePartitionData(Message):
+class ResponsePartitionData(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeQuorumResponse`."""
 
-    __slots__ = (
-        "partition_index",
-        "error_code",
-        "error_message",
-        "leader_id",
-        "leader_epoch",
-        "high_watermark",
-        "current_voters",
-        "observers",
-    )
     FIELDS = (
         Field("partition_index", "int32", "0+"),
         Field("error_code", "int16", "0+"),
@@ -119,92 +76,57 @@ class ResponsePartitionData(Message):
         Field("observers", ReplicaState, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        error_code: int = 0,
-        error_message: str | None = None,
-        leader_id: int = 0,
-        leader_epoch: int = 0,
-        high_watermark: int = 0,
-        current_voters: list[ReplicaState] | None = None,
-        observers: list[ReplicaState] | None = None,
-    ) -> None:
-        self.partition_index = partition_index
-        self.error_code = error_code
-        self.error_message = error_message
-        self.leader_id = leader_id
-        self.leader_epoch = leader_epoch
-        self.high_watermark = high_watermark
-        self.current_voters = [] if current_voters is None else current_voters
-        self.observers = [] if observers is None else observers
+    partition_index: int = 0
+    error_code: int = 0
+    error_message: str | None = None
+    leader_id: int = 0
+    leader_epoch: int = 0
+    high_watermark: int = 0
+    current_voters: list[ReplicaState] = field(default_factory=list)
+    observers: list[ReplicaState] = field(default_factory=list)
 
 
-class ResponseTopicData(Message):
+class ResponseTopicData(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeQuorumResponse`."""
 
-    __slots__ = ("topic_name", "partitions")
     FIELDS = (
         Field("topic_name", "string", "0+"),
         Field("partitions", ResponsePartitionData, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_name: str = "",
-        partitions: list[ResponsePartitionData] | None = None,
-    ) -> None:
-        self.topic_name = topic_name
-        self.partitions = [] if partitions is None else partitions
+    topic_name: str = ""
+    partitions: list[ResponsePartitionData] = field(default_factory=list)
 
 
-class Listener(Message):
+class Listener(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeQuorumResponse`."""
 
-    __slots__ = ("name", "host", "port")
     FIELDS = (
         Field("name", "string", "2+"),
         Field("host", "string", "2+"),
         Field("port", "uint16", "2+"),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        host: str = "",
-        port: int = 0,
-    ) -> None:
-        self.name = name
-        self.host = host
-        self.port = port
+    name: str = ""
+    host: str = ""
+    port: int = 0
 
 
-class Node(Message):
+class Node(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeQuorumResponse`."""
 
-    __slots__ = ("node_id", "listeners")
     FIELDS = (
         Field("node_id", "int32", "2+"),
         Field("listeners", Listener, "2+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        node_id: int = 0,
-        listeners: list[Listener] | None = None,
-    ) -> None:
-        self.node_id = node_id
-        self.listeners = [] if listeners is None else listeners
+    node_id: int = 0
+    listeners: list[Listener] = field(default_factory=list)
 
 
-class DescribeQuorumResponse(Message):
+class DescribeQuorumResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 2."""
 
-    __slots__ = ("error_code", "error_message", "topics", "nodes")
     API_KEY = 55
     VERSIONS = "0-2"
     FLEXIBLE = "0+"
@@ -215,15 +137,7 @@ class DescribeQuorumResponse(Message):
         Field("nodes", Node, "2+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        error_code: int = 0,
-        error_message: str | None = None,
-        topics: list[ResponseTopicData] | None = None,
-        nodes: list[Node] | None = None,
-    ) -> None:
-        self.error_code = error_code
-        self.error_message = error_message
-        self.topics = [] if topics is None else topics
-        self.nodes = [] if nodes is None else nodes
+    error_code: int = 0
+    error_message: str | None = None
+    topics: list[ResponseTopicData] = field(default_factory=list)
+    nodes: list[Node] = field(default_factory=list)

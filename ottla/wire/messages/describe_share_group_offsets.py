@@ -4,51 +4,38 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from ottla.wire.schema import NO_UUID, Field, Message
+from msgspec import field
+
+from ottla.wire.schema import NO_UUID, Field, GeneratedMessage
 
 
-class DescribeShareGroupOffsetsRequestTopic(Message):
+class DescribeShareGroupOffsetsRequestTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeShareGroupOffsetsRequest`."""
 
-    __slots__ = ("topic_name", "partitions")
     FIELDS = (
         Field("topic_name", "string", "0+"),
         Field("partitions", "int32", "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_name: str = "",
-        partitions: list[int] | None = None,
-    ) -> None:
-        self.topic_name = topic_name
-        self.partitions = [] if partitions is None else partitions
+    topic_name: str = ""
+    partitions: list[int] = field(default_factory=list)
 
 
-class DescribeShareGroupOffsetsRequestGroup(Message):
+class DescribeShareGroupOffsetsRequestGroup(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeShareGroupOffsetsRequest`."""
 
-    __slots__ = ("group_id", "topics")
     FIELDS = (
         Field("group_id", "string", "0+"),
         Field("topics", DescribeShareGroupOffsetsRequestTopic, "0+", nullable="0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        group_id: str = "",
-        topics: list[DescribeShareGroupOffsetsRequestTopic] | None = None,
-    ) -> None:
-        self.group_id = group_id
-        self.topics = topics
+    group_id: str = ""
+    topics: list[DescribeShareGroupOffsetsRequestTopic] | None = None
 
 
-class DescribeShareGroupOffsetsRequest(Message):
+class DescribeShareGroupOffsetsRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 1."""
 
-    __slots__ = ("groups",)
     API_KEY = 90
     VERSIONS = "0-1"
     FLEXIBLE = "0+"
@@ -56,25 +43,12 @@ class DescribeShareGroupOffsetsRequest(Message):
         Field("groups", DescribeShareGroupOffsetsRequestGroup, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        groups: list[DescribeShareGroupOffsetsRequestGroup] | None = None,
-    ) -> None:
-        self.groups = [] if groups is None else groups
+    groups: list[DescribeShareGroupOffsetsRequestGroup] = field(default_factory=list)
 
 
-class DescribeShareGroupOffsetsResponsePartition(Message):
+class DescribeShareGroupOffsetsResponsePartition(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeShareGroupOffsetsResponse`."""
 
-    __slots__ = (
-        "partition_index",
-        "start_offset",
-        "leader_epoch",
-        "lag",
-        "error_code",
-        "error_message",
-    )
     FIELDS = (
         Field("partition_index", "int32", "0+"),
         Field("start_offset", "int64", "0+"),
@@ -84,50 +58,31 @@ class DescribeShareGroupOffsetsResponsePartition(Message):
         Field("error_message", "string", "0+", nullable="0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        start_offset: int = 0,
-        leader_epoch: int = 0,
-        lag: int = -1,
-        error_code: int = 0,
-        error_message: str | None = None,
-    ) -> None:
-        self.partition_index = partition_index
-        self.start_offset = start_offset
-        self.leader_epoch = leader_epoch
-        self.lag = lag
-        self.error_code = error_code
-        self.error_message = error_message
+    partition_index: int = 0
+    start_offset: int = 0
+    leader_epoch: int = 0
+    lag: int = -1
+    error_code: int = 0
+    error_message: str | None = None
 
 
-class DescribeShareGroupOffsetsResponseTopic(Message):
+class DescribeShareGroupOffsetsResponseTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeShareGroupOffsetsResponse`."""
 
-    __slots__ = ("topic_name", "topic_id", "partitions")
     FIELDS = (
         Field("topic_name", "string", "0+"),
         Field("topic_id", "uuid", "0+"),
         Field("partitions", DescribeShareGroupOffsetsResponsePartition, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_name: str = "",
-        topic_id: UUID = NO_UUID,
-        partitions: list[DescribeShareGroupOffsetsResponsePartition] | None = None,
-    ) -> None:
-        self.topic_name = topic_name
-        self.topic_id = topic_id
-        self.partitions = [] if partitions is None else partitions
+    topic_name: str = ""
+    topic_id: UUID = NO_UUID
+    partitions: list[DescribeShareGroupOffsetsResponsePartition] = field(default_factory=list)
 
 
-class DescribeShareGroupOffsetsResponseGroup(Message):
+class DescribeShareGroupOffsetsResponseGroup(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeShareGroupOffsetsResponse`."""
 
-    __slots__ = ("group_id", "topics", "error_code", "error_message")
     FIELDS = (
         Field("group_id", "string", "0+"),
         Field("topics", DescribeShareGroupOffsetsResponseTopic, "0+", array=True),
@@ -135,24 +90,15 @@ class DescribeShareGroupOffsetsResponseGroup(Message):
         Field("error_message", "string", "0+", nullable="0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        group_id: str = "",
-        topics: list[DescribeShareGroupOffsetsResponseTopic] | None = None,
-        error_code: int = 0,
-        error_message: str | None = None,
-    ) -> None:
-        self.group_id = group_id
-        self.topics = [] if topics is None else topics
-        self.error_code = error_code
-        self.error_message = error_message
+    group_id: str = ""
+    topics: list[DescribeShareGroupOffsetsResponseTopic] = field(default_factory=list)
+    error_code: int = 0
+    error_message: str | None = None
 
 
-class DescribeShareGroupOffsetsResponse(Message):
+class DescribeShareGroupOffsetsResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 1."""
 
-    __slots__ = ("throttle_time_ms", "groups")
     API_KEY = 90
     VERSIONS = "0-1"
     FLEXIBLE = "0+"
@@ -161,11 +107,5 @@ class DescribeShareGroupOffsetsResponse(Message):
         Field("groups", DescribeShareGroupOffsetsResponseGroup, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        groups: list[DescribeShareGroupOffsetsResponseGroup] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.groups = [] if groups is None else groups
+    throttle_time_ms: int = 0
+    groups: list[DescribeShareGroupOffsetsResponseGroup] = field(default_factory=list)

@@ -4,48 +4,36 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from ottla.wire.schema import NO_UUID, Field, Message
+from msgspec import field
+
+from ottla.wire.schema import NO_UUID, Field, GeneratedMessage
 
 
-class TopicRequest(Message):
+class TopicRequest(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeTopicPartitionsRequest`."""
 
-    __slots__ = ("name",)
     FIELDS = (
         Field("name", "string", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-    ) -> None:
-        self.name = name
+    name: str = ""
 
 
-class RequestCursor(Message):
+class RequestCursor(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeTopicPartitionsRequest`."""
 
-    __slots__ = ("topic_name", "partition_index")
     FIELDS = (
         Field("topic_name", "string", "0+"),
         Field("partition_index", "int32", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_name: str = "",
-        partition_index: int = 0,
-    ) -> None:
-        self.topic_name = topic_name
-        self.partition_index = partition_index
+    topic_name: str = ""
+    partition_index: int = 0
 
 
-class DescribeTopicPartitionsRequest(Message):
+class DescribeTopicPartitionsRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("topics", "response_partition_limit", "cursor")
     API_KEY = 75
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -55,32 +43,14 @@ class DescribeTopicPartitionsRequest(Message):
         Field("cursor", RequestCursor, "0+", nullable="0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        topics: list[TopicRequest] | None = None,
-        response_partition_limit: int = 2000,
-        cursor: RequestCursor | None = None,
-    ) -> None:
-        self.topics = [] if topics is None else topics
-        self.response_partition_limit = response_partition_limit
-        self.cursor = cursor
+    topics: list[TopicRequest] = field(default_factory=list)
+    response_partition_limit: int = 2000
+    cursor: RequestCursor | None = None
 
 
-class DescribeTopicPartitionsResponsePartition(Message):
+class DescribeTopicPartitionsResponsePartition(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeTopicPartitionsResponse`."""
 
-    __slots__ = (
-        "error_code",
-        "partition_index",
-        "leader_id",
-        "leader_epoch",
-        "replica_nodes",
-        "isr_nodes",
-        "eligible_leader_replicas",
-        "last_known_elr",
-        "offline_replicas",
-    )
     FIELDS = (
         Field("error_code", "int16", "0+"),
         Field("partition_index", "int32", "0+"),
@@ -93,41 +63,20 @@ class DescribeTopicPartitionsResponsePartition(Message):
         Field("offline_replicas", "int32", "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        error_code: int = 0,
-        partition_index: int = 0,
-        leader_id: int = 0,
-        leader_epoch: int = -1,
-        replica_nodes: list[int] | None = None,
-        isr_nodes: list[int] | None = None,
-        eligible_leader_replicas: list[int] | None = None,
-        last_known_elr: list[int] | None = None,
-        offline_replicas: list[int] | None = None,
-    ) -> None:
-        self.error_code = error_code
-        self.partition_index = partition_index
-        self.leader_id = leader_id
-        self.leader_epoch = leader_epoch
-        self.replica_nodes = [] if replica_nodes is None else replica_nodes
-        self.isr_nodes = [] if isr_nodes is None else isr_nodes
-        self.eligible_leader_replicas = eligible_leader_replicas
-        self.last_known_elr = last_known_elr
-        self.offline_replicas = [] if offline_replicas is None else offline_replicas
+    error_code: int = 0
+    partition_index: int = 0
+    leader_id: int = 0
+    leader_epoch: int = -1
+    replica_nodes: list[int] = field(default_factory=list)
+    isr_nodes: list[int] = field(default_factory=list)
+    eligible_leader_replicas: list[int] | None = None
+    last_known_elr: list[int] | None = None
+    offline_replicas: list[int] = field(default_factory=list)
 
 
-class DescribeTopicPartitionsResponseTopic(Message):
+class DescribeTopicPartitionsResponseTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeTopicPartitionsResponse`."""
 
-    __slots__ = (
-        "error_code",
-        "name",
-        "topic_id",
-        "is_internal",
-        "partitions",
-        "topic_authorized_operations",
-    )
     FIELDS = (
         Field("error_code", "int16", "0+"),
         Field("name", "string", "0+", nullable="0+"),
@@ -137,47 +86,29 @@ class DescribeTopicPartitionsResponseTopic(Message):
         Field("topic_authorized_operations", "int32", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        error_code: int = 0,
-        name: str | None = None,
-        topic_id: UUID = NO_UUID,
-        is_internal: bool = False,
-        partitions: list[DescribeTopicPartitionsResponsePartition] | None = None,
-        topic_authorized_operations: int = -2147483648,
-    ) -> None:
-        self.error_code = error_code
-        self.name = name
-        self.topic_id = topic_id
-        self.is_internal = is_internal
-        self.partitions = [] if partitions is None else partitions
-        self.topic_authorized_operations = topic_authorized_operations
+    error_code: int = 0
+    name: str | None = None
+    topic_id: UUID = NO_UUID
+    is_internal: bool = False
+    partitions: list[DescribeTopicPartitionsResponsePartition] = field(default_factory=list)
+    topic_authorized_operations: int = -2147483648
 
 
-class ResponseCursor(Message):
+class ResponseCursor(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeTopicPartitionsResponse`."""
 
-    __slots__ = ("topic_name", "partition_index")
     FIELDS = (
         Field("topic_name", "string", "0+"),
         Field("partition_index", "int32", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_name: str = "",
-        partition_index: int = 0,
-    ) -> None:
-        self.topic_name = topic_name
-        self.partition_index = partition_index
+    topic_name: str = ""
+    partition_index: int = 0
 
 
-class DescribeTopicPartitionsResponse(Message):
+class DescribeTopicPartitionsResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("throttle_time_ms", "topics", "next_cursor")
     API_KEY = 75
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -187,13 +118,6 @@ class DescribeTopicPartitionsResponse(Message):
         Field("next_cursor", ResponseCursor, "0+", nullable="0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        topics: list[DescribeTopicPartitionsResponseTopic] | None = None,
-        next_cursor: ResponseCursor | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.topics = [] if topics is None else topics
-        self.next_cursor = next_cursor
+    throttle_time_ms: int = 0
+    topics: list[DescribeTopicPartitionsResponseTopic] = field(default_factory=list)
+    next_cursor: ResponseCursor | None = None

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class DescribeTransactionsRequest(Message):
+class DescribeTransactionsRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("transactional_ids",)
     API_KEY = 65
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -16,46 +17,24 @@ class DescribeTransactionsRequest(Message):
         Field("transactional_ids", "string", "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        transactional_ids: list[str] | None = None,
-    ) -> None:
-        self.transactional_ids = [] if transactional_ids is None else transactional_ids
+    transactional_ids: list[str] = field(default_factory=list)
 
 
-class TopicData(Message):
+class TopicData(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeTransactionsResponse`."""
 
-    __slots__ = ("topic", "partitions")
     FIELDS = (
         Field("topic", "string", "0+"),
         Field("partitions", "int32", "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic: str = "",
-        partitions: list[int] | None = None,
-    ) -> None:
-        self.topic = topic
-        self.partitions = [] if partitions is None else partitions
+    topic: str = ""
+    partitions: list[int] = field(default_factory=list)
 
 
-class TransactionState(Message):
+class TransactionState(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeTransactionsResponse`."""
 
-    __slots__ = (
-        "error_code",
-        "transactional_id",
-        "transaction_state",
-        "transaction_timeout_ms",
-        "transaction_start_time_ms",
-        "producer_id",
-        "producer_epoch",
-        "topics",
-    )
     FIELDS = (
         Field("error_code", "int16", "0+"),
         Field("transactional_id", "string", "0+"),
@@ -67,32 +46,19 @@ class TransactionState(Message):
         Field("topics", TopicData, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        error_code: int = 0,
-        transactional_id: str = "",
-        transaction_state: str = "",
-        transaction_timeout_ms: int = 0,
-        transaction_start_time_ms: int = 0,
-        producer_id: int = 0,
-        producer_epoch: int = 0,
-        topics: list[TopicData] | None = None,
-    ) -> None:
-        self.error_code = error_code
-        self.transactional_id = transactional_id
-        self.transaction_state = transaction_state
-        self.transaction_timeout_ms = transaction_timeout_ms
-        self.transaction_start_time_ms = transaction_start_time_ms
-        self.producer_id = producer_id
-        self.producer_epoch = producer_epoch
-        self.topics = [] if topics is None else topics
+    error_code: int = 0
+    transactional_id: str = ""
+    transaction_state: str = ""
+    transaction_timeout_ms: int = 0
+    transaction_start_time_ms: int = 0
+    producer_id: int = 0
+    producer_epoch: int = 0
+    topics: list[TopicData] = field(default_factory=list)
 
 
-class DescribeTransactionsResponse(Message):
+class DescribeTransactionsResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("throttle_time_ms", "transaction_states")
     API_KEY = 65
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -101,11 +67,5 @@ class DescribeTransactionsResponse(Message):
         Field("transaction_states", TransactionState, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        transaction_states: list[TransactionState] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.transaction_states = [] if transaction_states is None else transaction_states
+    throttle_time_ms: int = 0
+    transaction_states: list[TransactionState] = field(default_factory=list)

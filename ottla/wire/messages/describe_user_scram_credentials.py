@@ -2,29 +2,24 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class UserName(Message):
+class UserName(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeUserScramCredentialsRequest`."""
 
-    __slots__ = ("name",)
     FIELDS = (
         Field("name", "string", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-    ) -> None:
-        self.name = name
+    name: str = ""
 
 
-class DescribeUserScramCredentialsRequest(Message):
+class DescribeUserScramCredentialsRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("users",)
     API_KEY = 50
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -32,37 +27,24 @@ class DescribeUserScramCredentialsRequest(Message):
         Field("users", UserName, "0+", nullable="0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        users: list[UserName] | None = None,
-    ) -> None:
-        self.users = users
+    users: list[UserName] | None = None
 
 
-class CredentialInfo(Message):
+class CredentialInfo(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeUserScramCredentialsResponse`."""
 
-    __slots__ = ("mechanism", "iterations")
     FIELDS = (
         Field("mechanism", "int8", "0+"),
         Field("iterations", "int32", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        mechanism: int = 0,
-        iterations: int = 0,
-    ) -> None:
-        self.mechanism = mechanism
-        self.iterations = iterations
+    mechanism: int = 0
+    iterations: int = 0
 
 
-class DescribeUserScramCredentialsResult(Message):
+class DescribeUserScramCredentialsResult(GeneratedMessage, kw_only=True):
     """Inside :class:`DescribeUserScramCredentialsResponse`."""
 
-    __slots__ = ("user", "error_code", "error_message", "credential_infos")
     FIELDS = (
         Field("user", "string", "0+"),
         Field("error_code", "int16", "0+"),
@@ -70,24 +52,15 @@ class DescribeUserScramCredentialsResult(Message):
         Field("credential_infos", CredentialInfo, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        user: str = "",
-        error_code: int = 0,
-        error_message: str | None = None,
-        credential_infos: list[CredentialInfo] | None = None,
-    ) -> None:
-        self.user = user
-        self.error_code = error_code
-        self.error_message = error_message
-        self.credential_infos = [] if credential_infos is None else credential_infos
+    user: str = ""
+    error_code: int = 0
+    error_message: str | None = None
+    credential_infos: list[CredentialInfo] = field(default_factory=list)
 
 
-class DescribeUserScramCredentialsResponse(Message):
+class DescribeUserScramCredentialsResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("throttle_time_ms", "error_code", "error_message", "results")
     API_KEY = 50
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -98,15 +71,7 @@ class DescribeUserScramCredentialsResponse(Message):
         Field("results", DescribeUserScramCredentialsResult, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        error_message: str | None = None,
-        results: list[DescribeUserScramCredentialsResult] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.error_message = error_message
-        self.results = [] if results is None else results
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    error_message: str | None = None
+    results: list[DescribeUserScramCredentialsResult] = field(default_factory=list)

@@ -2,32 +2,26 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class TopicPartitions(Message):
+class TopicPartitions(GeneratedMessage, kw_only=True):
     """Inside :class:`ElectLeadersRequest`."""
 
-    __slots__ = ("topic", "partitions")
     FIELDS = (
         Field("topic", "string", "0+"),
         Field("partitions", "int32", "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic: str = "",
-        partitions: list[int] | None = None,
-    ) -> None:
-        self.topic = topic
-        self.partitions = [] if partitions is None else partitions
+    topic: str = ""
+    partitions: list[int] = field(default_factory=list)
 
 
-class ElectLeadersRequest(Message):
+class ElectLeadersRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 2."""
 
-    __slots__ = ("election_type", "topic_partitions", "timeout_ms")
     API_KEY = 43
     VERSIONS = "0-2"
     FLEXIBLE = "2+"
@@ -37,63 +31,40 @@ class ElectLeadersRequest(Message):
         Field("timeout_ms", "int32", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        election_type: int = 0,
-        topic_partitions: list[TopicPartitions] | None = None,
-        timeout_ms: int = 60000,
-    ) -> None:
-        self.election_type = election_type
-        self.topic_partitions = topic_partitions
-        self.timeout_ms = timeout_ms
+    election_type: int = 0
+    topic_partitions: list[TopicPartitions] | None = None
+    timeout_ms: int = 60000
 
 
-class PartitionResult(Message):
+class PartitionResult(GeneratedMessage, kw_only=True):
     """Inside :class:`ElectLeadersResponse`."""
 
-    __slots__ = ("partition_id", "error_code", "error_message")
     FIELDS = (
         Field("partition_id", "int32", "0+"),
         Field("error_code", "int16", "0+"),
         Field("error_message", "string", "0+", nullable="0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_id: int = 0,
-        error_code: int = 0,
-        error_message: str | None = None,
-    ) -> None:
-        self.partition_id = partition_id
-        self.error_code = error_code
-        self.error_message = error_message
+    partition_id: int = 0
+    error_code: int = 0
+    error_message: str | None = None
 
 
-class ReplicaElectionResult(Message):
+class ReplicaElectionResult(GeneratedMessage, kw_only=True):
     """Inside :class:`ElectLeadersResponse`."""
 
-    __slots__ = ("topic", "partition_result")
     FIELDS = (
         Field("topic", "string", "0+"),
         Field("partition_result", PartitionResult, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic: str = "",
-        partition_result: list[PartitionResult] | None = None,
-    ) -> None:
-        self.topic = topic
-        self.partition_result = [] if partition_result is None else partition_result
+    topic: str = ""
+    partition_result: list[PartitionResult] = field(default_factory=list)
 
 
-class ElectLeadersResponse(Message):
+class ElectLeadersResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 2."""
 
-    __slots__ = ("throttle_time_ms", "error_code", "replica_election_results")
     API_KEY = 43
     VERSIONS = "0-2"
     FLEXIBLE = "2+"
@@ -103,13 +74,6 @@ class ElectLeadersResponse(Message):
         Field("replica_election_results", ReplicaElectionResult, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        replica_election_results: list[ReplicaElectionResult] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.replica_election_results = [] if replica_election_results is None else replica_election_results
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    replica_election_results: list[ReplicaElectionResult] = field(default_factory=list)

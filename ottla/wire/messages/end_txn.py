@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class EndTxnRequest(Message):
+class EndTxnRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 5."""
 
-    __slots__ = ("transactional_id", "producer_id", "producer_epoch", "committed")
     API_KEY = 26
     VERSIONS = "0-5"
     FLEXIBLE = "3+"
@@ -19,24 +18,15 @@ class EndTxnRequest(Message):
         Field("committed", "bool", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        transactional_id: str = "",
-        producer_id: int = 0,
-        producer_epoch: int = 0,
-        committed: bool = False,
-    ) -> None:
-        self.transactional_id = transactional_id
-        self.producer_id = producer_id
-        self.producer_epoch = producer_epoch
-        self.committed = committed
+    transactional_id: str = ""
+    producer_id: int = 0
+    producer_epoch: int = 0
+    committed: bool = False
 
 
-class EndTxnResponse(Message):
+class EndTxnResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 5."""
 
-    __slots__ = ("throttle_time_ms", "error_code", "producer_id", "producer_epoch")
     API_KEY = 26
     VERSIONS = "0-5"
     FLEXIBLE = "3+"
@@ -47,15 +37,7 @@ class EndTxnResponse(Message):
         Field("producer_epoch", "int16", "5+"),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        producer_id: int = -1,
-        producer_epoch: int = -1,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.producer_id = producer_id
-        self.producer_epoch = producer_epoch
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    producer_id: int = -1
+    producer_epoch: int = -1

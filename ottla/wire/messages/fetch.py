@@ -4,41 +4,26 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from ottla.wire.schema import NO_UUID, Buffer, Field, Message
+from msgspec import field
+
+from ottla.wire.schema import NO_UUID, Buffer, Field, GeneratedMessage
 
 
-class ReplicaState(Message):
+class ReplicaState(GeneratedMessage, kw_only=True):
     """Inside :class:`FetchRequest`."""
 
-    __slots__ = ("replica_id", "replica_epoch")
     FIELDS = (
         Field("replica_id", "int32", "15+"),
         Field("replica_epoch", "int64", "15+"),
     )
 
-    def __init__(
-        self,
-        *,
-        replica_id: int = -1,
-        replica_epoch: int = -1,
-    ) -> None:
-        self.replica_id = replica_id
-        self.replica_epoch = replica_epoch
+    replica_id: int = -1
+    replica_epoch: int = -1
 
 
-class FetchPartition(Message):
+class FetchPartition(GeneratedMessage, kw_only=True):
     """Inside :class:`FetchRequest`."""
 
-    __slots__ = (
-        "partition",
-        "current_leader_epoch",
-        "fetch_offset",
-        "last_fetched_epoch",
-        "log_start_offset",
-        "partition_max_bytes",
-        "replica_directory_id",
-        "high_watermark",
-    )
     FIELDS = (
         Field("partition", "int32", "4+"),
         Field("current_leader_epoch", "int32", "9+"),
@@ -50,89 +35,47 @@ class FetchPartition(Message):
         Field("high_watermark", "int64", "18+", tag=1, tagged="18+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition: int = 0,
-        current_leader_epoch: int = -1,
-        fetch_offset: int = 0,
-        last_fetched_epoch: int = -1,
-        log_start_offset: int = -1,
-        partition_max_bytes: int = 0,
-        replica_directory_id: UUID = NO_UUID,
-        high_watermark: int = 9223372036854775807,
-    ) -> None:
-        self.partition = partition
-        self.current_leader_epoch = current_leader_epoch
-        self.fetch_offset = fetch_offset
-        self.last_fetched_epoch = last_fetched_epoch
-        self.log_start_offset = log_start_offset
-        self.partition_max_bytes = partition_max_bytes
-        self.replica_directory_id = replica_directory_id
-        self.high_watermark = high_watermark
+    partition: int = 0
+    current_leader_epoch: int = -1
+    fetch_offset: int = 0
+    last_fetched_epoch: int = -1
+    log_start_offset: int = -1
+    partition_max_bytes: int = 0
+    replica_directory_id: UUID = NO_UUID
+    high_watermark: int = 9223372036854775807
 
 
-class FetchTopic(Message):
+class FetchTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`FetchRequest`."""
 
-    __slots__ = ("topic_id", "topic", "partitions")
     FIELDS = (
         Field("topic_id", "uuid", "13+"),
         Field("topic", "string", "4-12"),
         Field("partitions", FetchPartition, "4+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_id: UUID = NO_UUID,
-        topic: str = "",
-        partitions: list[FetchPartition] | None = None,
-    ) -> None:
-        self.topic_id = topic_id
-        self.topic = topic
-        self.partitions = [] if partitions is None else partitions
+    topic_id: UUID = NO_UUID
+    topic: str = ""
+    partitions: list[FetchPartition] = field(default_factory=list)
 
 
-class ForgottenTopic(Message):
+class ForgottenTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`FetchRequest`."""
 
-    __slots__ = ("topic_id", "topic", "partitions")
     FIELDS = (
         Field("topic_id", "uuid", "13+"),
         Field("topic", "string", "7-12"),
         Field("partitions", "int32", "7+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_id: UUID = NO_UUID,
-        topic: str = "",
-        partitions: list[int] | None = None,
-    ) -> None:
-        self.topic_id = topic_id
-        self.topic = topic
-        self.partitions = [] if partitions is None else partitions
+    topic_id: UUID = NO_UUID
+    topic: str = ""
+    partitions: list[int] = field(default_factory=list)
 
 
-class FetchRequest(Message):
+class FetchRequest(GeneratedMessage, kw_only=True):
     """Versions 4 to 18."""
 
-    __slots__ = (
-        "cluster_id",
-        "replica_state",
-        "replica_id",
-        "max_wait_ms",
-        "min_bytes",
-        "max_bytes",
-        "isolation_level",
-        "session_id",
-        "session_epoch",
-        "topics",
-        "forgotten_topics_data",
-        "rack_id",
-    )
     API_KEY = 1
     VERSIONS = "4-18"
     FLEXIBLE = "12+"
@@ -151,128 +94,71 @@ class FetchRequest(Message):
         Field("rack_id", "string", "11+"),
     )
 
-    def __init__(
-        self,
-        *,
-        cluster_id: str | None = None,
-        replica_state: ReplicaState | None = None,
-        replica_id: int = -1,
-        max_wait_ms: int = 0,
-        min_bytes: int = 0,
-        max_bytes: int = 2147483647,
-        isolation_level: int = 0,
-        session_id: int = 0,
-        session_epoch: int = -1,
-        topics: list[FetchTopic] | None = None,
-        forgotten_topics_data: list[ForgottenTopic] | None = None,
-        rack_id: str = "",
-    ) -> None:
-        self.cluster_id = cluster_id
-        self.replica_state = replica_state
-        self.replica_id = replica_id
-        self.max_wait_ms = max_wait_ms
-        self.min_bytes = min_bytes
-        self.max_bytes = max_bytes
-        self.isolation_level = isolation_level
-        self.session_id = session_id
-        self.session_epoch = session_epoch
-        self.topics = [] if topics is None else topics
-        self.forgotten_topics_data = [] if forgotten_topics_data is None else forgotten_topics_data
-        self.rack_id = rack_id
+    cluster_id: str | None = None
+    replica_state: ReplicaState | None = None
+    replica_id: int = -1
+    max_wait_ms: int = 0
+    min_bytes: int = 0
+    max_bytes: int = 2147483647
+    isolation_level: int = 0
+    session_id: int = 0
+    session_epoch: int = -1
+    topics: list[FetchTopic] = field(default_factory=list)
+    forgotten_topics_data: list[ForgottenTopic] = field(default_factory=list)
+    rack_id: str = ""
 
 
-class EpochEndOffset(Message):
+class EpochEndOffset(GeneratedMessage, kw_only=True):
     """Inside :class:`FetchResponse`."""
 
-    __slots__ = ("epoch", "end_offset")
     FIELDS = (
         Field("epoch", "int32", "12+"),
         Field("end_offset", "int64", "12+"),
     )
 
-    def __init__(
-        self,
-        *,
-        epoch: int = -1,
-        end_offset: int = -1,
-    ) -> None:
-        self.epoch = epoch
-        self.end_offset = end_offset
+    epoch: int = -1
+    end_offset: int = -1
 
 
-class LeaderIdAndEpoch(Message):
+class LeaderIdAndEpoch(GeneratedMessage, kw_only=True):
     """Inside :class:`FetchResponse`."""
 
-    __slots__ = ("leader_id", "leader_epoch")
     FIELDS = (
         Field("leader_id", "int32", "12+"),
         Field("leader_epoch", "int32", "12+"),
     )
 
-    def __init__(
-        self,
-        *,
-        leader_id: int = -1,
-        leader_epoch: int = -1,
-    ) -> None:
-        self.leader_id = leader_id
-        self.leader_epoch = leader_epoch
+    leader_id: int = -1
+    leader_epoch: int = -1
 
 
-class SnapshotId(Message):
+class SnapshotId(GeneratedMessage, kw_only=True):
     """Inside :class:`FetchResponse`."""
 
-    __slots__ = ("end_offset", "epoch")
     FIELDS = (
         Field("end_offset", "int64", "12+"),
         Field("epoch", "int32", "12+"),
     )
 
-    def __init__(
-        self,
-        *,
-        end_offset: int = -1,
-        epoch: int = -1,
-    ) -> None:
-        self.end_offset = end_offset
-        self.epoch = epoch
+    end_offset: int = -1
+    epoch: int = -1
 
 
-class AbortedTransaction(Message):
+class AbortedTransaction(GeneratedMessage, kw_only=True):
     """Inside :class:`FetchResponse`."""
 
-    __slots__ = ("producer_id", "first_offset")
     FIELDS = (
         Field("producer_id", "int64", "4+"),
         Field("first_offset", "int64", "4+"),
     )
 
-    def __init__(
-        self,
-        *,
-        producer_id: int = 0,
-        first_offset: int = 0,
-    ) -> None:
-        self.producer_id = producer_id
-        self.first_offset = first_offset
+    producer_id: int = 0
+    first_offset: int = 0
 
 
-class PartitionData(Message):
+class PartitionData(GeneratedMessage, kw_only=True):
     """Inside :class:`FetchResponse`."""
 
-    __slots__ = (
-        "partition_index",
-        "error_code",
-        "high_watermark",
-        "last_stable_offset",
-        "log_start_offset",
-        "diverging_epoch",
-        "current_leader",
-        "snapshot_id",
-        "aborted_transactions",
-        "preferred_read_replica",
-        "records",
-    )
     FIELDS = (
         Field("partition_index", "int32", "4+"),
         Field("error_code", "int16", "4+"),
@@ -287,60 +173,36 @@ class PartitionData(Message):
         Field("records", "records", "4+", nullable="4+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        error_code: int = 0,
-        high_watermark: int = 0,
-        last_stable_offset: int = -1,
-        log_start_offset: int = -1,
-        diverging_epoch: EpochEndOffset | None = None,
-        current_leader: LeaderIdAndEpoch | None = None,
-        snapshot_id: SnapshotId | None = None,
-        aborted_transactions: list[AbortedTransaction] | None = None,
-        preferred_read_replica: int = -1,
-        records: Buffer | None = None,
-    ) -> None:
-        self.partition_index = partition_index
-        self.error_code = error_code
-        self.high_watermark = high_watermark
-        self.last_stable_offset = last_stable_offset
-        self.log_start_offset = log_start_offset
-        self.diverging_epoch = diverging_epoch
-        self.current_leader = current_leader
-        self.snapshot_id = snapshot_id
-        self.aborted_transactions = aborted_transactions
-        self.preferred_read_replica = preferred_read_replica
-        self.records = records
+    partition_index: int = 0
+    error_code: int = 0
+    high_watermark: int = 0
+    last_stable_offset: int = -1
+    log_start_offset: int = -1
+    diverging_epoch: EpochEndOffset | None = None
+    current_leader: LeaderIdAndEpoch | None = None
+    snapshot_id: SnapshotId | None = None
+    aborted_transactions: list[AbortedTransaction] | None = None
+    preferred_read_replica: int = -1
+    records: Buffer | None = None
 
 
-class FetchableTopicResponse(Message):
+class FetchableTopicResponse(GeneratedMessage, kw_only=True):
     """Inside :class:`FetchResponse`."""
 
-    __slots__ = ("topic_id", "topic", "partitions")
     FIELDS = (
         Field("topic_id", "uuid", "13+"),
         Field("topic", "string", "4-12"),
         Field("partitions", PartitionData, "4+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_id: UUID = NO_UUID,
-        topic: str = "",
-        partitions: list[PartitionData] | None = None,
-    ) -> None:
-        self.topic_id = topic_id
-        self.topic = topic
-        self.partitions = [] if partitions is None else partitions
+    topic_id: UUID = NO_UUID
+    topic: str = ""
+    partitions: list[PartitionData] = field(default_factory=list)
 
 
-class NodeEndpoint(Message):
+class NodeEndpoint(GeneratedMessage, kw_only=True):
     """Inside :class:`FetchResponse`."""
 
-    __slots__ = ("node_id", "host", "port", "rack")
     FIELDS = (
         Field("node_id", "int32", "16+"),
         Field("host", "string", "16+"),
@@ -348,24 +210,15 @@ class NodeEndpoint(Message):
         Field("rack", "string", "16+", nullable="16+"),
     )
 
-    def __init__(
-        self,
-        *,
-        node_id: int = 0,
-        host: str = "",
-        port: int = 0,
-        rack: str | None = None,
-    ) -> None:
-        self.node_id = node_id
-        self.host = host
-        self.port = port
-        self.rack = rack
+    node_id: int = 0
+    host: str = ""
+    port: int = 0
+    rack: str | None = None
 
 
-class FetchResponse(Message):
+class FetchResponse(GeneratedMessage, kw_only=True):
     """Versions 4 to 18."""
 
-    __slots__ = ("throttle_time_ms", "error_code", "session_id", "responses", "node_endpoints")
     API_KEY = 1
     VERSIONS = "4-18"
     FLEXIBLE = "12+"
@@ -377,17 +230,8 @@ class FetchResponse(Message):
         Field("node_endpoints", NodeEndpoint, "16+", array=True, tag=0, tagged="16+"),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        session_id: int = 0,
-        responses: list[FetchableTopicResponse] | None = None,
-        node_endpoints: list[NodeEndpoint] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.session_id = session_id
-        self.responses = [] if responses is None else responses
-        self.node_endpoints = [] if node_endpoints is None else node_endpoints
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    session_id: int = 0
+    responses: list[FetchableTopicResponse] = field(default_factory=list)
+    node_endpoints: list[NodeEndpoint] = field(default_factory=list)

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class FindCoordinatorRequest(Message):
+class FindCoordinatorRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 6."""
 
-    __slots__ = ("key", "key_type", "coordinator_keys")
     API_KEY = 10
     VERSIONS = "0-6"
     FLEXIBLE = "3+"
@@ -18,22 +19,14 @@ class FindCoordinatorRequest(Message):
         Field("coordinator_keys", "string", "4+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        key: str = "",
-        key_type: int = 0,
-        coordinator_keys: list[str] | None = None,
-    ) -> None:
-        self.key = key
-        self.key_type = key_type
-        self.coordinator_keys = [] if coordinator_keys is None else coordinator_keys
+    key: str = ""
+    key_type: int = 0
+    coordinator_keys: list[str] = field(default_factory=list)
 
 
-class Coordinator(Message):
+class Coordinator(GeneratedMessage, kw_only=True):
     """Inside :class:`FindCoordinatorResponse`."""
 
-    __slots__ = ("key", "node_id", "host", "port", "error_code", "error_message")
     FIELDS = (
         Field("key", "string", "4+"),
         Field("node_id", "int32", "4+"),
@@ -43,36 +36,17 @@ class Coordinator(Message):
         Field("error_message", "string", "4+", nullable="4+"),
     )
 
-    def __init__(
-        self,
-        *,
-        key: str = "",
-        node_id: int = 0,
-        host: str = "",
-        port: int = 0,
-        error_code: int = 0,
-        error_message: str | None = None,
-    ) -> None:
-        self.key = key
-        self.node_id = node_id
-        self.host = host
-        self.port = port
-        self.error_code = error_code
-        self.error_message = error_message
+    key: str = ""
+    node_id: int = 0
+    host: str = ""
+    port: int = 0
+    error_code: int = 0
+    error_message: str | None = None
 
 
-class FindCoordinatorResponse(Message):
+class FindCoordinatorResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 6."""
 
-    __slots__ = (
-        "throttle_time_ms",
-        "coordinators",
-        "error_code",
-        "error_message",
-        "node_id",
-        "host",
-        "port",
-    )
     API_KEY = 10
     VERSIONS = "0-6"
     FLEXIBLE = "3+"
@@ -86,21 +60,10 @@ class FindCoordinatorResponse(Message):
         Field("port", "int32", "0-3"),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        coordinators: list[Coordinator] | None = None,
-        error_code: int = 0,
-        error_message: str | None = None,
-        node_id: int = 0,
-        host: str = "",
-        port: int = 0,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.coordinators = [] if coordinators is None else coordinators
-        self.error_code = error_code
-        self.error_message = error_message
-        self.node_id = node_id
-        self.host = host
-        self.port = port
+    throttle_time_ms: int = 0
+    coordinators: list[Coordinator] = field(default_factory=list)
+    error_code: int = 0
+    error_message: str | None = None
+    node_id: int = 0
+    host: str = ""
+    port: int = 0

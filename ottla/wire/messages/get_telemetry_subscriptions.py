@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from ottla.wire.schema import NO_UUID, Field, Message
+from msgspec import field
+
+from ottla.wire.schema import NO_UUID, Field, GeneratedMessage
 
 
-class GetTelemetrySubscriptionsRequest(Message):
+class GetTelemetrySubscriptionsRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("client_instance_id",)
     API_KEY = 71
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -18,28 +19,12 @@ class GetTelemetrySubscriptionsRequest(Message):
         Field("client_instance_id", "uuid", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        client_instance_id: UUID = NO_UUID,
-    ) -> None:
-        self.client_instance_id = client_instance_id
+    client_instance_id: UUID = NO_UUID
 
 
-class GetTelemetrySubscriptionsResponse(Message):
+class GetTelemetrySubscriptionsResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = (
-        "throttle_time_ms",
-        "error_code",
-        "client_instance_id",
-        "subscription_id",
-        "accepted_compression_types",
-        "push_interval_ms",
-        "telemetry_max_bytes",
-        "delta_temporality",
-        "requested_metrics",
-    )
     API_KEY = 71
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -55,25 +40,12 @@ class GetTelemetrySubscriptionsResponse(Message):
         Field("requested_metrics", "string", "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        client_instance_id: UUID = NO_UUID,
-        subscription_id: int = 0,
-        accepted_compression_types: list[int] | None = None,
-        push_interval_ms: int = 0,
-        telemetry_max_bytes: int = 0,
-        delta_temporality: bool = False,
-        requested_metrics: list[str] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.client_instance_id = client_instance_id
-        self.subscription_id = subscription_id
-        self.accepted_compression_types = [] if accepted_compression_types is None else accepted_compression_types
-        self.push_interval_ms = push_interval_ms
-        self.telemetry_max_bytes = telemetry_max_bytes
-        self.delta_temporality = delta_temporality
-        self.requested_metrics = [] if requested_metrics is None else requested_metrics
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    client_instance_id: UUID = NO_UUID
+    subscription_id: int = 0
+    accepted_compression_types: list[int] = field(default_factory=list)
+    push_interval_ms: int = 0
+    telemetry_max_bytes: int = 0
+    delta_temporality: bool = False
+    requested_metrics: list[str] = field(default_factory=list)

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class HeartbeatRequest(Message):
+class HeartbeatRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 4."""
 
-    __slots__ = ("group_id", "generation_id", "member_id", "group_instance_id")
     API_KEY = 12
     VERSIONS = "0-4"
     FLEXIBLE = "4+"
@@ -19,24 +18,15 @@ class HeartbeatRequest(Message):
         Field("group_instance_id", "string", "3+", nullable="3+"),
     )
 
-    def __init__(
-        self,
-        *,
-        group_id: str = "",
-        generation_id: int = 0,
-        member_id: str = "",
-        group_instance_id: str | None = None,
-    ) -> None:
-        self.group_id = group_id
-        self.generation_id = generation_id
-        self.member_id = member_id
-        self.group_instance_id = group_instance_id
+    group_id: str = ""
+    generation_id: int = 0
+    member_id: str = ""
+    group_instance_id: str | None = None
 
 
-class HeartbeatResponse(Message):
+class HeartbeatResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 4."""
 
-    __slots__ = ("throttle_time_ms", "error_code")
     API_KEY = 12
     VERSIONS = "0-4"
     FLEXIBLE = "4+"
@@ -45,11 +35,5 @@ class HeartbeatResponse(Message):
         Field("error_code", "int16", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
+    throttle_time_ms: int = 0
+    error_code: int = 0

@@ -2,57 +2,42 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class AlterableConfig(Message):
+class AlterableConfig(GeneratedMessage, kw_only=True):
     """Inside :class:`IncrementalAlterConfigsRequest`."""
 
-    __slots__ = ("name", "config_operation", "value")
     FIELDS = (
         Field("name", "string", "0+"),
         Field("config_operation", "int8", "0+"),
         Field("value", "string", "0+", nullable="0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        config_operation: int = 0,
-        value: str | None = None,
-    ) -> None:
-        self.name = name
-        self.config_operation = config_operation
-        self.value = value
+    name: str = ""
+    config_operation: int = 0
+    value: str | None = None
 
 
-class AlterConfigsResource(Message):
+class AlterConfigsResource(GeneratedMessage, kw_only=True):
     """Inside :class:`IncrementalAlterConfigsRequest`."""
 
-    __slots__ = ("resource_type", "resource_name", "configs")
     FIELDS = (
         Field("resource_type", "int8", "0+"),
         Field("resource_name", "string", "0+"),
         Field("configs", AlterableConfig, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        resource_type: int = 0,
-        resource_name: str = "",
-        configs: list[AlterableConfig] | None = None,
-    ) -> None:
-        self.resource_type = resource_type
-        self.resource_name = resource_name
-        self.configs = [] if configs is None else configs
+    resource_type: int = 0
+    resource_name: str = ""
+    configs: list[AlterableConfig] = field(default_factory=list)
 
 
-class IncrementalAlterConfigsRequest(Message):
+class IncrementalAlterConfigsRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 1."""
 
-    __slots__ = ("resources", "validate_only")
     API_KEY = 44
     VERSIONS = "0-1"
     FLEXIBLE = "1+"
@@ -61,20 +46,13 @@ class IncrementalAlterConfigsRequest(Message):
         Field("validate_only", "bool", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        resources: list[AlterConfigsResource] | None = None,
-        validate_only: bool = False,
-    ) -> None:
-        self.resources = [] if resources is None else resources
-        self.validate_only = validate_only
+    resources: list[AlterConfigsResource] = field(default_factory=list)
+    validate_only: bool = False
 
 
-class AlterConfigsResourceResponse(Message):
+class AlterConfigsResourceResponse(GeneratedMessage, kw_only=True):
     """Inside :class:`IncrementalAlterConfigsResponse`."""
 
-    __slots__ = ("error_code", "error_message", "resource_type", "resource_name")
     FIELDS = (
         Field("error_code", "int16", "0+"),
         Field("error_message", "string", "0+", nullable="0+"),
@@ -82,24 +60,15 @@ class AlterConfigsResourceResponse(Message):
         Field("resource_name", "string", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        error_code: int = 0,
-        error_message: str | None = None,
-        resource_type: int = 0,
-        resource_name: str = "",
-    ) -> None:
-        self.error_code = error_code
-        self.error_message = error_message
-        self.resource_type = resource_type
-        self.resource_name = resource_name
+    error_code: int = 0
+    error_message: str | None = None
+    resource_type: int = 0
+    resource_name: str = ""
 
 
-class IncrementalAlterConfigsResponse(Message):
+class IncrementalAlterConfigsResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 1."""
 
-    __slots__ = ("throttle_time_ms", "responses")
     API_KEY = 44
     VERSIONS = "0-1"
     FLEXIBLE = "1+"
@@ -108,11 +77,5 @@ class IncrementalAlterConfigsResponse(Message):
         Field("responses", AlterConfigsResourceResponse, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        responses: list[AlterConfigsResourceResponse] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.responses = [] if responses is None else responses
+    throttle_time_ms: int = 0
+    responses: list[AlterConfigsResourceResponse] = field(default_factory=list)

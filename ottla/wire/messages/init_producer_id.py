@@ -2,20 +2,12 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class InitProducerIdRequest(Message):
+class InitProducerIdRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 6."""
 
-    __slots__ = (
-        "transactional_id",
-        "transaction_timeout_ms",
-        "producer_id",
-        "producer_epoch",
-        "enable2_pc",
-        "keep_prepared_txn",
-    )
     API_KEY = 22
     VERSIONS = "0-6"
     FLEXIBLE = "2+"
@@ -28,35 +20,17 @@ class InitProducerIdRequest(Message):
         Field("keep_prepared_txn", "bool", "6+"),
     )
 
-    def __init__(
-        self,
-        *,
-        transactional_id: str | None = None,
-        transaction_timeout_ms: int = 0,
-        producer_id: int = -1,
-        producer_epoch: int = -1,
-        enable2_pc: bool = False,
-        keep_prepared_txn: bool = False,
-    ) -> None:
-        self.transactional_id = transactional_id
-        self.transaction_timeout_ms = transaction_timeout_ms
-        self.producer_id = producer_id
-        self.producer_epoch = producer_epoch
-        self.enable2_pc = enable2_pc
-        self.keep_prepared_txn = keep_prepared_txn
+    transactional_id: str | None = None
+    transaction_timeout_ms: int = 0
+    producer_id: int = -1
+    producer_epoch: int = -1
+    enable2_pc: bool = False
+    keep_prepared_txn: bool = False
 
 
-class InitProducerIdResponse(Message):
+class InitProducerIdResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 6."""
 
-    __slots__ = (
-        "throttle_time_ms",
-        "error_code",
-        "producer_id",
-        "producer_epoch",
-        "ongoing_txn_producer_id",
-        "ongoing_txn_producer_epoch",
-    )
     API_KEY = 22
     VERSIONS = "0-6"
     FLEXIBLE = "2+"
@@ -69,19 +43,9 @@ class InitProducerIdResponse(Message):
         Field("ongoing_txn_producer_epoch", "int16", "6+"),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        producer_id: int = -1,
-        producer_epoch: int = 0,
-        ongoing_txn_producer_id: int = -1,
-        ongoing_txn_producer_epoch: int = -1,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.producer_id = producer_id
-        self.producer_epoch = producer_epoch
-        self.ongoing_txn_producer_id = ongoing_txn_producer_id
-        self.ongoing_txn_producer_epoch = ongoing_txn_producer_epoch
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    producer_id: int = -1
+    producer_epoch: int = 0
+    ongoing_txn_producer_id: int = -1
+    ongoing_txn_producer_epoch: int = -1

@@ -2,41 +2,26 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class JoinGroupRequestProtocol(Message):
+class JoinGroupRequestProtocol(GeneratedMessage, kw_only=True):
     """Inside :class:`JoinGroupRequest`."""
 
-    __slots__ = ("name", "metadata")
     FIELDS = (
         Field("name", "string", "0+"),
         Field("metadata", "bytes", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        metadata: bytes = b'',
-    ) -> None:
-        self.name = name
-        self.metadata = metadata
+    name: str = ""
+    metadata: bytes = b''
 
 
-class JoinGroupRequest(Message):
+class JoinGroupRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 9."""
 
-    __slots__ = (
-        "group_id",
-        "session_timeout_ms",
-        "rebalance_timeout_ms",
-        "member_id",
-        "group_instance_id",
-        "protocol_type",
-        "protocols",
-        "reason",
-    )
     API_KEY = 11
     VERSIONS = "0-9"
     FLEXIBLE = "6+"
@@ -51,64 +36,33 @@ class JoinGroupRequest(Message):
         Field("reason", "string", "8+", nullable="8+"),
     )
 
-    def __init__(
-        self,
-        *,
-        group_id: str = "",
-        session_timeout_ms: int = 0,
-        rebalance_timeout_ms: int = -1,
-        member_id: str = "",
-        group_instance_id: str | None = None,
-        protocol_type: str = "",
-        protocols: list[JoinGroupRequestProtocol] | None = None,
-        reason: str | None = None,
-    ) -> None:
-        self.group_id = group_id
-        self.session_timeout_ms = session_timeout_ms
-        self.rebalance_timeout_ms = rebalance_timeout_ms
-        self.member_id = member_id
-        self.group_instance_id = group_instance_id
-        self.protocol_type = protocol_type
-        self.protocols = [] if protocols is None else protocols
-        self.reason = reason
+    group_id: str = ""
+    session_timeout_ms: int = 0
+    rebalance_timeout_ms: int = -1
+    member_id: str = ""
+    group_instance_id: str | None = None
+    protocol_type: str = ""
+    protocols: list[JoinGroupRequestProtocol] = field(default_factory=list)
+    reason: str | None = None
 
 
-class JoinGroupResponseMember(Message):
+class JoinGroupResponseMember(GeneratedMessage, kw_only=True):
     """Inside :class:`JoinGroupResponse`."""
 
-    __slots__ = ("member_id", "group_instance_id", "metadata")
     FIELDS = (
         Field("member_id", "string", "0+"),
         Field("group_instance_id", "string", "5+", nullable="5+"),
         Field("metadata", "bytes", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        member_id: str = "",
-        group_instance_id: str | None = None,
-        metadata: bytes = b'',
-    ) -> None:
-        self.member_id = member_id
-        self.group_instance_id = group_instance_id
-        self.metadata = metadata
+    member_id: str = ""
+    group_instance_id: str | None = None
+    metadata: bytes = b''
 
 
-class JoinGroupResponse(Message):
+class JoinGroupResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 9."""
 
-    __slots__ = (
-        "throttle_time_ms",
-        "error_code",
-        "generation_id",
-        "protocol_type",
-        "protocol_name",
-        "leader",
-        "skip_assignment",
-        "member_id",
-        "members",
-    )
     API_KEY = 11
     VERSIONS = "0-9"
     FLEXIBLE = "6+"
@@ -124,25 +78,12 @@ class JoinGroupResponse(Message):
         Field("members", JoinGroupResponseMember, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        generation_id: int = -1,
-        protocol_type: str | None = None,
-        protocol_name: str | None = "",
-        leader: str = "",
-        skip_assignment: bool = False,
-        member_id: str = "",
-        members: list[JoinGroupResponseMember] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.generation_id = generation_id
-        self.protocol_type = protocol_type
-        self.protocol_name = protocol_name
-        self.leader = leader
-        self.skip_assignment = skip_assignment
-        self.member_id = member_id
-        self.members = [] if members is None else members
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    generation_id: int = -1
+    protocol_type: str | None = None
+    protocol_name: str | None = ""
+    leader: str = ""
+    skip_assignment: bool = False
+    member_id: str = ""
+    members: list[JoinGroupResponseMember] = field(default_factory=list)

@@ -2,35 +2,28 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class MemberIdentity(Message):
+class MemberIdentity(GeneratedMessage, kw_only=True):
     """Inside :class:`LeaveGroupRequest`."""
 
-    __slots__ = ("member_id", "group_instance_id", "reason")
     FIELDS = (
         Field("member_id", "string", "3+"),
         Field("group_instance_id", "string", "3+", nullable="3+"),
         Field("reason", "string", "5+", nullable="5+"),
     )
 
-    def __init__(
-        self,
-        *,
-        member_id: str = "",
-        group_instance_id: str | None = None,
-        reason: str | None = None,
-    ) -> None:
-        self.member_id = member_id
-        self.group_instance_id = group_instance_id
-        self.reason = reason
+    member_id: str = ""
+    group_instance_id: str | None = None
+    reason: str | None = None
 
 
-class LeaveGroupRequest(Message):
+class LeaveGroupRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 5."""
 
-    __slots__ = ("group_id", "members", "member_id")
     API_KEY = 13
     VERSIONS = "0-5"
     FLEXIBLE = "4+"
@@ -40,44 +33,28 @@ class LeaveGroupRequest(Message):
         Field("member_id", "string", "0-2"),
     )
 
-    def __init__(
-        self,
-        *,
-        group_id: str = "",
-        members: list[MemberIdentity] | None = None,
-        member_id: str = "",
-    ) -> None:
-        self.group_id = group_id
-        self.members = [] if members is None else members
-        self.member_id = member_id
+    group_id: str = ""
+    members: list[MemberIdentity] = field(default_factory=list)
+    member_id: str = ""
 
 
-class MemberResponse(Message):
+class MemberResponse(GeneratedMessage, kw_only=True):
     """Inside :class:`LeaveGroupResponse`."""
 
-    __slots__ = ("member_id", "group_instance_id", "error_code")
     FIELDS = (
         Field("member_id", "string", "3+"),
         Field("group_instance_id", "string", "3+", nullable="3+"),
         Field("error_code", "int16", "3+"),
     )
 
-    def __init__(
-        self,
-        *,
-        member_id: str = "",
-        group_instance_id: str | None = None,
-        error_code: int = 0,
-    ) -> None:
-        self.member_id = member_id
-        self.group_instance_id = group_instance_id
-        self.error_code = error_code
+    member_id: str = ""
+    group_instance_id: str | None = None
+    error_code: int = 0
 
 
-class LeaveGroupResponse(Message):
+class LeaveGroupResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 5."""
 
-    __slots__ = ("throttle_time_ms", "error_code", "members")
     API_KEY = 13
     VERSIONS = "0-5"
     FLEXIBLE = "4+"
@@ -87,13 +64,6 @@ class LeaveGroupResponse(Message):
         Field("members", MemberResponse, "3+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        members: list[MemberResponse] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.members = [] if members is None else members
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    members: list[MemberResponse] = field(default_factory=list)

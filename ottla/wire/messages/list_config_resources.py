@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class ListConfigResourcesRequest(Message):
+class ListConfigResourcesRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 1."""
 
-    __slots__ = ("resource_types",)
     API_KEY = 74
     VERSIONS = "0-1"
     FLEXIBLE = "0+"
@@ -16,37 +17,24 @@ class ListConfigResourcesRequest(Message):
         Field("resource_types", "int8", "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        resource_types: list[int] | None = None,
-    ) -> None:
-        self.resource_types = [] if resource_types is None else resource_types
+    resource_types: list[int] = field(default_factory=list)
 
 
-class ConfigResource(Message):
+class ConfigResource(GeneratedMessage, kw_only=True):
     """Inside :class:`ListConfigResourcesResponse`."""
 
-    __slots__ = ("resource_name", "resource_type")
     FIELDS = (
         Field("resource_name", "string", "0+"),
         Field("resource_type", "int8", "1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        resource_name: str = "",
-        resource_type: int = 16,
-    ) -> None:
-        self.resource_name = resource_name
-        self.resource_type = resource_type
+    resource_name: str = ""
+    resource_type: int = 16
 
 
-class ListConfigResourcesResponse(Message):
+class ListConfigResourcesResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 1."""
 
-    __slots__ = ("throttle_time_ms", "error_code", "config_resources")
     API_KEY = 74
     VERSIONS = "0-1"
     FLEXIBLE = "0+"
@@ -56,13 +44,6 @@ class ListConfigResourcesResponse(Message):
         Field("config_resources", ConfigResource, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        config_resources: list[ConfigResource] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.config_resources = [] if config_resources is None else config_resources
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    config_resources: list[ConfigResource] = field(default_factory=list)

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class ListGroupsRequest(Message):
+class ListGroupsRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 5."""
 
-    __slots__ = ("states_filter", "types_filter")
     API_KEY = 16
     VERSIONS = "0-5"
     FLEXIBLE = "3+"
@@ -17,20 +18,13 @@ class ListGroupsRequest(Message):
         Field("types_filter", "string", "5+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        states_filter: list[str] | None = None,
-        types_filter: list[str] | None = None,
-    ) -> None:
-        self.states_filter = [] if states_filter is None else states_filter
-        self.types_filter = [] if types_filter is None else types_filter
+    states_filter: list[str] = field(default_factory=list)
+    types_filter: list[str] = field(default_factory=list)
 
 
-class ListedGroup(Message):
+class ListedGroup(GeneratedMessage, kw_only=True):
     """Inside :class:`ListGroupsResponse`."""
 
-    __slots__ = ("group_id", "protocol_type", "group_state", "group_type")
     FIELDS = (
         Field("group_id", "string", "0+"),
         Field("protocol_type", "string", "0+"),
@@ -38,24 +32,15 @@ class ListedGroup(Message):
         Field("group_type", "string", "5+"),
     )
 
-    def __init__(
-        self,
-        *,
-        group_id: str = "",
-        protocol_type: str = "",
-        group_state: str = "",
-        group_type: str = "",
-    ) -> None:
-        self.group_id = group_id
-        self.protocol_type = protocol_type
-        self.group_state = group_state
-        self.group_type = group_type
+    group_id: str = ""
+    protocol_type: str = ""
+    group_state: str = ""
+    group_type: str = ""
 
 
-class ListGroupsResponse(Message):
+class ListGroupsResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 5."""
 
-    __slots__ = ("throttle_time_ms", "error_code", "groups")
     API_KEY = 16
     VERSIONS = "0-5"
     FLEXIBLE = "3+"
@@ -65,13 +50,6 @@ class ListGroupsResponse(Message):
         Field("groups", ListedGroup, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        groups: list[ListedGroup] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.groups = [] if groups is None else groups
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    groups: list[ListedGroup] = field(default_factory=list)

@@ -2,54 +2,40 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class ListOffsetsPartition(Message):
+class ListOffsetsPartition(GeneratedMessage, kw_only=True):
     """Inside :class:`ListOffsetsRequest`."""
 
-    __slots__ = ("partition_index", "current_leader_epoch", "timestamp")
     FIELDS = (
         Field("partition_index", "int32", "1+"),
         Field("current_leader_epoch", "int32", "4+"),
         Field("timestamp", "int64", "1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        current_leader_epoch: int = -1,
-        timestamp: int = 0,
-    ) -> None:
-        self.partition_index = partition_index
-        self.current_leader_epoch = current_leader_epoch
-        self.timestamp = timestamp
+    partition_index: int = 0
+    current_leader_epoch: int = -1
+    timestamp: int = 0
 
 
-class ListOffsetsTopic(Message):
+class ListOffsetsTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`ListOffsetsRequest`."""
 
-    __slots__ = ("name", "partitions")
     FIELDS = (
         Field("name", "string", "1+"),
         Field("partitions", ListOffsetsPartition, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        partitions: list[ListOffsetsPartition] | None = None,
-    ) -> None:
-        self.name = name
-        self.partitions = [] if partitions is None else partitions
+    name: str = ""
+    partitions: list[ListOffsetsPartition] = field(default_factory=list)
 
 
-class ListOffsetsRequest(Message):
+class ListOffsetsRequest(GeneratedMessage, kw_only=True):
     """Versions 1 to 11."""
 
-    __slots__ = ("replica_id", "isolation_level", "topics", "timeout_ms")
     API_KEY = 2
     VERSIONS = "1-11"
     FLEXIBLE = "6+"
@@ -60,24 +46,15 @@ class ListOffsetsRequest(Message):
         Field("timeout_ms", "int32", "10+"),
     )
 
-    def __init__(
-        self,
-        *,
-        replica_id: int = 0,
-        isolation_level: int = 0,
-        topics: list[ListOffsetsTopic] | None = None,
-        timeout_ms: int = 0,
-    ) -> None:
-        self.replica_id = replica_id
-        self.isolation_level = isolation_level
-        self.topics = [] if topics is None else topics
-        self.timeout_ms = timeout_ms
+    replica_id: int = 0
+    isolation_level: int = 0
+    topics: list[ListOffsetsTopic] = field(default_factory=list)
+    timeout_ms: int = 0
 
 
-class ListOffsetsPartitionResponse(Message):
+class ListOffsetsPartitionResponse(GeneratedMessage, kw_only=True):
     """Inside :class:`ListOffsetsResponse`."""
 
-    __slots__ = ("partition_index", "error_code", "timestamp", "offset", "leader_epoch")
     FIELDS = (
         Field("partition_index", "int32", "1+"),
         Field("error_code", "int16", "1+"),
@@ -86,45 +63,28 @@ class ListOffsetsPartitionResponse(Message):
         Field("leader_epoch", "int32", "4+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        error_code: int = 0,
-        timestamp: int = -1,
-        offset: int = -1,
-        leader_epoch: int = -1,
-    ) -> None:
-        self.partition_index = partition_index
-        self.error_code = error_code
-        self.timestamp = timestamp
-        self.offset = offset
-        self.leader_epoch = leader_epoch
+    partition_index: int = 0
+    error_code: int = 0
+    timestamp: int = -1
+    offset: int = -1
+    leader_epoch: int = -1
 
 
-class ListOffsetsTopicResponse(Message):
+class ListOffsetsTopicResponse(GeneratedMessage, kw_only=True):
     """Inside :class:`ListOffsetsResponse`."""
 
-    __slots__ = ("name", "partitions")
     FIELDS = (
         Field("name", "string", "1+"),
         Field("partitions", ListOffsetsPartitionResponse, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        partitions: list[ListOffsetsPartitionResponse] | None = None,
-    ) -> None:
-        self.name = name
-        self.partitions = [] if partitions is None else partitions
+    name: str = ""
+    partitions: list[ListOffsetsPartitionResponse] = field(default_factory=list)
 
 
-class ListOffsetsResponse(Message):
+class ListOffsetsResponse(GeneratedMessage, kw_only=True):
     """Versions 1 to 11."""
 
-    __slots__ = ("throttle_time_ms", "topics")
     API_KEY = 2
     VERSIONS = "1-11"
     FLEXIBLE = "6+"
@@ -133,11 +93,5 @@ class ListOffsetsResponse(Message):
         Field("topics", ListOffsetsTopicResponse, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        topics: list[ListOffsetsTopicResponse] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.topics = [] if topics is None else topics
+    throttle_time_ms: int = 0
+    topics: list[ListOffsetsTopicResponse] = field(default_factory=list)

@@ -2,32 +2,26 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class ListPartitionReassignmentsTopics(Message):
+class ListPartitionReassignmentsTopics(GeneratedMessage, kw_only=True):
     """Inside :class:`ListPartitionReassignmentsRequest`."""
 
-    __slots__ = ("name", "partition_indexes")
     FIELDS = (
         Field("name", "string", "0+"),
         Field("partition_indexes", "int32", "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        partition_indexes: list[int] | None = None,
-    ) -> None:
-        self.name = name
-        self.partition_indexes = [] if partition_indexes is None else partition_indexes
+    name: str = ""
+    partition_indexes: list[int] = field(default_factory=list)
 
 
-class ListPartitionReassignmentsRequest(Message):
+class ListPartitionReassignmentsRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("timeout_ms", "topics")
     API_KEY = 46
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -36,20 +30,13 @@ class ListPartitionReassignmentsRequest(Message):
         Field("topics", ListPartitionReassignmentsTopics, "0+", nullable="0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        timeout_ms: int = 60000,
-        topics: list[ListPartitionReassignmentsTopics] | None = None,
-    ) -> None:
-        self.timeout_ms = timeout_ms
-        self.topics = topics
+    timeout_ms: int = 60000
+    topics: list[ListPartitionReassignmentsTopics] | None = None
 
 
-class OngoingPartitionReassignment(Message):
+class OngoingPartitionReassignment(GeneratedMessage, kw_only=True):
     """Inside :class:`ListPartitionReassignmentsResponse`."""
 
-    __slots__ = ("partition_index", "replicas", "adding_replicas", "removing_replicas")
     FIELDS = (
         Field("partition_index", "int32", "0+"),
         Field("replicas", "int32", "0+", array=True),
@@ -57,43 +44,27 @@ class OngoingPartitionReassignment(Message):
         Field("removing_replicas", "int32", "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        replicas: list[int] | None = None,
-        adding_replicas: list[int] | None = None,
-        removing_replicas: list[int] | None = None,
-    ) -> None:
-        self.partition_index = partition_index
-        self.replicas = [] if replicas is None else replicas
-        self.adding_replicas = [] if adding_replicas is None else adding_replicas
-        self.removing_replicas = [] if removing_replicas is None else removing_replicas
+    partition_index: int = 0
+    replicas: list[int] = field(default_factory=list)
+    adding_replicas: list[int] = field(default_factory=list)
+    removing_replicas: list[int] = field(default_factory=list)
 
 
-class OngoingTopicReassignment(Message):
+class OngoingTopicReassignment(GeneratedMessage, kw_only=True):
     """Inside :class:`ListPartitionReassignmentsResponse`."""
 
-    __slots__ = ("name", "partitions")
     FIELDS = (
         Field("name", "string", "0+"),
         Field("partitions", OngoingPartitionReassignment, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        partitions: list[OngoingPartitionReassignment] | None = None,
-    ) -> None:
-        self.name = name
-        self.partitions = [] if partitions is None else partitions
+    name: str = ""
+    partitions: list[OngoingPartitionReassignment] = field(default_factory=list)
 
 
-class ListPartitionReassignmentsResponse(Message):
+class ListPartitionReassignmentsResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("throttle_time_ms", "error_code", "error_message", "topics")
     API_KEY = 46
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -104,15 +75,7 @@ class ListPartitionReassignmentsResponse(Message):
         Field("topics", OngoingTopicReassignment, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        error_message: str | None = None,
-        topics: list[OngoingTopicReassignment] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.error_message = error_message
-        self.topics = [] if topics is None else topics
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    error_message: str | None = None
+    topics: list[OngoingTopicReassignment] = field(default_factory=list)

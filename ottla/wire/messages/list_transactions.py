@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class ListTransactionsRequest(Message):
+class ListTransactionsRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 2."""
 
-    __slots__ = (
-        "state_filters",
-        "producer_id_filters",
-        "duration_filter",
-        "transactional_id_pattern",
-    )
     API_KEY = 66
     VERSIONS = "0-2"
     FLEXIBLE = "0+"
@@ -24,46 +20,29 @@ class ListTransactionsRequest(Message):
         Field("transactional_id_pattern", "string", "2+", nullable="2+"),
     )
 
-    def __init__(
-        self,
-        *,
-        state_filters: list[str] | None = None,
-        producer_id_filters: list[int] | None = None,
-        duration_filter: int = -1,
-        transactional_id_pattern: str | None = None,
-    ) -> None:
-        self.state_filters = [] if state_filters is None else state_filters
-        self.producer_id_filters = [] if producer_id_filters is None else producer_id_filters
-        self.duration_filter = duration_filter
-        self.transactional_id_pattern = transactional_id_pattern
+    state_filters: list[str] = field(default_factory=list)
+    producer_id_filters: list[int] = field(default_factory=list)
+    duration_filter: int = -1
+    transactional_id_pattern: str | None = None
 
 
-class TransactionState(Message):
+class TransactionState(GeneratedMessage, kw_only=True):
     """Inside :class:`ListTransactionsResponse`."""
 
-    __slots__ = ("transactional_id", "producer_id", "transaction_state")
     FIELDS = (
         Field("transactional_id", "string", "0+"),
         Field("producer_id", "int64", "0+"),
         Field("transaction_state", "string", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        transactional_id: str = "",
-        producer_id: int = 0,
-        transaction_state: str = "",
-    ) -> None:
-        self.transactional_id = transactional_id
-        self.producer_id = producer_id
-        self.transaction_state = transaction_state
+    transactional_id: str = ""
+    producer_id: int = 0
+    transaction_state: str = ""
 
 
-class ListTransactionsResponse(Message):
+class ListTransactionsResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 2."""
 
-    __slots__ = ("throttle_time_ms", "error_code", "unknown_state_filters", "transaction_states")
     API_KEY = 66
     VERSIONS = "0-2"
     FLEXIBLE = "0+"
@@ -74,15 +53,7 @@ class ListTransactionsResponse(Message):
         Field("transaction_states", TransactionState, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        unknown_state_filters: list[str] | None = None,
-        transaction_states: list[TransactionState] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.unknown_state_filters = [] if unknown_state_filters is None else unknown_state_filters
-        self.transaction_states = [] if transaction_states is None else transaction_states
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    unknown_state_filters: list[str] = field(default_factory=list)
+    transaction_states: list[TransactionState] = field(default_factory=list)

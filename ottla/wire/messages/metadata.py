@@ -4,37 +4,26 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from ottla.wire.schema import NO_UUID, Field, Message
+from msgspec import field
+
+from ottla.wire.schema import NO_UUID, Field, GeneratedMessage
 
 
-class MetadataRequestTopic(Message):
+class MetadataRequestTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`MetadataRequest`."""
 
-    __slots__ = ("topic_id", "name")
     FIELDS = (
         Field("topic_id", "uuid", "10+"),
         Field("name", "string", "0+", nullable="10+"),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_id: UUID = NO_UUID,
-        name: str | None = "",
-    ) -> None:
-        self.topic_id = topic_id
-        self.name = name
+    topic_id: UUID = NO_UUID
+    name: str | None = ""
 
 
-class MetadataRequest(Message):
+class MetadataRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 13."""
 
-    __slots__ = (
-        "topics",
-        "allow_auto_topic_creation",
-        "include_cluster_authorized_operations",
-        "include_topic_authorized_operations",
-    )
     API_KEY = 3
     VERSIONS = "0-13"
     FLEXIBLE = "9+"
@@ -45,24 +34,15 @@ class MetadataRequest(Message):
         Field("include_topic_authorized_operations", "bool", "8+"),
     )
 
-    def __init__(
-        self,
-        *,
-        topics: list[MetadataRequestTopic] | None = None,
-        allow_auto_topic_creation: bool = True,
-        include_cluster_authorized_operations: bool = False,
-        include_topic_authorized_operations: bool = False,
-    ) -> None:
-        self.topics = topics
-        self.allow_auto_topic_creation = allow_auto_topic_creation
-        self.include_cluster_authorized_operations = include_cluster_authorized_operations
-        self.include_topic_authorized_operations = include_topic_authorized_operations
+    topics: list[MetadataRequestTopic] | None = None
+    allow_auto_topic_creation: bool = True
+    include_cluster_authorized_operations: bool = False
+    include_topic_authorized_operations: bool = False
 
 
-class MetadataResponseBroker(Message):
+class MetadataResponseBroker(GeneratedMessage, kw_only=True):
     """Inside :class:`MetadataResponse`."""
 
-    __slots__ = ("node_id", "host", "port", "rack")
     FIELDS = (
         Field("node_id", "int32", "0+"),
         Field("host", "string", "0+"),
@@ -70,32 +50,15 @@ class MetadataResponseBroker(Message):
         Field("rack", "string", "1+", nullable="1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        node_id: int = 0,
-        host: str = "",
-        port: int = 0,
-        rack: str | None = None,
-    ) -> None:
-        self.node_id = node_id
-        self.host = host
-        self.port = port
-        self.rack = rack
+    node_id: int = 0
+    host: str = ""
+    port: int = 0
+    rack: str | None = None
 
 
-class MetadataResponsePartition(Message):
+class MetadataResponsePartition(GeneratedMessage, kw_only=True):
     """Inside :class:`MetadataResponse`."""
 
-    __slots__ = (
-        "error_code",
-        "partition_index",
-        "leader_id",
-        "leader_epoch",
-        "replica_nodes",
-        "isr_nodes",
-        "offline_replicas",
-    )
     FIELDS = (
         Field("error_code", "int16", "0+"),
         Field("partition_index", "int32", "0+"),
@@ -106,37 +69,18 @@ class MetadataResponsePartition(Message):
         Field("offline_replicas", "int32", "5+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        error_code: int = 0,
-        partition_index: int = 0,
-        leader_id: int = 0,
-        leader_epoch: int = -1,
-        replica_nodes: list[int] | None = None,
-        isr_nodes: list[int] | None = None,
-        offline_replicas: list[int] | None = None,
-    ) -> None:
-        self.error_code = error_code
-        self.partition_index = partition_index
-        self.leader_id = leader_id
-        self.leader_epoch = leader_epoch
-        self.replica_nodes = [] if replica_nodes is None else replica_nodes
-        self.isr_nodes = [] if isr_nodes is None else isr_nodes
-        self.offline_replicas = [] if offline_replicas is None else offline_replicas
+    error_code: int = 0
+    partition_index: int = 0
+    leader_id: int = 0
+    leader_epoch: int = -1
+    replica_nodes: list[int] = field(default_factory=list)
+    isr_nodes: list[int] = field(default_factory=list)
+    offline_replicas: list[int] = field(default_factory=list)
 
 
-class MetadataResponseTopic(Message):
+class MetadataResponseTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`MetadataResponse`."""
 
-    __slots__ = (
-        "error_code",
-        "name",
-        "topic_id",
-        "is_internal",
-        "partitions",
-        "topic_authorized_operations",
-    )
     FIELDS = (
         Field("error_code", "int16", "0+"),
         Field("name", "string", "0+", nullable="12+"),
@@ -146,36 +90,17 @@ class MetadataResponseTopic(Message):
         Field("topic_authorized_operations", "int32", "8+"),
     )
 
-    def __init__(
-        self,
-        *,
-        error_code: int = 0,
-        name: str | None = "",
-        topic_id: UUID = NO_UUID,
-        is_internal: bool = False,
-        partitions: list[MetadataResponsePartition] | None = None,
-        topic_authorized_operations: int = -2147483648,
-    ) -> None:
-        self.error_code = error_code
-        self.name = name
-        self.topic_id = topic_id
-        self.is_internal = is_internal
-        self.partitions = [] if partitions is None else partitions
-        self.topic_authorized_operations = topic_authorized_operations
+    error_code: int = 0
+    name: str | None = ""
+    topic_id: UUID = NO_UUID
+    is_internal: bool = False
+    partitions: list[MetadataResponsePartition] = field(default_factory=list)
+    topic_authorized_operations: int = -2147483648
 
 
-class MetadataResponse(Message):
+class MetadataResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 13."""
 
-    __slots__ = (
-        "throttle_time_ms",
-        "brokers",
-        "cluster_id",
-        "controller_id",
-        "topics",
-        "error_code",
-        "cluster_authorized_operations",
-    )
     API_KEY = 3
     VERSIONS = "0-13"
     FLEXIBLE = "9+"
@@ -189,21 +114,10 @@ class MetadataResponse(Message):
         Field("cluster_authorized_operations", "int32", "8-10"),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        brokers: list[MetadataResponseBroker] | None = None,
-        cluster_id: str | None = None,
-        controller_id: int = -1,
-        topics: list[MetadataResponseTopic] | None = None,
-        error_code: int = 0,
-        cluster_authorized_operations: int = -2147483648,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.brokers = [] if brokers is None else brokers
-        self.cluster_id = cluster_id
-        self.controller_id = controller_id
-        self.topics = [] if topics is None else topics
-        self.error_code = error_code
-        self.cluster_authorized_operations = cluster_authorized_operations
+    throttle_time_ms: int = 0
+    brokers: list[MetadataResponseBroker] = field(default_factory=list)
+    cluster_id: str | None = None
+    controller_id: int = -1
+    topics: list[MetadataResponseTopic] = field(default_factory=list)
+    error_code: int = 0
+    cluster_authorized_operations: int = -2147483648

@@ -4,18 +4,14 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from ottla.wire.schema import NO_UUID, Field, Message
+from msgspec import field
+
+from ottla.wire.schema import NO_UUID, Field, GeneratedMessage
 
 
-class OffsetCommitRequestPartition(Message):
+class OffsetCommitRequestPartition(GeneratedMessage, kw_only=True):
     """Inside :class:`OffsetCommitRequest`."""
 
-    __slots__ = (
-        "partition_index",
-        "committed_offset",
-        "committed_leader_epoch",
-        "committed_metadata",
-    )
     FIELDS = (
         Field("partition_index", "int32", "2+"),
         Field("committed_offset", "int64", "2+"),
@@ -23,53 +19,29 @@ class OffsetCommitRequestPartition(Message):
         Field("committed_metadata", "string", "2+", nullable="2+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        committed_offset: int = 0,
-        committed_leader_epoch: int = -1,
-        committed_metadata: str | None = None,
-    ) -> None:
-        self.partition_index = partition_index
-        self.committed_offset = committed_offset
-        self.committed_leader_epoch = committed_leader_epoch
-        self.committed_metadata = committed_metadata
+    partition_index: int = 0
+    committed_offset: int = 0
+    committed_leader_epoch: int = -1
+    committed_metadata: str | None = None
 
 
-class OffsetCommitRequestTopic(Message):
+class OffsetCommitRequestTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`OffsetCommitRequest`."""
 
-    __slots__ = ("topic_id", "name", "partitions")
     FIELDS = (
         Field("topic_id", "uuid", "10+"),
         Field("name", "string", "2-9"),
         Field("partitions", OffsetCommitRequestPartition, "2+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_id: UUID = NO_UUID,
-        name: str = "",
-        partitions: list[OffsetCommitRequestPartition] | None = None,
-    ) -> None:
-        self.topic_id = topic_id
-        self.name = name
-        self.partitions = [] if partitions is None else partitions
+    topic_id: UUID = NO_UUID
+    name: str = ""
+    partitions: list[OffsetCommitRequestPartition] = field(default_factory=list)
 
 
-class OffsetCommitRequest(Message):
+class OffsetCommitRequest(GeneratedMessage, kw_only=True):
     """Versions 2 to 10."""
 
-    __slots__ = (
-        "group_id",
-        "generation_id_or_member_epoch",
-        "member_id",
-        "group_instance_id",
-        "retention_time_ms",
-        "topics",
-    )
     API_KEY = 8
     VERSIONS = "2-10"
     FLEXIBLE = "8+"
@@ -82,69 +54,43 @@ class OffsetCommitRequest(Message):
         Field("topics", OffsetCommitRequestTopic, "2+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        group_id: str = "",
-        generation_id_or_member_epoch: int = -1,
-        member_id: str = "",
-        group_instance_id: str | None = None,
-        retention_time_ms: int = -1,
-        topics: list[OffsetCommitRequestTopic] | None = None,
-    ) -> None:
-        self.group_id = group_id
-        self.generation_id_or_member_epoch = generation_id_or_member_epoch
-        self.member_id = member_id
-        self.group_instance_id = group_instance_id
-        self.retention_time_ms = retention_time_ms
-        self.topics = [] if topics is None else topics
+    group_id: str = ""
+    generation_id_or_member_epoch: int = -1
+    member_id: str = ""
+    group_instance_id: str | None = None
+    retention_time_ms: int = -1
+    topics: list[OffsetCommitRequestTopic] = field(default_factory=list)
 
 
-class OffsetCommitResponsePartition(Message):
+class OffsetCommitResponsePartition(GeneratedMessage, kw_only=True):
     """Inside :class:`OffsetCommitResponse`."""
 
-    __slots__ = ("partition_index", "error_code")
     FIELDS = (
         Field("partition_index", "int32", "2+"),
         Field("error_code", "int16", "2+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        error_code: int = 0,
-    ) -> None:
-        self.partition_index = partition_index
-        self.error_code = error_code
+    partition_index: int = 0
+    error_code: int = 0
 
 
-class OffsetCommitResponseTopic(Message):
+class OffsetCommitResponseTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`OffsetCommitResponse`."""
 
-    __slots__ = ("topic_id", "name", "partitions")
     FIELDS = (
         Field("topic_id", "uuid", "10+"),
         Field("name", "string", "2-9"),
         Field("partitions", OffsetCommitResponsePartition, "2+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_id: UUID = NO_UUID,
-        name: str = "",
-        partitions: list[OffsetCommitResponsePartition] | None = None,
-    ) -> None:
-        self.topic_id = topic_id
-        self.name = name
-        self.partitions = [] if partitions is None else partitions
+    topic_id: UUID = NO_UUID
+    name: str = ""
+    partitions: list[OffsetCommitResponsePartition] = field(default_factory=list)
 
 
-class OffsetCommitResponse(Message):
+class OffsetCommitResponse(GeneratedMessage, kw_only=True):
     """Versions 2 to 10."""
 
-    __slots__ = ("throttle_time_ms", "topics")
     API_KEY = 8
     VERSIONS = "2-10"
     FLEXIBLE = "8+"
@@ -153,11 +99,5 @@ class OffsetCommitResponse(Message):
         Field("topics", OffsetCommitResponseTopic, "2+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        topics: list[OffsetCommitResponseTopic] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.topics = [] if topics is None else topics
+    throttle_time_ms: int = 0
+    topics: list[OffsetCommitResponseTopic] = field(default_factory=list)

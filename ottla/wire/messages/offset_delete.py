@@ -2,48 +2,36 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class OffsetDeleteRequestPartition(Message):
+class OffsetDeleteRequestPartition(GeneratedMessage, kw_only=True):
     """Inside :class:`OffsetDeleteRequest`."""
 
-    __slots__ = ("partition_index",)
     FIELDS = (
         Field("partition_index", "int32", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-    ) -> None:
-        self.partition_index = partition_index
+    partition_index: int = 0
 
 
-class OffsetDeleteRequestTopic(Message):
+class OffsetDeleteRequestTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`OffsetDeleteRequest`."""
 
-    __slots__ = ("name", "partitions")
     FIELDS = (
         Field("name", "string", "0+"),
         Field("partitions", OffsetDeleteRequestPartition, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        partitions: list[OffsetDeleteRequestPartition] | None = None,
-    ) -> None:
-        self.name = name
-        self.partitions = [] if partitions is None else partitions
+    name: str = ""
+    partitions: list[OffsetDeleteRequestPartition] = field(default_factory=list)
 
 
-class OffsetDeleteRequest(Message):
+class OffsetDeleteRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("group_id", "topics")
     API_KEY = 47
     VERSIONS = "0-0"
     FLEXIBLE = ""
@@ -52,58 +40,37 @@ class OffsetDeleteRequest(Message):
         Field("topics", OffsetDeleteRequestTopic, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        group_id: str = "",
-        topics: list[OffsetDeleteRequestTopic] | None = None,
-    ) -> None:
-        self.group_id = group_id
-        self.topics = [] if topics is None else topics
+    group_id: str = ""
+    topics: list[OffsetDeleteRequestTopic] = field(default_factory=list)
 
 
-class OffsetDeleteResponsePartition(Message):
+class OffsetDeleteResponsePartition(GeneratedMessage, kw_only=True):
     """Inside :class:`OffsetDeleteResponse`."""
 
-    __slots__ = ("partition_index", "error_code")
     FIELDS = (
         Field("partition_index", "int32", "0+"),
         Field("error_code", "int16", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        error_code: int = 0,
-    ) -> None:
-        self.partition_index = partition_index
-        self.error_code = error_code
+    partition_index: int = 0
+    error_code: int = 0
 
 
-class OffsetDeleteResponseTopic(Message):
+class OffsetDeleteResponseTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`OffsetDeleteResponse`."""
 
-    __slots__ = ("name", "partitions")
     FIELDS = (
         Field("name", "string", "0+"),
         Field("partitions", OffsetDeleteResponsePartition, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        partitions: list[OffsetDeleteResponsePartition] | None = None,
-    ) -> None:
-        self.name = name
-        self.partitions = [] if partitions is None else partitions
+    name: str = ""
+    partitions: list[OffsetDeleteResponsePartition] = field(default_factory=list)
 
 
-class OffsetDeleteResponse(Message):
+class OffsetDeleteResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("error_code", "throttle_time_ms", "topics")
     API_KEY = 47
     VERSIONS = "0-0"
     FLEXIBLE = ""
@@ -113,13 +80,6 @@ class OffsetDeleteResponse(Message):
         Field("topics", OffsetDeleteResponseTopic, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        error_code: int = 0,
-        throttle_time_ms: int = 0,
-        topics: list[OffsetDeleteResponseTopic] | None = None,
-    ) -> None:
-        self.error_code = error_code
-        self.throttle_time_ms = throttle_time_ms
-        self.topics = [] if topics is None else topics
+    error_code: int = 0
+    throttle_time_ms: int = 0
+    topics: list[OffsetDeleteResponseTopic] = field(default_factory=list)

@@ -4,35 +4,28 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from ottla.wire.schema import NO_UUID, Field, Message
+from msgspec import field
+
+from ottla.wire.schema import NO_UUID, Field, GeneratedMessage
 
 
-class OffsetFetchRequestTopics(Message):
+class OffsetFetchRequestTopics(GeneratedMessage, kw_only=True):
     """Inside :class:`OffsetFetchRequest`."""
 
-    __slots__ = ("topic_id", "name", "partition_indexes")
     FIELDS = (
         Field("topic_id", "uuid", "10+"),
         Field("name", "string", "8-9"),
         Field("partition_indexes", "int32", "8+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_id: UUID = NO_UUID,
-        name: str = "",
-        partition_indexes: list[int] | None = None,
-    ) -> None:
-        self.topic_id = topic_id
-        self.name = name
-        self.partition_indexes = [] if partition_indexes is None else partition_indexes
+    topic_id: UUID = NO_UUID
+    name: str = ""
+    partition_indexes: list[int] = field(default_factory=list)
 
 
-class OffsetFetchRequestGroup(Message):
+class OffsetFetchRequestGroup(GeneratedMessage, kw_only=True):
     """Inside :class:`OffsetFetchRequest`."""
 
-    __slots__ = ("group_id", "member_id", "member_epoch", "topics")
     FIELDS = (
         Field("group_id", "string", "8+"),
         Field("member_id", "string", "9+", nullable="9+"),
@@ -40,43 +33,27 @@ class OffsetFetchRequestGroup(Message):
         Field("topics", OffsetFetchRequestTopics, "8+", nullable="8+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        group_id: str = "",
-        member_id: str | None = None,
-        member_epoch: int = -1,
-        topics: list[OffsetFetchRequestTopics] | None = None,
-    ) -> None:
-        self.group_id = group_id
-        self.member_id = member_id
-        self.member_epoch = member_epoch
-        self.topics = topics
+    group_id: str = ""
+    member_id: str | None = None
+    member_epoch: int = -1
+    topics: list[OffsetFetchRequestTopics] | None = None
 
 
-class OffsetFetchRequestTopic(Message):
+class OffsetFetchRequestTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`OffsetFetchRequest`."""
 
-    __slots__ = ("name", "partition_indexes")
     FIELDS = (
         Field("name", "string", "1-7"),
         Field("partition_indexes", "int32", "1-7", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        partition_indexes: list[int] | None = None,
-    ) -> None:
-        self.name = name
-        self.partition_indexes = [] if partition_indexes is None else partition_indexes
+    name: str = ""
+    partition_indexes: list[int] = field(default_factory=list)
 
 
-class OffsetFetchRequest(Message):
+class OffsetFetchRequest(GeneratedMessage, kw_only=True):
     """Versions 1 to 10."""
 
-    __slots__ = ("groups", "group_id", "topics", "require_stable")
     API_KEY = 9
     VERSIONS = "1-10"
     FLEXIBLE = "6+"
@@ -87,30 +64,15 @@ class OffsetFetchRequest(Message):
         Field("require_stable", "bool", "7+"),
     )
 
-    def __init__(
-        self,
-        *,
-        groups: list[OffsetFetchRequestGroup] | None = None,
-        group_id: str = "",
-        topics: list[OffsetFetchRequestTopic] | None = None,
-        require_stable: bool = False,
-    ) -> None:
-        self.groups = [] if groups is None else groups
-        self.group_id = group_id
-        self.topics = topics
-        self.require_stable = require_stable
+    groups: list[OffsetFetchRequestGroup] = field(default_factory=list)
+    group_id: str = ""
+    topics: list[OffsetFetchRequestTopic] | None = None
+    require_stable: bool = False
 
 
-class OffsetFetchResponsePartitions(Message):
+class OffsetFetchResponsePartitions(GeneratedMessage, kw_only=True):
     """Inside :class:`OffsetFetchResponse`."""
 
-    __slots__ = (
-        "partition_index",
-        "committed_offset",
-        "committed_leader_epoch",
-        "metadata",
-        "error_code",
-    )
     FIELDS = (
         Field("partition_index", "int32", "8+"),
         Field("committed_offset", "int64", "8+"),
@@ -119,76 +81,44 @@ class OffsetFetchResponsePartitions(Message):
         Field("error_code", "int16", "8+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        committed_offset: int = 0,
-        committed_leader_epoch: int = -1,
-        metadata: str | None = None,
-        error_code: int = 0,
-    ) -> None:
-        self.partition_index = partition_index
-        self.committed_offset = committed_offset
-        self.committed_leader_epoch = committed_leader_epoch
-        self.metadata = metadata
-        self.error_code = error_code
+    partition_index: int = 0
+    committed_offset: int = 0
+    committed_leader_epoch: int = -1
+    metadata: str | None = None
+    error_code: int = 0
 
 
-class OffsetFetchResponseTopics(Message):
+class OffsetFetchResponseTopics(GeneratedMessage, kw_only=True):
     """Inside :class:`OffsetFetchResponse`."""
 
-    __slots__ = ("topic_id", "name", "partitions")
     FIELDS = (
         Field("topic_id", "uuid", "10+"),
         Field("name", "string", "8-9"),
         Field("partitions", OffsetFetchResponsePartitions, "8+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_id: UUID = NO_UUID,
-        name: str = "",
-        partitions: list[OffsetFetchResponsePartitions] | None = None,
-    ) -> None:
-        self.topic_id = topic_id
-        self.name = name
-        self.partitions = [] if partitions is None else partitions
+    topic_id: UUID = NO_UUID
+    name: str = ""
+    partitions: list[OffsetFetchResponsePartitions] = field(default_factory=list)
 
 
-class OffsetFetchResponseGroup(Message):
+class OffsetFetchResponseGroup(GeneratedMessage, kw_only=True):
     """Inside :class:`OffsetFetchResponse`."""
 
-    __slots__ = ("group_id", "topics", "error_code")
     FIELDS = (
         Field("group_id", "string", "8+"),
         Field("topics", OffsetFetchResponseTopics, "8+", array=True),
         Field("error_code", "int16", "8+"),
     )
 
-    def __init__(
-        self,
-        *,
-        group_id: str = "",
-        topics: list[OffsetFetchResponseTopics] | None = None,
-        error_code: int = 0,
-    ) -> None:
-        self.group_id = group_id
-        self.topics = [] if topics is None else topics
-        self.error_code = error_code
+    group_id: str = ""
+    topics: list[OffsetFetchResponseTopics] = field(default_factory=list)
+    error_code: int = 0
 
 
-class OffsetFetchResponsePartition(Message):
+class OffsetFetchResponsePartition(GeneratedMessage, kw_only=True):
     """Inside :class:`OffsetFetchResponse`."""
 
-    __slots__ = (
-        "partition_index",
-        "committed_offset",
-        "committed_leader_epoch",
-        "metadata",
-        "error_code",
-    )
     FIELDS = (
         Field("partition_index", "int32", "1-7"),
         Field("committed_offset", "int64", "1-7"),
@@ -197,45 +127,28 @@ class OffsetFetchResponsePartition(Message):
         Field("error_code", "int16", "1-7"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        committed_offset: int = 0,
-        committed_leader_epoch: int = -1,
-        metadata: str | None = None,
-        error_code: int = 0,
-    ) -> None:
-        self.partition_index = partition_index
-        self.committed_offset = committed_offset
-        self.committed_leader_epoch = committed_leader_epoch
-        self.metadata = metadata
-        self.error_code = error_code
+    partition_index: int = 0
+    committed_offset: int = 0
+    committed_leader_epoch: int = -1
+    metadata: str | None = None
+    error_code: int = 0
 
 
-class OffsetFetchResponseTopic(Message):
+class OffsetFetchResponseTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`OffsetFetchResponse`."""
 
-    __slots__ = ("name", "partitions")
     FIELDS = (
         Field("name", "string", "1-7"),
         Field("partitions", OffsetFetchResponsePartition, "1-7", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        partitions: list[OffsetFetchResponsePartition] | None = None,
-    ) -> None:
-        self.name = name
-        self.partitions = [] if partitions is None else partitions
+    name: str = ""
+    partitions: list[OffsetFetchResponsePartition] = field(default_factory=list)
 
 
-class OffsetFetchResponse(Message):
+class OffsetFetchResponse(GeneratedMessage, kw_only=True):
     """Versions 1 to 10."""
 
-    __slots__ = ("throttle_time_ms", "groups", "topics", "error_code")
     API_KEY = 9
     VERSIONS = "1-10"
     FLEXIBLE = "6+"
@@ -246,15 +159,7 @@ class OffsetFetchResponse(Message):
         Field("error_code", "int16", "2-7"),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        groups: list[OffsetFetchResponseGroup] | None = None,
-        topics: list[OffsetFetchResponseTopic] | None = None,
-        error_code: int = 0,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.groups = [] if groups is None else groups
-        self.topics = [] if topics is None else topics
-        self.error_code = error_code
+    throttle_time_ms: int = 0
+    groups: list[OffsetFetchResponseGroup] = field(default_factory=list)
+    topics: list[OffsetFetchResponseTopic] = field(default_factory=list)
+    error_code: int = 0

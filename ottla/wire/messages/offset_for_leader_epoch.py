@@ -2,54 +2,40 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class OffsetForLeaderPartition(Message):
+class OffsetForLeaderPartition(GeneratedMessage, kw_only=True):
     """Inside :class:`OffsetForLeaderEpochRequest`."""
 
-    __slots__ = ("partition", "current_leader_epoch", "leader_epoch")
     FIELDS = (
         Field("partition", "int32", "2+"),
         Field("current_leader_epoch", "int32", "2+"),
         Field("leader_epoch", "int32", "2+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition: int = 0,
-        current_leader_epoch: int = -1,
-        leader_epoch: int = 0,
-    ) -> None:
-        self.partition = partition
-        self.current_leader_epoch = current_leader_epoch
-        self.leader_epoch = leader_epoch
+    partition: int = 0
+    current_leader_epoch: int = -1
+    leader_epoch: int = 0
 
 
-class OffsetForLeaderTopic(Message):
+class OffsetForLeaderTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`OffsetForLeaderEpochRequest`."""
 
-    __slots__ = ("topic", "partitions")
     FIELDS = (
         Field("topic", "string", "2+"),
         Field("partitions", OffsetForLeaderPartition, "2+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic: str = "",
-        partitions: list[OffsetForLeaderPartition] | None = None,
-    ) -> None:
-        self.topic = topic
-        self.partitions = [] if partitions is None else partitions
+    topic: str = ""
+    partitions: list[OffsetForLeaderPartition] = field(default_factory=list)
 
 
-class OffsetForLeaderEpochRequest(Message):
+class OffsetForLeaderEpochRequest(GeneratedMessage, kw_only=True):
     """Versions 2 to 4."""
 
-    __slots__ = ("replica_id", "topics")
     API_KEY = 23
     VERSIONS = "2-4"
     FLEXIBLE = "4+"
@@ -58,20 +44,13 @@ class OffsetForLeaderEpochRequest(Message):
         Field("topics", OffsetForLeaderTopic, "2+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        replica_id: int = -2,
-        topics: list[OffsetForLeaderTopic] | None = None,
-    ) -> None:
-        self.replica_id = replica_id
-        self.topics = [] if topics is None else topics
+    replica_id: int = -2
+    topics: list[OffsetForLeaderTopic] = field(default_factory=list)
 
 
-class EpochEndOffset(Message):
+class EpochEndOffset(GeneratedMessage, kw_only=True):
     """Inside :class:`OffsetForLeaderEpochResponse`."""
 
-    __slots__ = ("error_code", "partition", "leader_epoch", "end_offset")
     FIELDS = (
         Field("error_code", "int16", "2+"),
         Field("partition", "int32", "2+"),
@@ -79,43 +58,27 @@ class EpochEndOffset(Message):
         Field("end_offset", "int64", "2+"),
     )
 
-    def __init__(
-        self,
-        *,
-        error_code: int = 0,
-        partition: int = 0,
-        leader_epoch: int = -1,
-        end_offset: int = -1,
-    ) -> None:
-        self.error_code = error_code
-        self.partition = partition
-        self.leader_epoch = leader_epoch
-        self.end_offset = end_offset
+    error_code: int = 0
+    partition: int = 0
+    leader_epoch: int = -1
+    end_offset: int = -1
 
 
-class OffsetForLeaderTopicResult(Message):
+class OffsetForLeaderTopicResult(GeneratedMessage, kw_only=True):
     """Inside :class:`OffsetForLeaderEpochResponse`."""
 
-    __slots__ = ("topic", "partitions")
     FIELDS = (
         Field("topic", "string", "2+"),
         Field("partitions", EpochEndOffset, "2+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic: str = "",
-        partitions: list[EpochEndOffset] | None = None,
-    ) -> None:
-        self.topic = topic
-        self.partitions = [] if partitions is None else partitions
+    topic: str = ""
+    partitions: list[EpochEndOffset] = field(default_factory=list)
 
 
-class OffsetForLeaderEpochResponse(Message):
+class OffsetForLeaderEpochResponse(GeneratedMessage, kw_only=True):
     """Versions 2 to 4."""
 
-    __slots__ = ("throttle_time_ms", "topics")
     API_KEY = 23
     VERSIONS = "2-4"
     FLEXIBLE = "4+"
@@ -124,11 +87,5 @@ class OffsetForLeaderEpochResponse(Message):
         Field("topics", OffsetForLeaderTopicResult, "2+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        topics: list[OffsetForLeaderTopicResult] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.topics = [] if topics is None else topics
+    throttle_time_ms: int = 0
+    topics: list[OffsetForLeaderTopicResult] = field(default_factory=list)

@@ -4,54 +4,40 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from ottla.wire.schema import NO_UUID, Buffer, Field, Message
+from msgspec import field
+
+from ottla.wire.schema import NO_UUID, Buffer, Field, GeneratedMessage
 
 
-class PartitionProduceData(Message):
+class PartitionProduceData(GeneratedMessage, kw_only=True):
     """Inside :class:`ProduceRequest`."""
 
-    __slots__ = ("index", "records")
     FIELDS = (
         Field("index", "int32", "3+"),
         Field("records", "records", "3+", nullable="3+"),
     )
 
-    def __init__(
-        self,
-        *,
-        index: int = 0,
-        records: Buffer | None = None,
-    ) -> None:
-        self.index = index
-        self.records = records
+    index: int = 0
+    records: Buffer | None = None
 
 
-class TopicProduceData(Message):
+class TopicProduceData(GeneratedMessage, kw_only=True):
     """Inside :class:`ProduceRequest`."""
 
-    __slots__ = ("topic_id", "name", "partition_data")
     FIELDS = (
         Field("topic_id", "uuid", "13+"),
         Field("name", "string", "3-12"),
         Field("partition_data", PartitionProduceData, "3+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_id: UUID = NO_UUID,
-        name: str = "",
-        partition_data: list[PartitionProduceData] | None = None,
-    ) -> None:
-        self.topic_id = topic_id
-        self.name = name
-        self.partition_data = [] if partition_data is None else partition_data
+    topic_id: UUID = NO_UUID
+    name: str = ""
+    partition_data: list[PartitionProduceData] = field(default_factory=list)
 
 
-class ProduceRequest(Message):
+class ProduceRequest(GeneratedMessage, kw_only=True):
     """Versions 3 to 13."""
 
-    __slots__ = ("transactional_id", "acks", "timeout_ms", "topic_data")
     API_KEY = 0
     VERSIONS = "3-13"
     FLEXIBLE = "9+"
@@ -62,71 +48,39 @@ class ProduceRequest(Message):
         Field("topic_data", TopicProduceData, "3+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        transactional_id: str | None = None,
-        acks: int = 0,
-        timeout_ms: int = 0,
-        topic_data: list[TopicProduceData] | None = None,
-    ) -> None:
-        self.transactional_id = transactional_id
-        self.acks = acks
-        self.timeout_ms = timeout_ms
-        self.topic_data = [] if topic_data is None else topic_data
+    transactional_id: str | None = None
+    acks: int = 0
+    timeout_ms: int = 0
+    topic_data: list[TopicProduceData] = field(default_factory=list)
 
 
-class BatchIndexAndErrorMessage(Message):
+class BatchIndexAndErrorMessage(GeneratedMessage, kw_only=True):
     """Inside :class:`ProduceResponse`."""
 
-    __slots__ = ("batch_index", "batch_index_error_message")
     FIELDS = (
         Field("batch_index", "int32", "8+"),
         Field("batch_index_error_message", "string", "8+", nullable="8+"),
     )
 
-    def __init__(
-        self,
-        *,
-        batch_index: int = 0,
-        batch_index_error_message: str | None = None,
-    ) -> None:
-        self.batch_index = batch_index
-        self.batch_index_error_message = batch_index_error_message
+    batch_index: int = 0
+    batch_index_error_message: str | None = None
 
 
-class LeaderIdAndEpoch(Message):
+class LeaderIdAndEpoch(GeneratedMessage, kw_only=True):
     """Inside :class:`ProduceResponse`."""
 
-    __slots__ = ("leader_id", "leader_epoch")
     FIELDS = (
         Field("leader_id", "int32", "10+"),
         Field("leader_epoch", "int32", "10+"),
     )
 
-    def __init__(
-        self,
-        *,
-        leader_id: int = -1,
-        leader_epoch: int = -1,
-    ) -> None:
-        self.leader_id = leader_id
-        self.leader_epoch = leader_epoch
+    leader_id: int = -1
+    leader_epoch: int = -1
 
 
-class PartitionProduceResponse(Message):
+class PartitionProduceResponse(GeneratedMessage, kw_only=True):
     """Inside :class:`ProduceResponse`."""
 
-    __slots__ = (
-        "index",
-        "error_code",
-        "base_offset",
-        "log_append_time_ms",
-        "log_start_offset",
-        "record_errors",
-        "error_message",
-        "current_leader",
-    )
     FIELDS = (
         Field("index", "int32", "3+"),
         Field("error_code", "int16", "3+"),
@@ -138,54 +92,33 @@ class PartitionProduceResponse(Message):
         Field("current_leader", LeaderIdAndEpoch, "10+", tag=0, tagged="10+"),
     )
 
-    def __init__(
-        self,
-        *,
-        index: int = 0,
-        error_code: int = 0,
-        base_offset: int = 0,
-        log_append_time_ms: int = -1,
-        log_start_offset: int = -1,
-        record_errors: list[BatchIndexAndErrorMessage] | None = None,
-        error_message: str | None = None,
-        current_leader: LeaderIdAndEpoch | None = None,
-    ) -> None:
-        self.index = index
-        self.error_code = error_code
-        self.base_offset = base_offset
-        self.log_append_time_ms = log_append_time_ms
-        self.log_start_offset = log_start_offset
-        self.record_errors = [] if record_errors is None else record_errors
-        self.error_message = error_message
-        self.current_leader = current_leader
+    index: int = 0
+    error_code: int = 0
+    base_offset: int = 0
+    log_append_time_ms: int = -1
+    log_start_offset: int = -1
+    record_errors: list[BatchIndexAndErrorMessage] = field(default_factory=list)
+    error_message: str | None = None
+    current_leader: LeaderIdAndEpoch | None = None
 
 
-class TopicProduceResponse(Message):
+class TopicProduceResponse(GeneratedMessage, kw_only=True):
     """Inside :class:`ProduceResponse`."""
 
-    __slots__ = ("topic_id", "name", "partition_responses")
     FIELDS = (
         Field("topic_id", "uuid", "13+"),
         Field("name", "string", "3-12"),
         Field("partition_responses", PartitionProduceResponse, "3+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_id: UUID = NO_UUID,
-        name: str = "",
-        partition_responses: list[PartitionProduceResponse] | None = None,
-    ) -> None:
-        self.topic_id = topic_id
-        self.name = name
-        self.partition_responses = [] if partition_responses is None else partition_responses
+    topic_id: UUID = NO_UUID
+    name: str = ""
+    partition_responses: list[PartitionProduceResponse] = field(default_factory=list)
 
 
-class NodeEndpoint(Message):
+class NodeEndpoint(GeneratedMessage, kw_only=True):
     """Inside :class:`ProduceResponse`."""
 
-    __slots__ = ("node_id", "host", "port", "rack")
     FIELDS = (
         Field("node_id", "int32", "10+"),
         Field("host", "string", "10+"),
@@ -193,24 +126,15 @@ class NodeEndpoint(Message):
         Field("rack", "string", "10+", nullable="10+"),
     )
 
-    def __init__(
-        self,
-        *,
-        node_id: int = 0,
-        host: str = "",
-        port: int = 0,
-        rack: str | None = None,
-    ) -> None:
-        self.node_id = node_id
-        self.host = host
-        self.port = port
-        self.rack = rack
+    node_id: int = 0
+    host: str = ""
+    port: int = 0
+    rack: str | None = None
 
 
-class ProduceResponse(Message):
+class ProduceResponse(GeneratedMessage, kw_only=True):
     """Versions 3 to 13."""
 
-    __slots__ = ("responses", "throttle_time_ms", "node_endpoints")
     API_KEY = 0
     VERSIONS = "3-13"
     FLEXIBLE = "9+"
@@ -220,13 +144,6 @@ class ProduceResponse(Message):
         Field("node_endpoints", NodeEndpoint, "10+", array=True, tag=0, tagged="10+"),
     )
 
-    def __init__(
-        self,
-        *,
-        responses: list[TopicProduceResponse] | None = None,
-        throttle_time_ms: int = 0,
-        node_endpoints: list[NodeEndpoint] | None = None,
-    ) -> None:
-        self.responses = [] if responses is None else responses
-        self.throttle_time_ms = throttle_time_ms
-        self.node_endpoints = [] if node_endpoints is None else node_endpoints
+    responses: list[TopicProduceResponse] = field(default_factory=list)
+    throttle_time_ms: int = 0
+    node_endpoints: list[NodeEndpoint] = field(default_factory=list)

@@ -4,19 +4,12 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from ottla.wire.schema import NO_UUID, Field, Message
+from ottla.wire.schema import NO_UUID, Field, GeneratedMessage
 
 
-class PushTelemetryRequest(Message):
+class PushTelemetryRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = (
-        "client_instance_id",
-        "subscription_id",
-        "terminating",
-        "compression_type",
-        "metrics",
-    )
     API_KEY = 72
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -28,26 +21,16 @@ class PushTelemetryRequest(Message):
         Field("metrics", "bytes", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        client_instance_id: UUID = NO_UUID,
-        subscription_id: int = 0,
-        terminating: bool = False,
-        compression_type: int = 0,
-        metrics: bytes = b'',
-    ) -> None:
-        self.client_instance_id = client_instance_id
-        self.subscription_id = subscription_id
-        self.terminating = terminating
-        self.compression_type = compression_type
-        self.metrics = metrics
+    client_instance_id: UUID = NO_UUID
+    subscription_id: int = 0
+    terminating: bool = False
+    compression_type: int = 0
+    metrics: bytes = b''
 
 
-class PushTelemetryResponse(Message):
+class PushTelemetryResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("throttle_time_ms", "error_code")
     API_KEY = 72
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -56,11 +39,5 @@ class PushTelemetryResponse(Message):
         Field("error_code", "int16", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
+    throttle_time_ms: int = 0
+    error_code: int = 0

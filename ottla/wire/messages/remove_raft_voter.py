@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from ottla.wire.schema import NO_UUID, Field, Message
+from ottla.wire.schema import NO_UUID, Field, GeneratedMessage
 
 
-class RemoveRaftVoterRequest(Message):
+class RemoveRaftVoterRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("cluster_id", "voter_id", "voter_directory_id")
     API_KEY = 81
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -20,22 +19,14 @@ class RemoveRaftVoterRequest(Message):
         Field("voter_directory_id", "uuid", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        cluster_id: str | None = None,
-        voter_id: int = 0,
-        voter_directory_id: UUID = NO_UUID,
-    ) -> None:
-        self.cluster_id = cluster_id
-        self.voter_id = voter_id
-        self.voter_directory_id = voter_directory_id
+    cluster_id: str | None = None
+    voter_id: int = 0
+    voter_directory_id: UUID = NO_UUID
 
 
-class RemoveRaftVoterResponse(Message):
+class RemoveRaftVoterResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("throttle_time_ms", "error_code", "error_message")
     API_KEY = 81
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -45,13 +36,6 @@ class RemoveRaftVoterResponse(Message):
         Field("error_message", "string", "0+", nullable="0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        error_message: str | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.error_message = error_message
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    error_message: str | None = None

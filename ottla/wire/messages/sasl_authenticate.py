@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class SaslAuthenticateRequest(Message):
+class SaslAuthenticateRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 2."""
 
-    __slots__ = ("auth_bytes",)
     API_KEY = 36
     VERSIONS = "0-2"
     FLEXIBLE = "2+"
@@ -16,18 +15,12 @@ class SaslAuthenticateRequest(Message):
         Field("auth_bytes", "bytes", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        auth_bytes: bytes = b'',
-    ) -> None:
-        self.auth_bytes = auth_bytes
+    auth_bytes: bytes = b''
 
 
-class SaslAuthenticateResponse(Message):
+class SaslAuthenticateResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 2."""
 
-    __slots__ = ("error_code", "error_message", "auth_bytes", "session_lifetime_ms")
     API_KEY = 36
     VERSIONS = "0-2"
     FLEXIBLE = "2+"
@@ -38,15 +31,7 @@ class SaslAuthenticateResponse(Message):
         Field("session_lifetime_ms", "int64", "1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        error_code: int = 0,
-        error_message: str | None = None,
-        auth_bytes: bytes = b'',
-        session_lifetime_ms: int = 0,
-    ) -> None:
-        self.error_code = error_code
-        self.error_message = error_message
-        self.auth_bytes = auth_bytes
-        self.session_lifetime_ms = session_lifetime_ms
+    error_code: int = 0
+    error_message: str | None = None
+    auth_bytes: bytes = b''
+    session_lifetime_ms: int = 0

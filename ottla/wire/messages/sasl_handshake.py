@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class SaslHandshakeRequest(Message):
+class SaslHandshakeRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 1."""
 
-    __slots__ = ("mechanism",)
     API_KEY = 17
     VERSIONS = "0-1"
     FLEXIBLE = ""
@@ -16,18 +17,12 @@ class SaslHandshakeRequest(Message):
         Field("mechanism", "string", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        mechanism: str = "",
-    ) -> None:
-        self.mechanism = mechanism
+    mechanism: str = ""
 
 
-class SaslHandshakeResponse(Message):
+class SaslHandshakeResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 1."""
 
-    __slots__ = ("error_code", "mechanisms")
     API_KEY = 17
     VERSIONS = "0-1"
     FLEXIBLE = ""
@@ -36,11 +31,5 @@ class SaslHandshakeResponse(Message):
         Field("mechanisms", "string", "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        error_code: int = 0,
-        mechanisms: list[str] | None = None,
-    ) -> None:
-        self.error_code = error_code
-        self.mechanisms = [] if mechanisms is None else mechanisms
+    error_code: int = 0
+    mechanisms: list[str] = field(default_factory=list)

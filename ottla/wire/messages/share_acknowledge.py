@@ -4,73 +4,52 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from ottla.wire.schema import NO_UUID, Field, Message
+from msgspec import field
+
+from ottla.wire.schema import NO_UUID, Field, GeneratedMessage
 
 
-class AcknowledgementBatch(Message):
+class AcknowledgementBatch(GeneratedMessage, kw_only=True):
     """Inside :class:`ShareAcknowledgeRequest`."""
 
-    __slots__ = ("first_offset", "last_offset", "acknowledge_types")
     FIELDS = (
         Field("first_offset", "int64", "1+"),
         Field("last_offset", "int64", "1+"),
         Field("acknowledge_types", "int8", "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        first_offset: int = 0,
-        last_offset: int = 0,
-        acknowledge_types: list[int] | None = None,
-    ) -> None:
-        self.first_offset = first_offset
-        self.last_offset = last_offset
-        self.acknowledge_types = [] if acknowledge_types is None else acknowledge_types
+    first_offset: int = 0
+    last_offset: int = 0
+    acknowledge_types: list[int] = field(default_factory=list)
 
 
-class AcknowledgePartition(Message):
+class AcknowledgePartition(GeneratedMessage, kw_only=True):
     """Inside :class:`ShareAcknowledgeRequest`."""
 
-    __slots__ = ("partition_index", "acknowledgement_batches")
     FIELDS = (
         Field("partition_index", "int32", "1+"),
         Field("acknowledgement_batches", AcknowledgementBatch, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        acknowledgement_batches: list[AcknowledgementBatch] | None = None,
-    ) -> None:
-        self.partition_index = partition_index
-        self.acknowledgement_batches = [] if acknowledgement_batches is None else acknowledgement_batches
+    partition_index: int = 0
+    acknowledgement_batches: list[AcknowledgementBatch] = field(default_factory=list)
 
 
-class AcknowledgeTopic(Message):
+class AcknowledgeTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`ShareAcknowledgeRequest`."""
 
-    __slots__ = ("topic_id", "partitions")
     FIELDS = (
         Field("topic_id", "uuid", "1+"),
         Field("partitions", AcknowledgePartition, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_id: UUID = NO_UUID,
-        partitions: list[AcknowledgePartition] | None = None,
-    ) -> None:
-        self.topic_id = topic_id
-        self.partitions = [] if partitions is None else partitions
+    topic_id: UUID = NO_UUID
+    partitions: list[AcknowledgePartition] = field(default_factory=list)
 
 
-class ShareAcknowledgeRequest(Message):
+class ShareAcknowledgeRequest(GeneratedMessage, kw_only=True):
     """Versions 1 to 2."""
 
-    __slots__ = ("group_id", "member_id", "share_session_epoch", "is_renew_ack", "topics")
     API_KEY = 79
     VERSIONS = "1-2"
     FLEXIBLE = "1+"
@@ -82,45 +61,28 @@ class ShareAcknowledgeRequest(Message):
         Field("topics", AcknowledgeTopic, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        group_id: str | None = None,
-        member_id: str | None = None,
-        share_session_epoch: int = 0,
-        is_renew_ack: bool = False,
-        topics: list[AcknowledgeTopic] | None = None,
-    ) -> None:
-        self.group_id = group_id
-        self.member_id = member_id
-        self.share_session_epoch = share_session_epoch
-        self.is_renew_ack = is_renew_ack
-        self.topics = [] if topics is None else topics
+    group_id: str | None = None
+    member_id: str | None = None
+    share_session_epoch: int = 0
+    is_renew_ack: bool = False
+    topics: list[AcknowledgeTopic] = field(default_factory=list)
 
 
-class LeaderIdAndEpoch(Message):
+class LeaderIdAndEpoch(GeneratedMessage, kw_only=True):
     """Inside :class:`ShareAcknowledgeResponse`."""
 
-    __slots__ = ("leader_id", "leader_epoch")
     FIELDS = (
         Field("leader_id", "int32", "1+"),
         Field("leader_epoch", "int32", "1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        leader_id: int = 0,
-        leader_epoch: int = 0,
-    ) -> None:
-        self.leader_id = leader_id
-        self.leader_epoch = leader_epoch
+    leader_id: int = 0
+    leader_epoch: int = 0
 
 
-class PartitionData(Message):
+class PartitionData(GeneratedMessage, kw_only=True):
     """Inside :class:`ShareAcknowledgeResponse`."""
 
-    __slots__ = ("partition_index", "error_code", "error_message", "current_leader")
     FIELDS = (
         Field("partition_index", "int32", "1+"),
         Field("error_code", "int16", "1+"),
@@ -128,43 +90,27 @@ class PartitionData(Message):
         Field("current_leader", LeaderIdAndEpoch, "1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        error_code: int = 0,
-        error_message: str | None = None,
-        current_leader: LeaderIdAndEpoch | None = None,
-    ) -> None:
-        self.partition_index = partition_index
-        self.error_code = error_code
-        self.error_message = error_message
-        self.current_leader = LeaderIdAndEpoch() if current_leader is None else current_leader
+    partition_index: int = 0
+    error_code: int = 0
+    error_message: str | None = None
+    current_leader: LeaderIdAndEpoch = field(default_factory=LeaderIdAndEpoch)
 
 
-class ShareAcknowledgeTopicResponse(Message):
+class ShareAcknowledgeTopicResponse(GeneratedMessage, kw_only=True):
     """Inside :class:`ShareAcknowledgeResponse`."""
 
-    __slots__ = ("topic_id", "partitions")
     FIELDS = (
         Field("topic_id", "uuid", "1+"),
         Field("partitions", PartitionData, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_id: UUID = NO_UUID,
-        partitions: list[PartitionData] | None = None,
-    ) -> None:
-        self.topic_id = topic_id
-        self.partitions = [] if partitions is None else partitions
+    topic_id: UUID = NO_UUID
+    partitions: list[PartitionData] = field(default_factory=list)
 
 
-class NodeEndpoint(Message):
+class NodeEndpoint(GeneratedMessage, kw_only=True):
     """Inside :class:`ShareAcknowledgeResponse`."""
 
-    __slots__ = ("node_id", "host", "port", "rack")
     FIELDS = (
         Field("node_id", "int32", "1+"),
         Field("host", "string", "1+"),
@@ -172,31 +118,15 @@ class NodeEndpoint(Message):
         Field("rack", "string", "1+", nullable="1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        node_id: int = 0,
-        host: str = "",
-        port: int = 0,
-        rack: str | None = None,
-    ) -> None:
-        self.node_id = node_id
-        self.host = host
-        self.port = port
-        self.rack = rack
+    node_id: int = 0
+    host: str = ""
+    port: int = 0
+    rack: str | None = None
 
 
-class ShareAcknowledgeResponse(Message):
+class ShareAcknowledgeResponse(GeneratedMessage, kw_only=True):
     """Versions 1 to 2."""
 
-    __slots__ = (
-        "throttle_time_ms",
-        "error_code",
-        "error_message",
-        "acquisition_lock_timeout_ms",
-        "responses",
-        "node_endpoints",
-    )
     API_KEY = 79
     VERSIONS = "1-2"
     FLEXIBLE = "1+"
@@ -209,19 +139,9 @@ class ShareAcknowledgeResponse(Message):
         Field("node_endpoints", NodeEndpoint, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        error_message: str | None = None,
-        acquisition_lock_timeout_ms: int = 0,
-        responses: list[ShareAcknowledgeTopicResponse] | None = None,
-        node_endpoints: list[NodeEndpoint] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.error_message = error_message
-        self.acquisition_lock_timeout_ms = acquisition_lock_timeout_ms
-        self.responses = [] if responses is None else responses
-        self.node_endpoints = [] if node_endpoints is None else node_endpoints
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    error_message: str | None = None
+    acquisition_lock_timeout_ms: int = 0
+    responses: list[ShareAcknowledgeTopicResponse] = field(default_factory=list)
+    node_endpoints: list[NodeEndpoint] = field(default_factory=list)

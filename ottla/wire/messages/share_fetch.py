@@ -4,105 +4,64 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from ottla.wire.schema import NO_UUID, Buffer, Field, Message
+from msgspec import field
+
+from ottla.wire.schema import NO_UUID, Buffer, Field, GeneratedMessage
 
 
-class AcknowledgementBatch(Message):
+class AcknowledgementBatch(GeneratedMessage, kw_only=True):
     """Inside :class:`ShareFetchRequest`."""
 
-    __slots__ = ("first_offset", "last_offset", "acknowledge_types")
     FIELDS = (
         Field("first_offset", "int64", "1+"),
         Field("last_offset", "int64", "1+"),
         Field("acknowledge_types", "int8", "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        first_offset: int = 0,
-        last_offset: int = 0,
-        acknowledge_types: list[int] | None = None,
-    ) -> None:
-        self.first_offset = first_offset
-        self.last_offset = last_offset
-        self.acknowledge_types = [] if acknowledge_types is None else acknowledge_types
+    first_offset: int = 0
+    last_offset: int = 0
+    acknowledge_types: list[int] = field(default_factory=list)
 
 
-class FetchPartition(Message):
+class FetchPartition(GeneratedMessage, kw_only=True):
     """Inside :class:`ShareFetchRequest`."""
 
-    __slots__ = ("partition_index", "acknowledgement_batches")
     FIELDS = (
         Field("partition_index", "int32", "1+"),
         Field("acknowledgement_batches", AcknowledgementBatch, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        acknowledgement_batches: list[AcknowledgementBatch] | None = None,
-    ) -> None:
-        self.partition_index = partition_index
-        self.acknowledgement_batches = [] if acknowledgement_batches is None else acknowledgement_batches
+    partition_index: int = 0
+    acknowledgement_batches: list[AcknowledgementBatch] = field(default_factory=list)
 
 
-class FetchTopic(Message):
+class FetchTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`ShareFetchRequest`."""
 
-    __slots__ = ("topic_id", "partitions")
     FIELDS = (
         Field("topic_id", "uuid", "1+"),
         Field("partitions", FetchPartition, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_id: UUID = NO_UUID,
-        partitions: list[FetchPartition] | None = None,
-    ) -> None:
-        self.topic_id = topic_id
-        self.partitions = [] if partitions is None else partitions
+    topic_id: UUID = NO_UUID
+    partitions: list[FetchPartition] = field(default_factory=list)
 
 
-class ForgottenTopic(Message):
+class ForgottenTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`ShareFetchRequest`."""
 
-    __slots__ = ("topic_id", "partitions")
     FIELDS = (
         Field("topic_id", "uuid", "1+"),
         Field("partitions", "int32", "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_id: UUID = NO_UUID,
-        partitions: list[int] | None = None,
-    ) -> None:
-        self.topic_id = topic_id
-        self.partitions = [] if partitions is None else partitions
+    topic_id: UUID = NO_UUID
+    partitions: list[int] = field(default_factory=list)
 
 
-class ShareFetchRequest(Message):
+class ShareFetchRequest(GeneratedMessage, kw_only=True):
     """Versions 1 to 2."""
 
-    __slots__ = (
-        "group_id",
-        "member_id",
-        "share_session_epoch",
-        "max_wait_ms",
-        "min_bytes",
-        "max_bytes",
-        "max_records",
-        "batch_size",
-        "share_acquire_mode",
-        "is_renew_ack",
-        "topics",
-        "forgotten_topics_data",
-    )
     API_KEY = 78
     VERSIONS = "1-2"
     FLEXIBLE = "1+"
@@ -121,90 +80,49 @@ class ShareFetchRequest(Message):
         Field("forgotten_topics_data", ForgottenTopic, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        group_id: str | None = None,
-        member_id: str | None = None,
-        share_session_epoch: int = 0,
-        max_wait_ms: int = 0,
-        min_bytes: int = 0,
-        max_bytes: int = 2147483647,
-        max_records: int = 0,
-        batch_size: int = 0,
-        share_acquire_mode: int = 0,
-        is_renew_ack: bool = False,
-        topics: list[FetchTopic] | None = None,
-        forgotten_topics_data: list[ForgottenTopic] | None = None,
-    ) -> None:
-        self.group_id = group_id
-        self.member_id = member_id
-        self.share_session_epoch = share_session_epoch
-        self.max_wait_ms = max_wait_ms
-        self.min_bytes = min_bytes
-        self.max_bytes = max_bytes
-        self.max_records = max_records
-        self.batch_size = batch_size
-        self.share_acquire_mode = share_acquire_mode
-        self.is_renew_ack = is_renew_ack
-        self.topics = [] if topics is None else topics
-        self.forgotten_topics_data = [] if forgotten_topics_data is None else forgotten_topics_data
+    group_id: str | None = None
+    member_id: str | None = None
+    share_session_epoch: int = 0
+    max_wait_ms: int = 0
+    min_bytes: int = 0
+    max_bytes: int = 2147483647
+    max_records: int = 0
+    batch_size: int = 0
+    share_acquire_mode: int = 0
+    is_renew_ack: bool = False
+    topics: list[FetchTopic] = field(default_factory=list)
+    forgotten_topics_data: list[ForgottenTopic] = field(default_factory=list)
 
 
-class LeaderIdAndEpoch(Message):
+class LeaderIdAndEpoch(GeneratedMessage, kw_only=True):
     """Inside :class:`ShareFetchResponse`."""
 
-    __slots__ = ("leader_id", "leader_epoch")
     FIELDS = (
         Field("leader_id", "int32", "1+"),
         Field("leader_epoch", "int32", "1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        leader_id: int = 0,
-        leader_epoch: int = 0,
-    ) -> None:
-        self.leader_id = leader_id
-        self.leader_epoch = leader_epoch
+    leader_id: int = 0
+    leader_epoch: int = 0
 
 
-class AcquiredRecords(Message):
+class AcquiredRecords(GeneratedMessage, kw_only=True):
     """Inside :class:`ShareFetchResponse`."""
 
-    __slots__ = ("first_offset", "last_offset", "delivery_count")
     FIELDS = (
         Field("first_offset", "int64", "1+"),
         Field("last_offset", "int64", "1+"),
         Field("delivery_count", "int16", "1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        first_offset: int = 0,
-        last_offset: int = 0,
-        delivery_count: int = 0,
-    ) -> None:
-        self.first_offset = first_offset
-        self.last_offset = last_offset
-        self.delivery_count = delivery_count
+    first_offset: int = 0
+    last_offset: int = 0
+    delivery_count: int = 0
 
 
-class PartitionData(Message):
+class PartitionData(GeneratedMessage, kw_only=True):
     """Inside :class:`ShareFetchResponse`."""
 
-    __slots__ = (
-        "partition_index",
-        "error_code",
-        "error_message",
-        "acknowledge_error_code",
-        "acknowledge_error_message",
-        "current_leader",
-        "records",
-        "acquired_records",
-    )
     FIELDS = (
         Field("partition_index", "int32", "1+"),
         Field("error_code", "int16", "1+"),
@@ -216,51 +134,31 @@ class PartitionData(Message):
         Field("acquired_records", AcquiredRecords, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        error_code: int = 0,
-        error_message: str | None = None,
-        acknowledge_error_code: int = 0,
-        acknowledge_error_message: str | None = None,
-        current_leader: LeaderIdAndEpoch | None = None,
-        records: Buffer | None = None,
-        acquired_records: list[AcquiredRecords] | None = None,
-    ) -> None:
-        self.partition_index = partition_index
-        self.error_code = error_code
-        self.error_message = error_message
-        self.acknowledge_error_code = acknowledge_error_code
-        self.acknowledge_error_message = acknowledge_error_message
-        self.current_leader = LeaderIdAndEpoch() if current_leader is None else current_leader
-        self.records = records
-        self.acquired_records = [] if acquired_records is None else acquired_records
+    partition_index: int = 0
+    error_code: int = 0
+    error_message: str | None = None
+    acknowledge_error_code: int = 0
+    acknowledge_error_message: str | None = None
+    current_leader: LeaderIdAndEpoch = field(default_factory=LeaderIdAndEpoch)
+    records: Buffer | None = None
+    acquired_records: list[AcquiredRecords] = field(default_factory=list)
 
 
-class ShareFetchableTopicResponse(Message):
+class ShareFetchableTopicResponse(GeneratedMessage, kw_only=True):
     """Inside :class:`ShareFetchResponse`."""
 
-    __slots__ = ("topic_id", "partitions")
     FIELDS = (
         Field("topic_id", "uuid", "1+"),
         Field("partitions", PartitionData, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_id: UUID = NO_UUID,
-        partitions: list[PartitionData] | None = None,
-    ) -> None:
-        self.topic_id = topic_id
-        self.partitions = [] if partitions is None else partitions
+    topic_id: UUID = NO_UUID
+    partitions: list[PartitionData] = field(default_factory=list)
 
 
-class NodeEndpoint(Message):
+class NodeEndpoint(GeneratedMessage, kw_only=True):
     """Inside :class:`ShareFetchResponse`."""
 
-    __slots__ = ("node_id", "host", "port", "rack")
     FIELDS = (
         Field("node_id", "int32", "1+"),
         Field("host", "string", "1+"),
@@ -268,31 +166,15 @@ class NodeEndpoint(Message):
         Field("rack", "string", "1+", nullable="1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        node_id: int = 0,
-        host: str = "",
-        port: int = 0,
-        rack: str | None = None,
-    ) -> None:
-        self.node_id = node_id
-        self.host = host
-        self.port = port
-        self.rack = rack
+    node_id: int = 0
+    host: str = ""
+    port: int = 0
+    rack: str | None = None
 
 
-class ShareFetchResponse(Message):
+class ShareFetchResponse(GeneratedMessage, kw_only=True):
     """Versions 1 to 2."""
 
-    __slots__ = (
-        "throttle_time_ms",
-        "error_code",
-        "error_message",
-        "acquisition_lock_timeout_ms",
-        "responses",
-        "node_endpoints",
-    )
     API_KEY = 78
     VERSIONS = "1-2"
     FLEXIBLE = "1+"
@@ -305,19 +187,9 @@ class ShareFetchResponse(Message):
         Field("node_endpoints", NodeEndpoint, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        error_message: str | None = None,
-        acquisition_lock_timeout_ms: int = 0,
-        responses: list[ShareFetchableTopicResponse] | None = None,
-        node_endpoints: list[NodeEndpoint] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.error_message = error_message
-        self.acquisition_lock_timeout_ms = acquisition_lock_timeout_ms
-        self.responses = [] if responses is None else responses
-        self.node_endpoints = [] if node_endpoints is None else node_endpoints
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    error_message: str | None = None
+    acquisition_lock_timeout_ms: int = 0
+    responses: list[ShareFetchableTopicResponse] = field(default_factory=list)
+    node_endpoints: list[NodeEndpoint] = field(default_factory=list)

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from ottla.wire.schema import NO_UUID, Field, Message
+from msgspec import field
+
+from ottla.wire.schema import NO_UUID, Field, GeneratedMessage
 
 
-class ShareGroupHeartbeatRequest(Message):
+class ShareGroupHeartbeatRequest(GeneratedMessage, kw_only=True):
     """Versions 1 to 1."""
 
-    __slots__ = ("group_id", "member_id", "member_epoch", "rack_id", "subscribed_topic_names")
     API_KEY = 76
     VERSIONS = "1-1"
     FLEXIBLE = "1+"
@@ -22,69 +23,38 @@ class ShareGroupHeartbeatRequest(Message):
         Field("subscribed_topic_names", "string", "1+", nullable="1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        group_id: str = "",
-        member_id: str = "",
-        member_epoch: int = 0,
-        rack_id: str | None = None,
-        subscribed_topic_names: list[str] | None = None,
-    ) -> None:
-        self.group_id = group_id
-        self.member_id = member_id
-        self.member_epoch = member_epoch
-        self.rack_id = rack_id
-        self.subscribed_topic_names = subscribed_topic_names
+    group_id: str = ""
+    member_id: str = ""
+    member_epoch: int = 0
+    rack_id: str | None = None
+    subscribed_topic_names: list[str] | None = None
 
 
-class TopicPartitions(Message):
+class TopicPartitions(GeneratedMessage, kw_only=True):
     """Inside :class:`ShareGroupHeartbeatResponse`."""
 
-    __slots__ = ("topic_id", "partitions")
     FIELDS = (
         Field("topic_id", "uuid", "1+"),
         Field("partitions", "int32", "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_id: UUID = NO_UUID,
-        partitions: list[int] | None = None,
-    ) -> None:
-        self.topic_id = topic_id
-        self.partitions = [] if partitions is None else partitions
+    topic_id: UUID = NO_UUID
+    partitions: list[int] = field(default_factory=list)
 
 
-class Assignment(Message):
+class Assignment(GeneratedMessage, kw_only=True):
     """Inside :class:`ShareGroupHeartbeatResponse`."""
 
-    __slots__ = ("topic_partitions",)
     FIELDS = (
         Field("topic_partitions", TopicPartitions, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_partitions: list[TopicPartitions] | None = None,
-    ) -> None:
-        self.topic_partitions = [] if topic_partitions is None else topic_partitions
+    topic_partitions: list[TopicPartitions] = field(default_factory=list)
 
 
-class ShareGroupHeartbeatResponse(Message):
+class ShareGroupHeartbeatResponse(GeneratedMessage, kw_only=True):
     """Versions 1 to 1."""
 
-    __slots__ = (
-        "throttle_time_ms",
-        "error_code",
-        "error_message",
-        "member_id",
-        "member_epoch",
-        "heartbeat_interval_ms",
-        "assignment",
-    )
     API_KEY = 76
     VERSIONS = "1-1"
     FLEXIBLE = "1+"
@@ -98,21 +68,10 @@ class ShareGroupHeartbeatResponse(Message):
         Field("assignment", Assignment, "1+", nullable="1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        error_message: str | None = None,
-        member_id: str | None = None,
-        member_epoch: int = 0,
-        heartbeat_interval_ms: int = 0,
-        assignment: Assignment | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.error_message = error_message
-        self.member_id = member_id
-        self.member_epoch = member_epoch
-        self.heartbeat_interval_ms = heartbeat_interval_ms
-        self.assignment = assignment
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    error_message: str | None = None
+    member_id: str | None = None
+    member_epoch: int = 0
+    heartbeat_interval_ms: int = 0
+    assignment: Assignment | None = None

@@ -2,40 +2,26 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class SyncGroupRequestAssignment(Message):
+class SyncGroupRequestAssignment(GeneratedMessage, kw_only=True):
     """Inside :class:`SyncGroupRequest`."""
 
-    __slots__ = ("member_id", "assignment")
     FIELDS = (
         Field("member_id", "string", "0+"),
         Field("assignment", "bytes", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        member_id: str = "",
-        assignment: bytes = b'',
-    ) -> None:
-        self.member_id = member_id
-        self.assignment = assignment
+    member_id: str = ""
+    assignment: bytes = b''
 
 
-class SyncGroupRequest(Message):
+class SyncGroupRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 5."""
 
-    __slots__ = (
-        "group_id",
-        "generation_id",
-        "member_id",
-        "group_instance_id",
-        "protocol_type",
-        "protocol_name",
-        "assignments",
-    )
     API_KEY = 14
     VERSIONS = "0-5"
     FLEXIBLE = "4+"
@@ -49,30 +35,18 @@ class SyncGroupRequest(Message):
         Field("assignments", SyncGroupRequestAssignment, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        group_id: str = "",
-        generation_id: int = 0,
-        member_id: str = "",
-        group_instance_id: str | None = None,
-        protocol_type: str | None = None,
-        protocol_name: str | None = None,
-        assignments: list[SyncGroupRequestAssignment] | None = None,
-    ) -> None:
-        self.group_id = group_id
-        self.generation_id = generation_id
-        self.member_id = member_id
-        self.group_instance_id = group_instance_id
-        self.protocol_type = protocol_type
-        self.protocol_name = protocol_name
-        self.assignments = [] if assignments is None else assignments
+    group_id: str = ""
+    generation_id: int = 0
+    member_id: str = ""
+    group_instance_id: str | None = None
+    protocol_type: str | None = None
+    protocol_name: str | None = None
+    assignments: list[SyncGroupRequestAssignment] = field(default_factory=list)
 
 
-class SyncGroupResponse(Message):
+class SyncGroupResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 5."""
 
-    __slots__ = ("throttle_time_ms", "error_code", "protocol_type", "protocol_name", "assignment")
     API_KEY = 14
     VERSIONS = "0-5"
     FLEXIBLE = "4+"
@@ -84,17 +58,8 @@ class SyncGroupResponse(Message):
         Field("assignment", "bytes", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        protocol_type: str | None = None,
-        protocol_name: str | None = None,
-        assignment: bytes = b'',
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.protocol_type = protocol_type
-        self.protocol_name = protocol_name
-        self.assignment = assignment
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    protocol_type: str | None = None
+    protocol_name: str | None = None
+    assignment: bytes = b''

@@ -4,18 +4,14 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from ottla.wire.schema import NO_UUID, Field, Message
+from msgspec import field
+
+from ottla.wire.schema import NO_UUID, Field, GeneratedMessage
 
 
-class TxnOffsetCommitRequestPartition(Message):
+class TxnOffsetCommitRequestPartition(GeneratedMessage, kw_only=True):
     """Inside :class:`TxnOffsetCommitRequest`."""
 
-    __slots__ = (
-        "partition_index",
-        "committed_offset",
-        "committed_leader_epoch",
-        "committed_metadata",
-    )
     FIELDS = (
         Field("partition_index", "int32", "0+"),
         Field("committed_offset", "int64", "0+"),
@@ -23,55 +19,29 @@ class TxnOffsetCommitRequestPartition(Message):
         Field("committed_metadata", "string", "0+", nullable="0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        committed_offset: int = 0,
-        committed_leader_epoch: int = -1,
-        committed_metadata: str | None = None,
-    ) -> None:
-        self.partition_index = partition_index
-        self.committed_offset = committed_offset
-        self.committed_leader_epoch = committed_leader_epoch
-        self.committed_metadata = committed_metadata
+    partition_index: int = 0
+    committed_offset: int = 0
+    committed_leader_epoch: int = -1
+    committed_metadata: str | None = None
 
 
-class TxnOffsetCommitRequestTopic(Message):
+class TxnOffsetCommitRequestTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`TxnOffsetCommitRequest`."""
 
-    __slots__ = ("topic_id", "name", "partitions")
     FIELDS = (
         Field("topic_id", "uuid", "6+"),
         Field("name", "string", "0-5"),
         Field("partitions", TxnOffsetCommitRequestPartition, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_id: UUID = NO_UUID,
-        name: str = "",
-        partitions: list[TxnOffsetCommitRequestPartition] | None = None,
-    ) -> None:
-        self.topic_id = topic_id
-        self.name = name
-        self.partitions = [] if partitions is None else partitions
+    topic_id: UUID = NO_UUID
+    name: str = ""
+    partitions: list[TxnOffsetCommitRequestPartition] = field(default_factory=list)
 
 
-class TxnOffsetCommitRequest(Message):
+class TxnOffsetCommitRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 6."""
 
-    __slots__ = (
-        "transactional_id",
-        "group_id",
-        "producer_id",
-        "producer_epoch",
-        "generation_id",
-        "member_id",
-        "group_instance_id",
-        "topics",
-    )
     API_KEY = 28
     VERSIONS = "0-6"
     FLEXIBLE = "3+"
@@ -86,73 +56,45 @@ class TxnOffsetCommitRequest(Message):
         Field("topics", TxnOffsetCommitRequestTopic, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        transactional_id: str = "",
-        group_id: str = "",
-        producer_id: int = 0,
-        producer_epoch: int = 0,
-        generation_id: int = -1,
-        member_id: str = "",
-        group_instance_id: str | None = None,
-        topics: list[TxnOffsetCommitRequestTopic] | None = None,
-    ) -> None:
-        self.transactional_id = transactional_id
-        self.group_id = group_id
-        self.producer_id = producer_id
-        self.producer_epoch = producer_epoch
-        self.generation_id = generation_id
-        self.member_id = member_id
-        self.group_instance_id = group_instance_id
-        self.topics = [] if topics is None else topics
+    transactional_id: str = ""
+    group_id: str = ""
+    producer_id: int = 0
+    producer_epoch: int = 0
+    generation_id: int = -1
+    member_id: str = ""
+    group_instance_id: str | None = None
+    topics: list[TxnOffsetCommitRequestTopic] = field(default_factory=list)
 
 
-class TxnOffsetCommitResponsePartition(Message):
+class TxnOffsetCommitResponsePartition(GeneratedMessage, kw_only=True):
     """Inside :class:`TxnOffsetCommitResponse`."""
 
-    __slots__ = ("partition_index", "error_code")
     FIELDS = (
         Field("partition_index", "int32", "0+"),
         Field("error_code", "int16", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        error_code: int = 0,
-    ) -> None:
-        self.partition_index = partition_index
-        self.error_code = error_code
+    partition_index: int = 0
+    error_code: int = 0
 
 
-class TxnOffsetCommitResponseTopic(Message):
+class TxnOffsetCommitResponseTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`TxnOffsetCommitResponse`."""
 
-    __slots__ = ("topic_id", "name", "partitions")
     FIELDS = (
         Field("topic_id", "uuid", "6+"),
         Field("name", "string", "0-5"),
         Field("partitions", TxnOffsetCommitResponsePartition, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        topic_id: UUID = NO_UUID,
-        name: str = "",
-        partitions: list[TxnOffsetCommitResponsePartition] | None = None,
-    ) -> None:
-        self.topic_id = topic_id
-        self.name = name
-        self.partitions = [] if partitions is None else partitions
+    topic_id: UUID = NO_UUID
+    name: str = ""
+    partitions: list[TxnOffsetCommitResponsePartition] = field(default_factory=list)
 
 
-class TxnOffsetCommitResponse(Message):
+class TxnOffsetCommitResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 6."""
 
-    __slots__ = ("throttle_time_ms", "topics")
     API_KEY = 28
     VERSIONS = "0-6"
     FLEXIBLE = "3+"
@@ -161,11 +103,5 @@ class TxnOffsetCommitResponse(Message):
         Field("topics", TxnOffsetCommitResponseTopic, "0+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        topics: list[TxnOffsetCommitResponseTopic] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.topics = [] if topics is None else topics
+    throttle_time_ms: int = 0
+    topics: list[TxnOffsetCommitResponseTopic] = field(default_factory=list)

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class UnregisterBrokerRequest(Message):
+class UnregisterBrokerRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("broker_id",)
     API_KEY = 64
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -16,18 +15,12 @@ class UnregisterBrokerRequest(Message):
         Field("broker_id", "int32", "0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        broker_id: int = 0,
-    ) -> None:
-        self.broker_id = broker_id
+    broker_id: int = 0
 
 
-class UnregisterBrokerResponse(Message):
+class UnregisterBrokerResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 0."""
 
-    __slots__ = ("throttle_time_ms", "error_code", "error_message")
     API_KEY = 64
     VERSIONS = "0-0"
     FLEXIBLE = "0+"
@@ -37,13 +30,6 @@ class UnregisterBrokerResponse(Message):
         Field("error_message", "string", "0+", nullable="0+"),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        error_message: str | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.error_message = error_message
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    error_message: str | None = None

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class FeatureUpdateKey(Message):
+class FeatureUpdateKey(GeneratedMessage, kw_only=True):
     """Inside :class:`UpdateFeaturesRequest`."""
 
-    __slots__ = ("feature", "max_version_level", "upgrade_type", "allow_downgrade")
     FIELDS = (
         Field("feature", "string", "0+"),
         Field("max_version_level", "int16", "0+"),
@@ -16,24 +17,15 @@ class FeatureUpdateKey(Message):
         Field("allow_downgrade", "bool", "0"),
     )
 
-    def __init__(
-        self,
-        *,
-        feature: str = "",
-        max_version_level: int = 0,
-        upgrade_type: int = 1,
-        allow_downgrade: bool = False,
-    ) -> None:
-        self.feature = feature
-        self.max_version_level = max_version_level
-        self.upgrade_type = upgrade_type
-        self.allow_downgrade = allow_downgrade
+    feature: str = ""
+    max_version_level: int = 0
+    upgrade_type: int = 1
+    allow_downgrade: bool = False
 
 
-class UpdateFeaturesRequest(Message):
+class UpdateFeaturesRequest(GeneratedMessage, kw_only=True):
     """Versions 0 to 2."""
 
-    __slots__ = ("timeout_ms", "feature_updates", "validate_only")
     API_KEY = 57
     VERSIONS = "0-2"
     FLEXIBLE = "0+"
@@ -43,44 +35,28 @@ class UpdateFeaturesRequest(Message):
         Field("validate_only", "bool", "1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        timeout_ms: int = 60000,
-        feature_updates: list[FeatureUpdateKey] | None = None,
-        validate_only: bool = False,
-    ) -> None:
-        self.timeout_ms = timeout_ms
-        self.feature_updates = [] if feature_updates is None else feature_updates
-        self.validate_only = validate_only
+    timeout_ms: int = 60000
+    feature_updates: list[FeatureUpdateKey] = field(default_factory=list)
+    validate_only: bool = False
 
 
-class UpdatableFeatureResult(Message):
+class UpdatableFeatureResult(GeneratedMessage, kw_only=True):
     """Inside :class:`UpdateFeaturesResponse`."""
 
-    __slots__ = ("feature", "error_code", "error_message")
     FIELDS = (
         Field("feature", "string", "0-1"),
         Field("error_code", "int16", "0-1"),
         Field("error_message", "string", "0-1", nullable="0-1"),
     )
 
-    def __init__(
-        self,
-        *,
-        feature: str = "",
-        error_code: int = 0,
-        error_message: str | None = None,
-    ) -> None:
-        self.feature = feature
-        self.error_code = error_code
-        self.error_message = error_message
+    feature: str = ""
+    error_code: int = 0
+    error_message: str | None = None
 
 
-class UpdateFeaturesResponse(Message):
+class UpdateFeaturesResponse(GeneratedMessage, kw_only=True):
     """Versions 0 to 2."""
 
-    __slots__ = ("throttle_time_ms", "error_code", "error_message", "results")
     API_KEY = 57
     VERSIONS = "0-2"
     FLEXIBLE = "0+"
@@ -91,15 +67,7 @@ class UpdateFeaturesResponse(Message):
         Field("results", UpdatableFeatureResult, "0-1", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        throttle_time_ms: int = 0,
-        error_code: int = 0,
-        error_message: str | None = None,
-        results: list[UpdatableFeatureResult] | None = None,
-    ) -> None:
-        self.throttle_time_ms = throttle_time_ms
-        self.error_code = error_code
-        self.error_message = error_message
-        self.results = [] if results is None else results
+    throttle_time_ms: int = 0
+    error_code: int = 0
+    error_message: str | None = None
+    results: list[UpdatableFeatureResult] = field(default_factory=list)

@@ -2,39 +2,26 @@
 
 from __future__ import annotations
 
-from ottla.wire.schema import Field, Message
+from msgspec import field
+
+from ottla.wire.schema import Field, GeneratedMessage
 
 
-class WritableTxnMarkerTopic(Message):
+class WritableTxnMarkerTopic(GeneratedMessage, kw_only=True):
     """Inside :class:`WriteTxnMarkersRequest`."""
 
-    __slots__ = ("name", "partition_indexes")
     FIELDS = (
         Field("name", "string", "1+"),
         Field("partition_indexes", "int32", "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        partition_indexes: list[int] | None = None,
-    ) -> None:
-        self.name = name
-        self.partition_indexes = [] if partition_indexes is None else partition_indexes
+    name: str = ""
+    partition_indexes: list[int] = field(default_factory=list)
 
 
-class WritableTxnMarker(Message):
+class WritableTxnMarker(GeneratedMessage, kw_only=True):
     """Inside :class:`WriteTxnMarkersRequest`."""
 
-    __slots__ = (
-        "producer_id",
-        "producer_epoch",
-        "transaction_result",
-        "topics",
-        "coordinator_epoch",
-        "transaction_version",
-    )
     FIELDS = (
         Field("producer_id", "int64", "1+"),
         Field("producer_epoch", "int16", "1+"),
@@ -44,28 +31,17 @@ class WritableTxnMarker(Message):
         Field("transaction_version", "int8", "2+"),
     )
 
-    def __init__(
-        self,
-        *,
-        producer_id: int = 0,
-        producer_epoch: int = 0,
-        transaction_result: bool = False,
-        topics: list[WritableTxnMarkerTopic] | None = None,
-        coordinator_epoch: int = 0,
-        transaction_version: int = 0,
-    ) -> None:
-        self.producer_id = producer_id
-        self.producer_epoch = producer_epoch
-        self.transaction_result = transaction_result
-        self.topics = [] if topics is None else topics
-        self.coordinator_epoch = coordinator_epoch
-        self.transaction_version = transaction_version
+    producer_id: int = 0
+    producer_epoch: int = 0
+    transaction_result: bool = False
+    topics: list[WritableTxnMarkerTopic] = field(default_factory=list)
+    coordinator_epoch: int = 0
+    transaction_version: int = 0
 
 
-class WriteTxnMarkersRequest(Message):
+class WriteTxnMarkersRequest(GeneratedMessage, kw_only=True):
     """Versions 1 to 2."""
 
-    __slots__ = ("markers",)
     API_KEY = 27
     VERSIONS = "1-2"
     FLEXIBLE = "1+"
@@ -73,75 +49,48 @@ class WriteTxnMarkersRequest(Message):
         Field("markers", WritableTxnMarker, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        markers: list[WritableTxnMarker] | None = None,
-    ) -> None:
-        self.markers = [] if markers is None else markers
+    markers: list[WritableTxnMarker] = field(default_factory=list)
 
 
-class WritableTxnMarkerPartitionResult(Message):
+class WritableTxnMarkerPartitionResult(GeneratedMessage, kw_only=True):
     """Inside :class:`WriteTxnMarkersResponse`."""
 
-    __slots__ = ("partition_index", "error_code")
     FIELDS = (
         Field("partition_index", "int32", "1+"),
         Field("error_code", "int16", "1+"),
     )
 
-    def __init__(
-        self,
-        *,
-        partition_index: int = 0,
-        error_code: int = 0,
-    ) -> None:
-        self.partition_index = partition_index
-        self.error_code = error_code
+    partition_index: int = 0
+    error_code: int = 0
 
 
-class WritableTxnMarkerTopicResult(Message):
+class WritableTxnMarkerTopicResult(GeneratedMessage, kw_only=True):
     """Inside :class:`WriteTxnMarkersResponse`."""
 
-    __slots__ = ("name", "partitions")
     FIELDS = (
         Field("name", "string", "1+"),
         Field("partitions", WritableTxnMarkerPartitionResult, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        name: str = "",
-        partitions: list[WritableTxnMarkerPartitionResult] | None = None,
-    ) -> None:
-        self.name = name
-        self.partitions = [] if partitions is None else partitions
+    name: str = ""
+    partitions: list[WritableTxnMarkerPartitionResult] = field(default_factory=list)
 
 
-class WritableTxnMarkerResult(Message):
+class WritableTxnMarkerResult(GeneratedMessage, kw_only=True):
     """Inside :class:`WriteTxnMarkersResponse`."""
 
-    __slots__ = ("producer_id", "topics")
     FIELDS = (
         Field("producer_id", "int64", "1+"),
         Field("topics", WritableTxnMarkerTopicResult, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        producer_id: int = 0,
-        topics: list[WritableTxnMarkerTopicResult] | None = None,
-    ) -> None:
-        self.producer_id = producer_id
-        self.topics = [] if topics is None else topics
+    producer_id: int = 0
+    topics: list[WritableTxnMarkerTopicResult] = field(default_factory=list)
 
 
-class WriteTxnMarkersResponse(Message):
+class WriteTxnMarkersResponse(GeneratedMessage, kw_only=True):
     """Versions 1 to 2."""
 
-    __slots__ = ("markers",)
     API_KEY = 27
     VERSIONS = "1-2"
     FLEXIBLE = "1+"
@@ -149,9 +98,4 @@ class WriteTxnMarkersResponse(Message):
         Field("markers", WritableTxnMarkerResult, "1+", array=True),
     )
 
-    def __init__(
-        self,
-        *,
-        markers: list[WritableTxnMarkerResult] | None = None,
-    ) -> None:
-        self.markers = [] if markers is None else markers
+    markers: list[WritableTxnMarkerResult] = field(default_factory=list)
