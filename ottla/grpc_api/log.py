@@ -55,7 +55,7 @@ class LogServicer(log_pb2_grpc.LogServicer):
     ) -> log_pb2.ProduceResponse:
         async with self._calls.call("Produce", context):
             begun = await begin_produce(self._services.produce, request, self._clock)
-            return await begun.response()
+            return begun.response(await begun.pending.wait())
 
     # The stubs know streams as generators only; reading and writing through the context, as the two
     # streams here do, is the other form that grpc.aio serves.

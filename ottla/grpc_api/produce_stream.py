@@ -1,9 +1,9 @@
 """One ``ProduceStream`` call: receives requests and sends responses in the same order.
 
 Two coroutines share a queue. The *reader* takes a request from the stream, appends its batches at
-once, and queues the pending acknowledgement without waiting for it. The *writer* responds from the
-head of the queue as each is acknowledged. So many requests are in flight and one sync covers them
-all, while appends and responses both stay in the order sent.
+once, and queues the pending acknowledgement without waiting for it. The *writer* is woken by
+commits, and responds from the head of the queue. So many requests are in flight and one sync covers
+them all, while appends and responses both stay in the order sent.
 
 Unacknowledged bytes are bounded: beyond the bound the reader stops, gRPC's window fills, and the
 client waits. If a request fails as a whole, the earlier ones get their responses, and then the call
@@ -16,6 +16,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import deque
+from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -23,6 +24,7 @@ import grpc
 from msgspec import Struct
 
 from ottla.cluster.api.services import (
+    PartitionAppended,
     PartitionToAppend,
     PendingProduce,
     ProduceService,
@@ -33,7 +35,7 @@ from ottla.grpc_api.admission import Reception
 from ottla.grpc_api.calls import StreamCall
 from ottla.grpc_api.structured import in_background
 from ottla.grpc_common.streams import next_request
-from ottla.model.errors import RequestTimedOutError, ThrottlingQuotaExceededError
+from ottla.model.errors import RequestTimedOutError, Result, ThrottlingQuotaExceededError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import (
     BATCHES_PER_REQUEST_MAX,
@@ -56,7 +58,7 @@ we measured, with 64 KiB batches.
 
 
 class BegunProduce(Struct, frozen=True):
-    """A request whose batches were appended; its answer is outstanding."""
+    """A request whose batches were appended; its response is outstanding."""
 
     correlation_id: int
     partitions: list[TopicPartition]
@@ -65,11 +67,8 @@ class BegunProduce(Struct, frozen=True):
     size_bytes: int
     arrived_s: float
 
-    async def response(self) -> log_pb2.ProduceResponse:
-        """Wait for the acknowledgement and make the answer."""
-        results = self.pending.results()
-        if results is None:
-            results = await self.pending.wait()
+    def response(self, results: Sequence[Result[PartitionAppended]]) -> log_pb2.ProduceResponse:
+        """Return the response that has the results of :attr:`pending`."""
         response = log_pb2.ProduceResponse(correlation_id=self.correlation_id)
         for index, topic_partition in enumerate(self.partitions):
             convert.add_appended(response, topic_partition, results[index])
@@ -172,7 +171,7 @@ class ProduceStream:
             self._reception.release()
             self._unanswered.append(begun)
             self._unanswered_bytes += begun.size_bytes
-            self._changed.set()
+            begun.pending.when_done(self._changed.set)
             while self._unanswered_bytes > PRODUCE_STREAM_UNANSWERED_BYTES_MAX:
                 await self._wait_change()
 
@@ -201,11 +200,12 @@ class ProduceStream:
 
     async def _write_until_done(self, reader: asyncio.Task[None]) -> None:
         while self._unanswered or not reader.done():
-            if not self._unanswered:
+            results = self._unanswered[0].pending.results() if self._unanswered else None
+            if results is None:
                 await self._wait_change()
                 continue
             begun = self._unanswered[0]
-            await self._context.write(await begun.response())
+            await self._context.write(begun.response(results))
             self._answered(time.perf_counter() - begun.arrived_s)
             self._unanswered.popleft()
             self._unanswered_bytes -= begun.size_bytes

@@ -126,24 +126,64 @@ def _unchanged(response: M) -> M:
     return response
 
 
-class Begun(Struct, Generic[M], frozen=True):
-    """Everything whose order matters is done; only the response is outstanding."""
+class Begun(Generic[M]):
+    """A request whose order-sensitive work is done; only its response is outstanding."""
 
-    outstanding: Awaitable[Any]
-    """A future is cheapest: anything else is awaited by a task of its own."""
-    respond: Callable[[Any], M | None] = _unchanged
-    """Makes the response from the result of ``outstanding``."""
+    __slots__ = ()
 
-    @staticmethod
-    def ready(response: M | None) -> Begun[M]:
-        """Return a response that is known already, and only waits for its turn."""
-        known: asyncio.Future[M | None] = asyncio.get_running_loop().create_future()
-        known.set_result(response)
-        return Begun(known)
+    def when_ready(self, ready: Callable[[], None]) -> None:
+        """Call ``ready`` once, as soon as :meth:`build` may be called; possibly at once."""
+        raise NotImplementedError
+
+    def build(self) -> M | None:
+        """Return the response, or raise as a handler does."""
+        raise NotImplementedError
+
+    def abandon(self) -> None:
+        """Stop any work for a response that nobody will read."""
 
     async def response(self) -> M | None:
         """Wait for the response."""
-        return self.respond(await self.outstanding)
+        is_ready = asyncio.Event()
+        self.when_ready(is_ready.set)
+        await is_ready.wait()
+        return self.build()
+
+
+class KnownResponse(Begun[M]):
+    """A response that only waits for its turn."""
+
+    __slots__ = ("_response",)
+
+    def __init__(self, response: M | None) -> None:
+        self._response = response
+
+    def when_ready(self, ready: Callable[[], None]) -> None:
+        ready()
+
+    def build(self) -> M | None:
+        return self._response
+
+
+class FutureResponse(Begun[M]):
+    """A response that ``respond`` makes from the result of a future or a coroutine."""
+
+    __slots__ = ("_future", "_respond")
+
+    def __init__(
+        self, outstanding: Awaitable[Any], respond: Callable[[Any], M | None] = _unchanged
+    ) -> None:
+        self._future = asyncio.ensure_future(outstanding)
+        self._respond = respond
+
+    def when_ready(self, ready: Callable[[], None]) -> None:
+        self._future.add_done_callback(lambda _: ready())
+
+    def build(self) -> M | None:
+        return self._respond(self._future.result())
+
+    def abandon(self) -> None:
+        self._future.cancel()
 
 
 Handler = Callable[

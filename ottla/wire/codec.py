@@ -48,10 +48,8 @@ def read_request(api_key: int, version: int, frame: memoryview, offset: int) -> 
         MalformedError: the bytes are not this request, or it has more elements than
             :data:`~ottla.model.limits.WIRE_REQUEST_ELEMENTS_MAX`.
     """
-    reader = _request_reader(api_key, version)
-    # Something may stand behind it, as in Kafka: librdkafka asks for all topics in more bytes than
-    # its request has.
-    return _read(reader, frame, offset, WIRE_REQUEST_ELEMENTS_MAX)[0]
+    # Trailing bytes are ignored, as in Kafka: librdkafka's request for all topics has some.
+    return read_with(request_reader(api_key, version), frame, offset, WIRE_REQUEST_ELEMENTS_MAX)[0]
 
 
 def write_request(api_key: int, version: int, request: Message) -> list[Buffer]:
@@ -83,7 +81,7 @@ def read_message(
     """
     reader = _reader_of(kind, version)
     view = memoryview(content)
-    message, _ = _read(reader, view, 0, elements_max)
+    message, _ = read_with(reader, view, 0, elements_max)
     assert isinstance(message, kind)
     return message
 
@@ -123,8 +121,15 @@ def _class_of(api_key: int, suffix: str) -> type[Message]:
 
 
 @cache
-def _request_reader(api_key: int, version: int) -> Reader:
+def request_reader(api_key: int, version: int) -> Reader:
+    """Return the compiled reader of a request, for :func:`read_with`."""
     return _reader_of(request_class(api_key), version)
+
+
+@cache
+def response_writer(api_key: int, version: int) -> Writer:
+    """Return the compiled writer of a response."""
+    return _writer_of(response_class(api_key), version)
 
 
 def _reader_of(kind: type[Message], version: int) -> Reader:
@@ -150,7 +155,7 @@ def is_flexible(kind: type[Message], version: int) -> bool:
 
 
 def _read_all(reader: Reader, frame: memoryview, offset: int, elements_max: int) -> Message:
-    message, stop = _read(reader, frame, offset, elements_max)
+    message, stop = read_with(reader, frame, offset, elements_max)
     if stop != len(frame):
         raise MalformedError(
             f"the sender put {len(frame) - stop} bytes after the end of {type(message).__name__}"
@@ -158,7 +163,10 @@ def _read_all(reader: Reader, frame: memoryview, offset: int, elements_max: int)
     return message
 
 
-def _read(reader: Reader, view: memoryview, offset: int, elements_max: int) -> tuple[Message, int]:
+def read_with(
+    reader: Reader, view: memoryview, offset: int, elements_max: int
+) -> tuple[Message, int]:
+    """Return a message and its end; raises :exc:`MalformedError`."""
     try:
         return reader(view, offset, len(view), elements_max)
     except (IndexError, StructError) as error:

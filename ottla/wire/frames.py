@@ -20,17 +20,22 @@ import msgspec
 from ottla.model.errors import UnsupportedVersionError
 from ottla.model.limits import WIRE_REQUEST_ELEMENTS_MAX
 from ottla.wire.api_keys import ApiKey
-from ottla.wire.codec import write_parts
+from ottla.wire.codec import read_with, request_reader, response_writer, write_parts
 from ottla.wire.malformed import MalformedError, bad_length
 from ottla.wire.messages.catalogue import APIS
 from ottla.wire.schema import Buffer, Message
 from ottla.wire.varint import skip_tags
+from ottla.wire.writer import Writer
 
 _REQUEST: Final = Struct(">hhih")  # kind, version, correlation id, bytes of the client's name
 _SIZE: Final = Struct(">i")
 _SIZE_AND_ID: Final = Struct(">ii")
 
+_CORRELATION_ID_AT: Final = 4
+_CLIENT_ID_AT: Final = 8
 _HEADER_1_SIZE: Final = 10
+_REMEMBERED_HEADER_BYTES_MAX: Final = 1_024
+"""Client ids are far shorter. A longer header is decoded for every request."""
 _API_VERSIONS: Final = int(ApiKey.API_VERSIONS)
 
 
@@ -96,6 +101,55 @@ def read_request_header(frame: memoryview) -> tuple[RequestHeader, int]:
     return header, position
 
 
+def read_correlation_id(frame: memoryview) -> int:
+    """Return the correlation id of a request of any version."""
+    correlation_id: int = _SIZE.unpack_from(frame, _CORRELATION_ID_AT)[0]
+    return correlation_id
+
+
+class RequestCodec:
+    """Decodes requests whose headers differ only in the correlation id, and encodes responses."""
+
+    __slots__ = (
+        "_api_key",
+        "_body_at",
+        "_header_end",
+        "_reader",
+        "_response_header_bytes",
+        "_version",
+        "_writer",
+        "client_id",
+    )
+
+    def __init__(self, frame: memoryview) -> None:
+        """Decode the header of the first request; raises as :func:`read_request_header`."""
+        header, self._body_at = read_request_header(frame)
+        self._api_key, self._version = api_key, version = header.api_key, header.api_version
+        self.client_id: Final = header.client_id
+        is_short = self._body_at <= _REMEMBERED_HEADER_BYTES_MAX
+        self._header_end = frame[_CLIENT_ID_AT : self._body_at].tobytes() if is_short else None
+        self._reader = request_reader(api_key, version)
+        self._writer = response_writer(api_key, version)
+        self._response_header_bytes = _response_header_bytes(api_key, version)
+
+    def matches(self, api_key: int, version: int, frame: memoryview) -> bool:
+        """Whether a request has the header of the first one, apart from the correlation id."""
+        return (
+            api_key == self._api_key
+            and version == self._version
+            and frame[_CLIENT_ID_AT : self._body_at].tobytes() == self._header_end
+        )
+
+    def read(self, frame: memoryview) -> tuple[int, Message]:
+        """Return the correlation id and the body; raises :exc:`MalformedError`."""
+        request, _ = read_with(self._reader, frame, self._body_at, WIRE_REQUEST_ELEMENTS_MAX)
+        return read_correlation_id(frame), request
+
+    def write(self, correlation_id: int, response: Message) -> list[Buffer]:
+        """Return a response as :func:`write_response_frame` does."""
+        return _response_frame(self._writer, self._response_header_bytes, correlation_id, response)
+
+
 def write_request_frame(
     api_key: int, version: int, correlation_id: int, client_id: str | None, request: Message
 ) -> list[Buffer]:
@@ -117,9 +171,24 @@ def write_response_frame(
 
     Big records among them are those of the message, not copies.
     """
+    writer, header_bytes = (
+        response_writer(api_key, version),
+        _response_header_bytes(api_key, version),
+    )
+    return _response_frame(writer, header_bytes, correlation_id, response)
+
+
+def _response_header_bytes(api_key: int, version: int) -> int:
     has_tags = version >= APIS[api_key].version_flexible and api_key != _API_VERSIONS
-    start = bytearray(_SIZE_AND_ID.size + has_tags)
-    parts = write_parts(response, version, start)
+    return _SIZE_AND_ID.size + has_tags
+
+
+def _response_frame(
+    writer: Writer, header_bytes: int, correlation_id: int, response: Message
+) -> list[Buffer]:
+    start = bytearray(header_bytes)
+    parts: list[Buffer] = []
+    parts.append(writer(response, start, parts))
     size = -_SIZE.size
     for part in parts:
         size += len(part)

@@ -106,6 +106,10 @@ class Pending:
     def results(self) -> list[Result[PartitionAppended]] | None:
         return self.answer if self.released.is_set() else None
 
+    def when_done(self, done) -> None:
+        self.waiting = asyncio.ensure_future(self.wait())
+        self.waiting.add_done_callback(lambda _: done())
+
     async def wait(self) -> list[Result[PartitionAppended]]:
         await self.released.wait()
         return self.answer

@@ -109,6 +109,13 @@ class PendingProduce(Protocol):
     def results(self) -> list[Result[PartitionAppended]] | None:
         """The results if they are known already, else ``None``. Never waits."""
 
+    def when_done(self, done: Callable[[], None]) -> None:
+        """Call ``done`` once when :meth:`results` are known; at once if they already are.
+
+        It may run inside the commit, so it must not wait, raise or append. There is one callback
+        per append: a caller uses either this method or :meth:`wait`.
+        """
+
     def wait(self) -> Awaitable[list[Result[PartitionAppended]]]:
         """Wait until every partition is acknowledged as asked, failed or timed out."""
 

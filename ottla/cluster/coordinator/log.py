@@ -189,7 +189,7 @@ class GroupLog:
         commits = self._context.commits
         commits.check_capacity(1)
         deadline_ms = self._context.clock.now_ms() + timeout_ms
-        commits.watch(self.topic_partition, end_offset, deadline_ms, lambda _, why: done(why))
+        commits.watch(self.topic_partition, end_offset, deadline_ms, done)
 
     async def wait_committed(self, *, end_offset: Offset, timeout_ms: int) -> None:
         """Wait until everything below ``end_offset`` is committed.

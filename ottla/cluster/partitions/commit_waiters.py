@@ -9,6 +9,10 @@ rings at the earliest deadline seen and sweeps all queues; under steady traffic 
 per request timeout. Sweeps are spaced in proportion to their size, which delays a timeout by about
 100 ms when the broker has as many waiters as it allows.
 
+A waiter's callback runs inside :meth:`CommitWaiters.advance`, so a response is written by the same
+callback of the event loop that commits its round. The callback must not wait, raise, append or
+watch.
+
 Everything runs on the event loop. Check the high watermark and then watch, without awaiting in
 between. A waiter cannot be cancelled: it ends with its commit, a failure, or its deadline.
 """
@@ -19,7 +23,6 @@ import asyncio
 import sys
 from bisect import insort
 from collections import defaultdict, deque
-from collections.abc import Callable
 from operator import itemgetter
 from typing import Final, TypeAlias
 
@@ -28,16 +31,12 @@ from ottla.model.ids import TopicPartition
 from ottla.model.limits import WAITERS_MAX
 from ottla.runtime.clock import Clock
 from ottla.runtime.deadline_timer import DeadlineTimer
-from ottla.runtime.purgatory import Outcome
-
-Done: TypeAlias = Callable[[TopicPartition, Outcome | OttlaError], None]
-"""Called once, from inside the partition's work: it must not wait, raise, append or watch."""
+from ottla.runtime.purgatory import Done, Outcome
 
 _Waiter: TypeAlias = tuple[int, int, Done]
 """End offset, deadline and callback."""
 
 REACHED: Final = Outcome.REACHED
-"""Looking up an enum member costs as much as a call."""
 
 _END_OFFSET: Final = itemgetter(0)
 _NEVER_MS: Final = sys.maxsize
@@ -93,7 +92,7 @@ class CommitWaiters:
         self.check_capacity(1)
         future: asyncio.Future[Outcome | OttlaError] = asyncio.get_running_loop().create_future()
 
-        def done(_key: TopicPartition, outcome: Outcome | OttlaError) -> None:
+        def done(outcome: Outcome | OttlaError) -> None:
             if not future.cancelled():
                 future.set_result(outcome)
 
@@ -106,14 +105,15 @@ class CommitWaiters:
             return
         queue = self._queues[key]
         while queue and queue[0][0] <= high_watermark:
+            _, _, done = queue.popleft()
             self._waiting -= 1
-            queue.popleft()[2](key, REACHED)
+            done(REACHED)
 
     def fail(self, key: TopicPartition, error: OttlaError) -> None:
         """Wake all waiters of a partition with ``error``."""
         for _, _, done in self._queues.pop(key, ()):
             self._waiting -= 1
-            done(key, error)
+            done(error)
 
     def fail_all(self, error: OttlaError) -> None:
         """Wake all waiters with ``error``."""
@@ -132,7 +132,7 @@ class CommitWaiters:
                 _, deadline_ms, done = waiter
                 if deadline_ms <= now_ms:
                     self._waiting -= 1
-                    done(key, Outcome.EXPIRED)
+                    done(Outcome.EXPIRED)
                     continue
                 self._queues[key].append(waiter)
                 if deadline_ms < self._first_deadline_ms:

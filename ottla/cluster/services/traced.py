@@ -106,6 +106,9 @@ class _TracedPending:
             self._report(results)
         return results
 
+    def when_done(self, done: Callable[[], None]) -> None:
+        self._inner.when_done(done)
+
     async def wait(self) -> list[Result[PartitionAppended]]:
         results = await self._inner.wait()
         self._report(results)

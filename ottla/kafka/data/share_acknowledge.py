@@ -15,7 +15,7 @@ from ottla.kafka.data.share_sessions import (
     KafkaShareSession,
     ShareSessions,
 )
-from ottla.kafka.handling import Api, Begun, RequestContext
+from ottla.kafka.handling import Api, Begun, FutureResponse, KnownResponse, RequestContext
 from ottla.model.errors import (
     FencedStateEpochError,
     GroupAuthorizationError,
@@ -152,13 +152,13 @@ class ShareAcknowledgeHandler:
         except OttlaError as error:
             if session is not None and isinstance(error, GroupAuthorizationError):
                 self._sessions.close(session)
-            return Begun.ready(
+            return KnownResponse(
                 messages.ShareAcknowledgeResponse(error_code=error.code, error_message=str(error))
             )
         finally:
             if session is not None and epoch == CLOSING_EPOCH:
                 self._sessions.close(session)
-        return Begun(begun.stored, partial(self._response, context, session, begun))
+        return FutureResponse(begun.stored, partial(self._response, context, session, begun))
 
     def _session(
         self, context: RequestContext, request: messages.ShareAcknowledgeRequest

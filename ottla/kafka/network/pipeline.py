@@ -7,12 +7,12 @@
 
 A handler is called as soon as its request is received, unless an earlier request is still being
 handled. If it returns :class:`~ottla.kafka.handling.Begun`, all order-sensitive work is done: the
-request is queued, the next one starts, and a callback sends the response when its future completes.
-So an ordinary Produce needs no task. Any other result of a handler is awaited by a task, the
-worker, before the next request starts.
+request is queued, the next one starts, and a callback sends the response when it is ready. For a
+Produce, that callback runs inside the commit of its round, so it needs neither a task nor a future.
+Any other result of a handler is awaited by a task, the worker, before the next request starts.
 
 Queues are bounded. Too many waiting requests pause reading from the connection
-(:attr:`Pipeline.is_full`). Too many requests in progress or unread responses pause starting new
+(:meth:`Outlet.set_full`). Too many requests in progress or unread responses pause starting new
 requests.
 
 A handler raises if the connection must be closed (``DisconnectError``), if the request is
@@ -25,14 +25,14 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import deque
-from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from collections.abc import Awaitable, Coroutine, Sequence
 from contextvars import copy_context
 from functools import partial
 from typing import Any, Final, Protocol
 
 from ottla.cluster.api.access import CALLER, Caller
-from ottla.kafka.handling import Begun, Connection, Message, Throttled
-from ottla.kafka.network.dispatch import Dispatch, Request
+from ottla.kafka.handling import Begun, Connection, KnownResponse, Message, Throttled
+from ottla.kafka.network.dispatch import Dispatch, Dispatcher, Request
 from ottla.kafka.network.framing import Frame
 from ottla.model.errors import OttlaError
 from ottla.model.limits import MIB
@@ -77,8 +77,8 @@ class Outlet(Protocol):
     def identified(self, principal: str) -> None:
         """The client has proved who it is; :exc:`DisconnectError` if it may not stay."""
 
-    def began(self) -> None:
-        """A request does not wait any more."""
+    def set_full(self, *, is_full: bool) -> None:
+        """Pause reading because too many requests are waiting, or resume it."""
 
     def answered(self, size: int) -> None:
         """The ``size`` bytes of a request are not needed any more."""
@@ -87,15 +87,11 @@ class Outlet(Protocol):
         """Nothing is handled any more, because of what came of this request."""
 
 
-_InLine = tuple[Request, asyncio.Future[Any], Callable[[Any], Message | None]]
-"""A begun request, what it waits for, and what makes its response from that."""
-
-
 class Pipeline:
     """Of one connection."""
 
     def __init__(self, dispatch: Dispatch, connection: Connection, outlet: Outlet) -> None:
-        self._dispatch = dispatch
+        self._dispatcher = Dispatcher(dispatch)
         self._connection = connection
         self._outlet = outlet
         self._context = copy_context()
@@ -103,11 +99,12 @@ class Pipeline:
         self._context.run(CALLER.set, Caller(connection.principal, connection.client.host))
         self._waiting: deque[Frame] = deque()
         self._waiting_bytes = 0
+        self._is_full = False
         self._loop = asyncio.get_running_loop()
         self._worker: asyncio.Task[None] | None = None
         self._worker_appends = False
         """Whether the worker's request is a Produce."""
-        self._line: deque[_InLine] = deque()
+        self._line: deque[Request] = deque()
         self._line_bytes = 0
         self._will_look_again = False
         self._mute: asyncio.TimerHandle | None = None
@@ -117,14 +114,6 @@ class Pipeline:
         """Why the connection is closed once everything before has been answered."""
         self.requests_begun = 0
         """Since the connection was opened."""
-
-    @property
-    def is_full(self) -> bool:
-        """Whether nothing more should be received for the moment."""
-        return (
-            len(self._waiting) >= KAFKA_REQUESTS_READ_AHEAD_MAX
-            or self._waiting_bytes >= KAFKA_BYTES_READ_AHEAD_MAX
-        )
 
     @property
     def is_busy(self) -> bool:
@@ -140,6 +129,17 @@ class Pipeline:
             self._waiting_bytes += frame.size
         if not self._will_look_again:
             self._context.run(self._begin_waiting)
+        if self._waiting:
+            self._check_full()
+
+    def _check_full(self) -> None:
+        is_full = (
+            len(self._waiting) >= KAFKA_REQUESTS_READ_AHEAD_MAX
+            or self._waiting_bytes >= KAFKA_BYTES_READ_AHEAD_MAX
+        )
+        if is_full != self._is_full:
+            self._is_full = is_full
+            self._outlet.set_full(is_full=is_full)
 
     def look_again(self) -> None:
         """Begin the next request in the next turn of the event loop, if that is possible then."""
@@ -163,9 +163,8 @@ class Pipeline:
             self._worker = None
         if self._mute is not None:
             self._mute.cancel()
-        for request, outstanding, _ in self._line:
+        for request in self._line:
             request.abandon()
-            outstanding.cancel()
         self._line.clear()
         self._last_words = None
 
@@ -196,10 +195,10 @@ class Pipeline:
         if not frames:
             return
         frame = frames.popleft()
-        request = self._dispatch.request(frame)
+        request = self._dispatcher.request(frame)
 
         async def append() -> None:
-            outcome = self._dispatch.begin(request, frame, self._connection)
+            outcome = self._dispatcher.begin(request, frame, self._connection)
             _discard(outcome if isinstance(outcome, Begun) else await outcome)
             request.finished()
             self._append_unheard(frames)
@@ -225,14 +224,15 @@ class Pipeline:
                 return
             frame = self._waiting.popleft()
             self._waiting_bytes -= frame.size
-            self._outlet.began()
-            request = self._dispatch.request(frame)
+            if self._is_full:
+                self._check_full()
+            request = self._dispatcher.request(frame)
             turn_began_s = turn_began_s or request.started_s
             self.requests_begun += 1
             try:
                 if self._connection.sasl is not None:
                     self._identify(self._connection.sasl.principal)
-                outcome = self._dispatch.begin(request, frame, self._connection)
+                outcome = self._dispatcher.begin(request, frame, self._connection)
             except Exception as error:  # noqa: BLE001 -- it costs this connection, and is logged
                 self._failed(request, error)
                 return
@@ -272,7 +272,7 @@ class Pipeline:
         if isinstance(response, Begun):
             self._put_in_line(request, response)
         elif self._line:
-            self._put_in_line(request, Begun.ready(response))
+            self._put_in_line(request, KnownResponse(response))
         else:
             self._send(request, response)
         self._worker = None
@@ -291,21 +291,28 @@ class Pipeline:
     # --- Responding ---
 
     def _put_in_line(self, request: Request, begun: Begun[Message]) -> None:
-        outstanding = begun.outstanding
-        if not isinstance(outstanding, asyncio.Future):
-            outstanding = asyncio.ensure_future(outstanding)
-        self._line.append((request, outstanding, begun.respond))
+        request.begun = begun
+        if self._is_cancelled:  # by an earlier response, which the handler's append committed
+            request.abandon()
+            return
+        self._line.append(request)
         self._line_bytes += request.size
-        outstanding.add_done_callback(self._respond, context=self._context)
+        begun.when_ready(partial(self._ready, request))
 
-    def _respond(self, _done: object) -> None:
-        """Send the responses at the front of the line that are no longer outstanding."""
+    def _ready(self, request: Request) -> None:
+        request.is_ready = True
+        # A copy, because a commit can happen inside the connection's own context.
+        self._context.copy().run(self._respond)
+
+    def _respond(self) -> None:
+        """Send the responses at the front of the line that are ready."""
         line = self._line
-        while line and line[0][1].done():
-            request, outstanding, respond = line.popleft()
+        while line and line[0].is_ready:
+            request = line.popleft()
             self._line_bytes -= request.size
+            assert request.begun is not None
             try:
-                self._send(request, respond(outstanding.result()))
+                self._send(request, request.begun.build())
             except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 -- as above
                 request.abandon()
                 self._outlet.ended(error, request)
@@ -345,4 +352,4 @@ class Pipeline:
 def _discard(response: object) -> None:
     """Stop waiting for the acknowledgement of a response that nobody will read."""
     if isinstance(response, Begun):
-        asyncio.ensure_future(response.outstanding).cancel()
+        response.abandon()

@@ -27,7 +27,7 @@ class Writers:
             key,
             end_offset,
             UPTIME_MS + deadline_ms,
-            lambda _, why: self.woken.append((end_offset, why)),
+            lambda why: self.woken.append((end_offset, why)),
         )
 
     def sweep_at(self, now_ms):

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from ottla.kafka.handling import Begun, DisconnectError
+from ottla.model.ids import TopicPartition
 from ottla.model.limits import PRODUCE_TIMEOUT_MAX_MS
 from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, TimestampType, split_batches, with_header
@@ -393,6 +394,36 @@ async def test_a_refusal_names_the_leader_from_version_10_on(
     assert (answer.current_leader.leader_id, answer.current_leader.leader_epoch) == (OTHER, 1)
     (endpoint,) = response.node_endpoints
     assert (endpoint.node_id, endpoint.host, endpoint.port) == (OTHER, "localhost", 9092 + OTHER)
+
+
+async def waiting_request(kafka_server):
+    """Append a batch; return the list that gets its result as soon as the response is ready."""
+    both = (ME, OTHER)
+    await kafka_server.world.change_partition("web", 0, replicas=both, in_sync_replicas=both)
+    data = [PartitionProduceData(index=0, records=batch())]
+    topics = [TopicProduceData(name="web", partition_data=data)]
+    request = ProduceRequest(acks=-1, timeout_ms=30_000, topic_data=topics)
+    begun, responses = kafka_server.produce_handler(context(12), request), []
+    begun.when_ready(lambda: responses.append(begun.build().responses[0].partition_responses[0]))
+    return responses
+
+
+async def test_response_is_built_inside_the_commit(kafka_server):
+    responses = await waiting_request(kafka_server)
+    assert not responses
+
+    kafka_server.world.waiters.commits.advance(TopicPartition("web", 0), 1)
+
+    assert [(each.error_code, each.base_offset) for each in responses] == [(0, 0)]
+
+
+async def test_request_that_waits_at_a_deposed_leader_names_the_new_one(kafka_server):
+    responses = await waiting_request(kafka_server)
+
+    await kafka_server.follow()
+    await until(lambda: responses)
+
+    assert (responses[0].error_code, responses[0].current_leader.leader_id) == (NOT_LEADER, OTHER)
 
 
 async def test_a_leader_that_the_client_cannot_reach_has_no_address(

@@ -6,12 +6,19 @@ import asyncio
 import logging
 import struct
 import sys
+import weakref
 from functools import partial
 from typing import Any
 
 import pytest
 
-from ottla.kafka.handling import Begun, DisconnectError, RequestContext
+from ottla.kafka.handling import (
+    Begun,
+    DisconnectError,
+    FutureResponse,
+    KnownResponse,
+    RequestContext,
+)
 from ottla.kafka.network.connection import KAFKA_FIRST_REQUEST_TIME_MAX_MS
 from ottla.kafka.network.pipeline import KAFKA_BYTES_READ_AHEAD_MAX, KAFKA_REQUESTS_BEGUN_MAX
 from ottla.model.limits import KAFKA_FRAME_TIME_MIN_MS, KAFKA_STALLED_CROWDED_TIME_MAX_MS
@@ -50,7 +57,7 @@ class Slow:
         del context
         self.requested.append(request.timeout_ms)
         self.outstanding[request.timeout_ms] = asyncio.get_running_loop().create_future()
-        return Begun(self._acknowledged(request.timeout_ms))
+        return FutureResponse(self._acknowledged(request.timeout_ms))
 
     async def _acknowledged(self, number: int) -> ProduceResponse:
         await self.outstanding[number]
@@ -127,7 +134,7 @@ async def test_responses_made_from_futures_are_sent_in_order_and_need_no_task(
     def produce(context: RequestContext, request: ProduceRequest) -> Begun[Any]:
         del context, request
         futures.append(asyncio.get_running_loop().create_future())
-        return Begun(futures[-1], lambda number: ProduceResponse(throttle_time_ms=number))
+        return FutureResponse(futures[-1], lambda number: ProduceResponse(throttle_time_ms=number))
 
     client = await (await make(produce=produce)).connect()
     await client.versions()
@@ -141,6 +148,63 @@ async def test_responses_made_from_futures_are_sent_in_order_and_need_no_task(
     futures[0].set_result(1)
 
     assert [(await client.produced()).throttle_time_ms for _ in range(2)] == [1, 2]
+
+
+class Committed(Begun):
+    """Ready when the test calls ``commit``."""
+
+    def when_ready(self, ready):
+        self.commit = ready
+
+    def build(self):
+        return ProduceResponse()
+
+
+async def test_response_is_sent_by_the_call_that_makes_it_ready(make):
+    begun = Committed()
+    kafka_server = await make(produce=lambda *_: begun)
+    (await kafka_server.connect()).produce()
+    await until(lambda: hasattr(begun, "commit"))
+    assert kafka_server.counted.sent_bytes == 0
+
+    begun.commit()
+
+    assert kafka_server.counted.sent_bytes > 0
+
+
+async def test_request_may_commit_an_earlier_one_of_its_connection(make):
+    earlier = []
+
+    def produce(*_):
+        if not earlier:
+            earlier.append(Committed())
+            return earlier[0]
+        earlier[0].commit()
+        return KnownResponse(ProduceResponse(throttle_time_ms=2))
+
+    client = await (await make(produce=produce)).connect()
+    client.produce()
+    client.produce()
+
+    assert [(await client.produced()).throttle_time_ms for _ in range(2)] == [0, 2]
+
+
+async def test_commit_waiter_does_not_keep_the_request_of_a_closed_connection(make):
+    waiters, requests = [], weakref.WeakSet()
+
+    class Waiting(Begun):
+        def when_ready(self, ready):
+            requests.add(self)
+            waiters.append(ready)
+
+    client = await (await make(produce=lambda *_: Waiting())).connect()
+    client.produce()
+    await until(lambda: waiters)
+
+    client.writer.close()
+
+    await until(lambda: not requests)
+    waiters[0]()
 
 
 async def test_so_many_requests_are_begun_and_no_more(make: MakeServer) -> None:
@@ -331,7 +395,7 @@ async def test_bug_outside_any_task_costs_its_connection_and_is_reported_once(
         raise ZeroDivisionError(len(arguments))
 
     def begun(*_: Any) -> Begun[Any]:
-        return Begun(Begun.ready(None).outstanding, broken)
+        return FutureResponse(asyncio.sleep(0), broken)
 
     kafka_server = await make(produce=broken if fails_in == "handler" else begun)
     good, bad = await kafka_server.connect(), await kafka_server.connect()

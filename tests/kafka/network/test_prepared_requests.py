@@ -6,7 +6,7 @@ import asyncio
 from contextlib import aclosing
 from typing import Any
 
-from ottla.kafka.handling import Begun, RequestContext
+from ottla.kafka.handling import Begun, FutureResponse, RequestContext
 from ottla.wire.messages.produce import ProduceRequest, ProduceResponse
 from tests.cluster.world import until
 from tests.kafka.network.servers import Server
@@ -24,7 +24,7 @@ async def test_next_request_begins_once_the_one_before_is_prepared() -> None:
         del context
         requested.append(request.timeout_ms)
         await is_prepared.wait()
-        return Begun(acknowledged(request.timeout_ms))
+        return FutureResponse(acknowledged(request.timeout_ms))
 
     async with aclosing(await Server(produce=produce).open()) as kafka_server:
         client = await kafka_server.connect()

@@ -6,7 +6,7 @@ import asyncio
 from contextlib import aclosing
 from typing import Any
 
-from ottla.kafka.handling import Begun, RequestContext, Throttled
+from ottla.kafka.handling import Begun, FutureResponse, RequestContext, Throttled
 from ottla.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from ottla.wire.messages.produce import ProduceRequest, ProduceResponse
 from tests.cluster.world import until
@@ -37,7 +37,7 @@ async def test_of_two_answers_that_throttle_the_longer_silence_counts() -> None:
 
     def throttled(context: RequestContext, request: ProduceRequest) -> Begun[Any]:
         del context
-        return Begun(answered(request.timeout_ms))
+        return FutureResponse(answered(request.timeout_ms))
 
     async with aclosing(await Server(produce=throttled).open()) as kafka_server:
         client = await kafka_server.connect()
