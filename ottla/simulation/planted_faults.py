@@ -367,7 +367,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             safe_producers=1.0,
         ),
         found_by=frozenset({"ReadsAreCommitted", "TransactionsAreWhole", "NoLostWrite"}),
-        seeds_max=40,
+        seeds_max=150,
     ),
     "waiting-markers": PlantedFault(
         what="markers wait for a leader that hangs, although it was replaced",
