@@ -3,6 +3,7 @@ PY := .venv/bin/python
 READY := .venv/.ready
 STREAMS := .venv-streams/.ready
 WAREHOUSE := .venv-warehouse/.ready
+DJANGO := .venv-django/.ready
 BENCH := .venv/.bench
 FRAMEWORKS := .venv/.frameworks
 MUTANTS := .venv/.mutants
@@ -31,6 +32,9 @@ $(STREAMS): $(READY) scripts/setup-streams
 
 $(WAREHOUSE): $(READY) scripts/setup-warehouse examples/warehouse/requirements.txt
 	@scripts/setup-warehouse
+
+$(DJANGO): $(READY) scripts/setup-django
+	@scripts/setup-django
 
 $(BENCH): $(READY)
 	@$(PY) -P compat/verdict.py $(PY) -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[bench]' && touch $@
@@ -139,6 +143,10 @@ integration: $(READY) ## only the tests that start broker processes
 streams: $(STREAMS)  ## ottla.streams, in an environment of its own
 	@.venv-streams/bin/python -m pytest -q --no-skips tests/streams
 
+.PHONY: django
+django: $(DJANGO)    ## ottla.django with Django 6; `make slow` tests it with 5.2 and django-tasks
+	@.venv-django/bin/python -m pytest -q --no-skips tests/queues/test_django.py
+
 upgrade: $(STREAMS)  ## every release beside this version: its data, its programs, rolling upgrades; QUICK=1 RELEASE=0.3.0
 	@$(PYTEST) -n 2 --dist loadscope -m upgrade $(if $(QUICK),--quick) tests/upgrade \
 	  -k "$(or $(RELEASE),test_)$(if $(QUICK), and not three and not command_line and not its_own)"
@@ -182,4 +190,4 @@ compat: $(READY)     ## other people's clients and tests; ONLY=SUITE[,..] CASE=X
 	  $(if $(JOBS),--jobs $(JOBS))
 
 clean:               ## remove what was made
-	@rm -rf .venv .venv-streams .venv-warehouse .mypy_cache .ruff_cache .pytest_cache .hypothesis .mutants .releases build *.egg-info
+	@rm -rf .venv .venv-streams .venv-warehouse .venv-django .mypy_cache .ruff_cache .pytest_cache .hypothesis .mutants .releases build *.egg-info

@@ -37,6 +37,11 @@ MAY_CATCH_EVERYTHING = {
     PACKAGE / "client" / "worker" / "handler.py",  # a job's exception fails only that job
 }
 MAY_PRINT = PACKAGE / "cli"
+FOUND_BY_CONVENTION = {
+    "ottla.__main__",
+    "ottla.django.apps",
+    "ottla.django.management.commands.ottla_worker",
+}
 
 
 class Module(NamedTuple):
@@ -224,7 +229,7 @@ def test_every_module_is_used() -> None:
 
     names = {module.name for module in OURS if module.path.name != "__init__.py"}
 
-    assert sorted(names - used - {"ottla.__main__"}) == []
+    assert sorted(names - used - FOUND_BY_CONVENTION) == []
 
 
 def test_modules_import_each_other_in_no_circle() -> None:

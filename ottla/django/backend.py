@@ -1,0 +1,129 @@
+"""The backend, which stores each task as a record of its queue.
+
+Django creates a backend per thread or request, so backends with equal options share one producer
+for the life of the process. It connects at first use, and survives a fork.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from datetime import UTC, datetime
+from typing import Any, Final
+from uuid import uuid4
+
+from django.core import checks
+from django.utils import timezone
+
+from ottla.client.blocking.producer import Producer
+from ottla.client.loop_thread import LoopThread
+from ottla.client.settings import BOOTSTRAP_DEFAULT, ProducerSettings, WorkerSettings, read_settings
+from ottla.client.worker.creation import ensure_queue
+from ottla.django.execution import result_of
+from ottla.django.framework import BaseTaskBackend, InvalidTask, base, signals
+from ottla.django.options import QUEUE_PREFIX, producer_options, worker_options
+from ottla.django.records import TaskRecord, encode, import_task
+from ottla.model.errors import InvalidTopicError, OttlaError
+from ottla.model.replacing import replace
+from ottla.model.topic_names import check_topic_name
+
+
+class OttlaBackend(BaseTaskBackend):
+    """The ``BACKEND`` of an entry in ``TASKS``."""
+
+    supports_defer = True
+    supports_async_task = True
+    supports_get_result = False
+    supports_priority = False
+
+    def ottla_queue(self, queue_name: str) -> str:
+        """Return the name that one of Django's queues has in the cluster.
+
+        Raises :exc:`InvalidTopicError` if a queue cannot have that name.
+        """
+        name = f"{self.options.get(QUEUE_PREFIX) or ''}{queue_name}"
+        check_topic_name(name)
+        return name
+
+    def validate_task(self, task: base.Task) -> None:
+        """Also reject a queue name that is not valid in the cluster."""
+        super().validate_task(task)
+        try:
+            self.ottla_queue(task.queue_name)
+        except InvalidTopicError as error:
+            raise InvalidTask(f"queue {task.queue_name!r} cannot be used: {error}") from None
+
+    def enqueue(
+        self, task: base.Task, args: Sequence[Any], kwargs: Mapping[str, Any]
+    ) -> base.TaskResult:
+        """Return when the task is replicated. Raises as ``Producer.send_and_wait``."""
+        self.validate_task(task)
+        _check_importable(task)
+        record = TaskRecord(
+            task.module_path, uuid4().hex, list(args), dict(kwargs), timezone.now(), task.run_after
+        )
+        result = result_of(task, record, self.alias)  # checks and normalizes the arguments
+        value = encode(replace(record, args=result.args, kwargs=result.kwargs))
+        _Sender.of(self.options).send(
+            self.ottla_queue(task.queue_name), value, record.id, _due_time(task.run_after)
+        )
+        signals.task_enqueued.send(type(self), task_result=result)
+        return result
+
+    def check(self, **_: object) -> list[checks.CheckMessage]:
+        """Check the options and the queue names, without connecting."""
+        try:
+            read_settings(ProducerSettings, BOOTSTRAP_DEFAULT, producer_options(self.options))
+            read_settings(WorkerSettings, BOOTSTRAP_DEFAULT, worker_options(self.options))
+            for queue_name in self.queues:
+                self.ottla_queue(queue_name)
+        except OttlaError as error:
+            return [checks.Error(str(error), obj=f"TASKS[{self.alias!r}]", id="ottla.E001")]
+        return []
+
+
+class _Sender:
+    """A producer, and the queues that it has created or found. Thread-safe."""
+
+    def __init__(self, options: Mapping[str, Any]) -> None:
+        self._settings = read_settings(ProducerSettings, BOOTSTRAP_DEFAULT, options)
+        self._producer = Producer(**options)
+        self._known_queues: set[str] = set()
+
+    @classmethod
+    def of(cls, options: Mapping[str, Any]) -> _Sender:
+        key = repr(options)
+        return _senders.get(key) or _senders.setdefault(key, cls(producer_options(options)))
+
+    def send(self, queue: str, value: bytes, task_id: str, due: datetime | None) -> None:
+        if self._settings.allow_auto_create_topics and queue not in self._known_queues:
+            thread = LoopThread.acquire()
+            try:
+                thread.call(ensure_queue(queue, self._settings))
+            finally:
+                thread.release()
+            self._known_queues.add(queue)
+        schedule_id = None if due is None else task_id
+        self._producer.send_and_wait(queue, value, not_before=due, schedule_id=schedule_id)
+
+
+_senders: Final[dict[str, _Sender]] = {}
+
+
+def _check_importable(task: base.Task) -> None:
+    """Fail in the caller, instead of in every attempt of a worker."""
+    path = task.module_path
+    try:
+        is_found = import_task(path).func is task.func
+    except ImportError:
+        is_found = False
+    if not is_found:
+        raise InvalidTask(
+            f"a worker cannot import this task as {path}; define it at the top level of a module, "
+            "with the decorator @task and a name of its own"
+        )
+
+
+def _due_time(run_after: datetime | None) -> datetime | None:
+    """Without ``USE_TZ``, a naive time is in ``TIME_ZONE``, which Django makes the local zone."""
+    due = run_after and run_after.astimezone(UTC)
+    return due if due and due > datetime.now(UTC) else None

@@ -1,0 +1,1 @@
+"""The management commands, each named after its module."""

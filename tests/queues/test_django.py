@@ -1,0 +1,303 @@
+"""A real Django project enqueues tasks, and `manage.py ottla_worker` runs each at least once."""
+
+import json
+import re
+import signal
+import subprocess
+import sys
+from pathlib import Path
+from uuid import uuid4
+
+import pytest
+
+from ottla.client.blocking import Admin, Producer
+from ottla.testing.broker_process import free_port
+from tests.queues.programs import running
+
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(120)]
+
+PAGE = Path(__file__).resolve().parents[2] / "docs" / "django.md"
+ENVIRONMENT = {"DJANGO_SETTINGS_MODULE": "settings", "PYTHONPATH": str(Path(__file__).parent)}
+PRELUDE = (
+    "import django; django.setup(); from datetime import *; from django.utils import timezone\n"
+    "from django_tasks_app import *\n"
+)
+
+
+class Project:
+    def __init__(self, broker, directory):
+        self.broker, self.directory = broker, directory
+        self.prefix = f"{uuid4().hex[:8]}."
+        self.configure()
+
+    def configure(self, more="", queues=("default", "other"), **options):
+        options = {"bootstrap_servers": self.broker.grpc, "queue_prefix": self.prefix, **options}
+        entry = {"BACKEND": "ottla.django.OttlaBackend", "QUEUES": queues, "OPTIONS": options}
+        database = {"ENGINE": "django.db.backends.sqlite3", "NAME": "db"}
+        (self.directory / "settings.py").write_text(
+            f"INSTALLED_APPS = ['ottla.django']\nTASKS = {{'default': {entry}}}\n"
+            f"DATABASES = {{'default': {database}}}\n{more}"
+        )
+
+    def queue(self):
+        """Create the default queue with three attempts and no back-off."""
+        return self.broker.queue(f"{self.prefix}default")
+
+    def run(self, program, status=0):
+        return self.finish("-c", PRELUDE + program, status=status)
+
+    def finish(self, *arguments, status):
+        with running(self.directory, *arguments, **ENVIRONMENT) as program:
+            assert program.process.wait(60) == status, program.output.read_text()
+        return program.output.read_text()
+
+    def worker(self, *arguments):
+        return running(self.directory, "-m", "django", "ottla_worker", *arguments, **ENVIRONMENT)
+
+    def drain(self, queue):
+        """Run a worker until the queue is empty. Return its output and the dead letters."""
+        with self.worker() as worker:
+            worker.wait_for("Running the tasks")
+            letters = queue.wait()
+            assert worker.end() == 0
+        return worker.output.read_text(), letters
+
+
+def framework():
+    return "django.tasks" if pytest.importorskip("django").VERSION >= (6,) else "django_tasks"
+
+
+@pytest.fixture
+def project(ottla_shared_broker, tmp_path):
+    pytest.importorskip("django")
+    return Project(ottla_shared_broker, tmp_path)
+
+
+def signals_of(output, name):
+    return re.findall(rf"^signal {name} (.*)$", output, re.MULTILINE)
+
+
+def test_manual_works_in_a_new_project(ottla_broker, tmp_path):
+    text = PAGE.read_text().replace("127.0.0.1:7092", ottla_broker.grpc)
+    text = text.replace("django.tasks", framework())
+    settings, tasks, enqueuing, invoices = re.findall(r"```python\n(.*?)```", text, re.DOTALL)
+    for arguments in (("startproject", "shop", "."), ("startapp", "accounts")):
+        subprocess.run([sys.executable, "-m", "django", *arguments], cwd=tmp_path, check=True)
+    with (tmp_path / "shop" / "settings.py").open("a") as file:
+        file.write(settings)
+    (tmp_path / "accounts" / "tasks.py").write_text(tasks)
+    (tmp_path / "accounts" / "invoices.py").write_text(invoices)
+    enqueuing += "from accounts.invoices import charge; charge.enqueue(5)"
+
+    with running(tmp_path, "manage.py", "shell", "-c", enqueuing) as shell:
+        assert shell.process.wait(60) == 0, shell.output.read_text()
+    with running(tmp_path, "manage.py", "ottla_worker") as worker:
+        for line in ("welcome ada@example.com", "welcome grace@example.com", "charged 5"):
+            worker.wait_for(line)
+        assert worker.end(signal.SIGINT) == 0
+
+    assert "Traceback" not in worker.output.read_text()
+
+
+def test_arguments_arrive_as_with_djangos_immediate_backend(project):
+    backend = f"{framework()}.backends.immediate.ImmediateBackend"
+    project.configure(f"TASKS['now'] = {{'BACKEND': {backend!r}}}")
+    queue = project.queue()
+    project.run(
+        r"values = [2**70, 0.1, float('inf'), float('nan'), 'Zoë \udc80 \\udc80 \0', b'x', (1, ())]"
+        "\nfor each in echo, echo.using(backend='now'): each.enqueue(*values, task={'id': None})"
+    )
+
+    output, _ = project.drain(queue)
+
+    immediate, queued = re.findall(r"^echo .*", output, re.MULTILINE)
+    assert queued == immediate
+
+
+def test_failed_task_is_retried_and_signals_report_each_attempt(project):
+    queue = project.queue()
+    project.run("fail.enqueue(1)")
+
+    output, letters = project.drain(queue)
+
+    assert letters == []
+    assert signals_of(output, "fail") == [
+        *("READY 0", "RUNNING 1", "FAILED 1 LookupError", "RUNNING 2", "SUCCESSFUL 2")
+    ]
+
+
+def test_task_that_always_fails_is_a_dead_letter_that_can_be_resent(project):
+    queue = project.queue()
+    project.run("fail.enqueue(3)")
+
+    _, (letter,) = project.drain(queue)
+    with Admin(project.broker.grpc) as admin:
+        admin.resend_dead_letters(queue.name)
+    output, _ = project.drain(queue)
+
+    assert "LookupError: attempt 3" in letter.cause
+    assert signals_of(output, "fail").count("FAILED 3 LookupError") == 2
+
+
+@pytest.mark.parametrize(
+    ("method", "finished"),
+    [("retry", ["READY 1", "READY 2", "FAILED 3 JobEnded"]), ("reject", ["FAILED 1 JobEnded"])],
+)
+def test_async_task_can_retry_and_reject_through_its_context(project, method, finished):
+    queue = project.queue()
+    project.run(f"decide.enqueue({method!r})")
+
+    output, (letter,) = project.drain(queue)
+
+    assert letter.cause == f"chose {method}"
+    assert signals_of(output, "decide")[2::2] == finished
+
+
+def test_async_task_can_enqueue_another(project):
+    project.run("relay.using(queue_name='other').enqueue('relayed')")
+    with project.worker() as worker:
+        worker.wait_for('echo [["relayed"], {}]')
+        assert worker.end() == 0
+
+
+@pytest.mark.parametrize("settings", ["", "USE_TZ = False\nTIME_ZONE = 'Asia/Tokyo'"])
+def test_task_does_not_run_before_run_after(project, settings):
+    project.configure(settings)
+    with project.worker() as worker:
+        worker.wait_for("Running the tasks")
+        project.run(
+            "for seconds in (-9, 2):\n"
+            "    punctual.using(run_after=timezone.now() + timedelta(seconds=seconds)).enqueue()"
+        )
+        worker.wait_for("signal punctual SUCCESSFUL", 2)
+
+    assert (
+        re.findall(r"^(early|punctual)$", worker.output.read_text(), re.MULTILINE)
+        == ["punctual"] * 2
+    )
+
+
+def test_deferred_task_is_cancelled_by_its_id(project):
+    project.run(
+        "from ottla.client.blocking import Producer\n"
+        f"producer = Producer({project.broker.grpc!r}); producer.start()\n"
+        "later = echo.using(run_after=timezone.now() + timedelta(seconds=8))\n"
+        f"producer.cancel_scheduled('{project.prefix}default', later.enqueue('cancelled').id)\n"
+        "echo.using(run_after=later.run_after + timedelta(seconds=0.5)).enqueue('kept')"
+    )
+    with project.worker() as worker:
+        worker.wait_for('"kept"')
+
+    assert '"cancelled"' not in worker.output.read_text()
+
+
+def test_worker_runs_only_the_named_queues_with_the_given_slots(project):
+    project.run("echo.enqueue(); [hold.using(queue_name='other').enqueue() for _ in range(3)]")
+    with project.worker("other", "--slots", "3") as worker:
+        worker.wait_for("holding", 3)
+
+    assert signals_of(worker.output.read_text(), "echo") == ["READY 0"]
+
+
+def test_sigterm_lets_the_tasks_of_all_queues_finish(project):
+    queue = project.queue()
+    project.run("hold.enqueue(); hold.using(queue_name='other').enqueue()")
+    with project.worker() as worker:
+        worker.wait_for("holding", 2)
+        worker.process.terminate()
+        (project.directory / "finish").touch()
+        assert worker.process.wait(30) == 0
+
+    assert worker.output.read_text().count("held") == 2
+    assert queue.describe().unfinished == 0
+
+
+def test_task_of_a_killed_worker_runs_again(project):
+    project.run("hold.enqueue()")
+    with project.worker() as worker:
+        worker.wait_for("holding")
+    with project.worker() as worker:
+        worker.wait_for("signal hold RUNNING 2")
+
+
+def test_database_connection_is_closed_after_each_task(project):
+    queue = project.queue()
+    project.run("for each in (query, query_async) * 2: each.enqueue()")
+
+    output, letters = project.drain(queue)
+
+    assert (output.count("connected to the database"), letters) == (4, [])
+
+
+def test_records_that_are_not_tasks_are_dead_letters_and_call_nothing(project):
+    queue = project.queue()
+    paths = ("django_tasks_app.plain", "django_tasks_app.removed", "django.__main__.x")
+    calls = [json.dumps({"task": path, "id": "1", "args": [], "kwargs": {}}) for path in paths]
+    with Producer(project.broker.grpc) as producer:
+        for value in (*calls, None, b"\xff", b"[]", b'{"task": 1}', b"[" * 100_000):
+            producer.send(queue.name, value)
+
+    output, letters = project.drain(queue)
+
+    plain, removed, main, *malformed = sorted(letters, key=lambda letter: letter.offset)
+    assert (plain.attempts, removed.attempts, main.attempts) == (1, 3, 1)
+    assert "is not a task" in plain.cause
+    assert "ImportError" in removed.cause
+    assert [each.cause.partition(":")[0] for each in malformed] == [
+        "the record is not a Django task"
+    ] * 5
+    assert "plain was called" not in output
+
+
+@pytest.mark.parametrize(
+    ("program", "message"),
+    [
+        ("renamed.enqueue()", "django_tasks_app.plain is not a task"),
+        ("@task\ndef here(): ...\nhere.enqueue()", "__main__.here is in a main program"),
+        ("plain.__qualname__ = 'echo'; renamed.enqueue()", "cannot import this task as"),
+        ("echo.enqueue(timezone.now())", "Unsupported type"),
+        ("echo.enqueue('x' * 20_000_000)", "MessageTooLargeError"),
+        ("echo.using(queue_name='a b')", "queue 'a b' cannot be used"),
+        ("echo.using(priority=1)", "does not support setting priority"),
+        ("echo.enqueue().refresh()", "NotImplementedError"),
+        ("echo.using(run_after=timezone.now() + timedelta(400)).enqueue()", "366 days"),
+    ],
+)
+def test_what_cannot_work_raises_in_the_caller(project, program, message):
+    project.configure(queues=[])
+
+    assert message in project.run(program, status=1).splitlines()[-1]
+
+
+def test_forked_web_server_processes_enqueue(project):
+    queue = project.queue()
+    project.run(
+        "import os\necho.enqueue()\npid = os.fork()\necho.enqueue()\n"
+        "assert not pid or os.waitpid(pid, 0)[1] == 0"
+    )
+
+    assert queue.describe().waiting == 3
+
+
+@pytest.mark.parametrize(
+    ("options", "arguments", "message"),
+    [
+        ({"SLOTS": 2}, [], "did you mean 'slots'?"),
+        ({"group_id": "g"}, [], "'group_id' is not an option"),
+        ({"acks": 7}, [], "ottla.E001"),
+        ({"queue_prefix": "a:"}, [], "invalid character"),
+        ({}, ["--slots", "0"], "slots is 0"),
+        ({}, ["emails"], "specify one of: default, other"),
+        ({}, ["--backend", "x"], "TASKS has no entry 'x'"),
+        ({"connect_timeout_ms": 200, "bootstrap_servers": None}, [], "CommandError: no broker"),
+    ],
+)
+def test_worker_explains_why_it_cannot_start(project, options, arguments, message):
+    if "bootstrap_servers" in options:
+        options = {**options, "bootstrap_servers": f"127.0.0.1:{free_port()}"}
+    project.configure(**options)
+
+    output = project.finish("-m", "django", "ottla_worker", *arguments, status=1)
+
+    assert message in output
+    assert "Traceback" not in output
