@@ -1,8 +1,8 @@
 """The follower's half of replication for one partition, as a state machine.
 
 :meth:`PartitionFollower.step` takes an input and returns a list of effects. Nothing here waits,
-opens a file, sends a message or reads a clock. The three inputs of every round also have methods of
-their own, which save the dispatch.
+opens a file, sends a message or reads a clock. The frequent inputs are methods, whose names begin
+with ``on_``.
 
 How a log is replicated
 -----------------------
@@ -55,6 +55,10 @@ Only what survives a crash: the durable end or, for a topic with write caching, 
 The leader relies on nothing else. The acknowledgement also carries our durable log start offset,
 because a request to delete records completes only when they are gone from every replica.
 
+A *round* (:mod:`ottla.cluster.partitions.incoming_rounds`) is acknowledged from the journal, before
+its batches are in the log. :meth:`PartitionFollower.on_round` decides whether a part of it is
+accepted, and :meth:`PartitionFollower.on_applied` takes note when the log has it.
+
 Rules for the driver
 --------------------
 1. Perform effects in order. After ``TruncateTo`` or ``StartAt``, step :class:`LogTruncated`. After
@@ -63,6 +67,8 @@ Rules for the driver
    been truncated.
 2. Step a :class:`Tick` when :attr:`~PartitionFollower.deadline_ms` has passed.
 3. If the disk fails, step no further inputs.
+4. Append all accepted parts of rounds before any input other than a round's, a high watermark or
+   :class:`LogDurable`.
 """
 
 from __future__ import annotations
@@ -87,15 +93,15 @@ leader learns of its election within milliseconds of its followers.
 
 _ZERO: Final = Offset(0)
 
-# --- Inputs ---------------------------------------------------------------------
+# --- Inputs ---
 
 
 class LinkOpened(Struct, frozen=True):
-    """A call to the leader's broker is there; nothing has been asked on it."""
+    """A call to the leader's broker has opened; nothing was requested on it yet."""
 
 
 class LinkClosed(Struct, frozen=True):
-    """It ended; what was under way on it does not come any more."""
+    """The call has ended, and its messages in flight are lost."""
 
 
 class LeaderSent(Struct, frozen=True, gc=False):
@@ -112,11 +118,12 @@ class LeaderSent(Struct, frozen=True, gc=False):
     replicated_offset: Offset = _ZERO
     retained_from: Offset = _ZERO
     has_removal_mark: bool = False
-    """Whether one of the batches has; for all three see :mod:`ottla.replication.removals`."""
+    """Whether a batch has a removal mark; for these three, see :mod:`ottla.replication.removals`.
+    """
 
 
 class LeaderDiverged(Struct, frozen=True, kw_only=True):
-    """Our log is no part of the leader's, where its largest epoch not above our last one ended."""
+    """The logs diverge: the leader's largest epoch up to our last one, and its end offset."""
 
     generation: int
     epoch: LeaderEpoch
@@ -124,7 +131,7 @@ class LeaderDiverged(Struct, frozen=True, kw_only=True):
 
 
 class LeaderOutOfRange(Struct, frozen=True, kw_only=True):
-    """What we asked for is not in the leader's log, which begins at ``log_start_offset``."""
+    """The requested offset is not in the leader's log, which starts at ``log_start_offset``."""
 
     generation: int
     log_start_offset: Offset
@@ -143,19 +150,19 @@ class LogAppended(Struct, frozen=True):
 
 
 class LogDurable(Struct, frozen=True):
-    """Our log is safe on disk up to here."""
+    """Our log is durable up to this offset."""
 
     durable_end_offset: Offset
 
 
 class LogStartDurable(Struct, frozen=True):
-    """Our log begins at ``log_start_offset`` or later, whatever happens."""
+    """Our log start offset is durable: no crash can lower it."""
 
     log_start_offset: Offset
 
 
 class LogTruncated(Struct, frozen=True, kw_only=True):
-    """``TruncateTo`` or ``StartAt`` was performed, durably; this is what our log is now."""
+    """``TruncateTo`` or ``StartAt`` is durable, and our log has these offsets."""
 
     log_start_offset: Offset
     log_end_offset: Offset
@@ -172,20 +179,20 @@ class Tick(Struct, frozen=True):
     """Time passed."""
 
 
-# --- Effects --------------------------------------------------------------------
+# --- Effects ---
 
 
 class Begin(Struct, frozen=True, kw_only=True):
-    """Ask the leader for what follows ``fetch_offset``: ``FollowPartition`` of the protocol."""
+    """Request the records from ``fetch_offset`` on: ``FollowPartition`` of the protocol."""
 
     generation: int
     leader_epoch: LeaderEpoch
     fetch_offset: Offset
     last_fetched_epoch: LeaderEpoch | None
     durable_end_offset: Offset
-    """What may be counted with, as if it were acknowledged."""
+    """The offset that the leader may count as acknowledged."""
     log_start_offset: Offset
-    """Likewise: our log begins there or later, whatever happens."""
+    """Our durable log start offset."""
 
 
 class AppendBatches(Struct, frozen=True):
@@ -193,7 +200,7 @@ class AppendBatches(Struct, frozen=True):
 
 
 class TruncateTo(Struct, frozen=True):
-    """Cut our log; step :class:`LogTruncated` when that is durable."""
+    """Truncate our log; step :class:`LogTruncated` when that is durable."""
 
     offset: Offset
 
@@ -201,7 +208,7 @@ class TruncateTo(Struct, frozen=True):
 class CommittedDiffers(Struct, frozen=True, kw_only=True):
     """The leader lacks committed records that we have, from ``offset`` to ``high_watermark``.
 
-    Our log is not cut; the leader is asked again from time to time.
+    Our log is not truncated, and the request is retried with backoff.
     """
 
     offset: Offset
@@ -226,7 +233,7 @@ class DeleteBefore(Struct, frozen=True):
 
 
 class Acknowledge(Struct, frozen=True, gc=False):
-    """Acknowledge to the leader what is durable here, and where our log begins for good."""
+    """Send the leader our durable end offset and our durable log start offset."""
 
     generation: int
     end_offset: Offset
@@ -234,7 +241,7 @@ class Acknowledge(Struct, frozen=True, gc=False):
 
 
 class AdvanceHighWatermark(Struct, frozen=True):
-    """What is below is committed, and we have it."""
+    """The records below this offset are committed, and in our log."""
 
     high_watermark: Offset
 
@@ -262,7 +269,7 @@ Effect = (
     | AdvanceHighWatermark
 )
 
-# --- State ----------------------------------------------------------------------
+# --- State ---
 
 
 class EpochHistory(Protocol):
@@ -287,20 +294,15 @@ class _State(Enum):
     IDLE = "idle"
     """A link."""
     STREAMING = "streaming"
-    """The leader's answers."""
-    REFUSED = "refused"
-    """Time to pass, before it asks again."""
-    CUTTING = "cutting"
+    """The leader's responses."""
+    REJECTED = "rejected"
+    """The end of its backoff."""
+    TRUNCATING = "truncating"
     """The disk."""
 
 
-# Looking a member up in its class costs as much as a call.
-_STREAMING: Final = _State.STREAMING
-_REFUSED: Final = _State.REFUSED
-
-
 class PartitionFollower:
-    """Copies one partition from its leader of one epoch; a new epoch takes a new follower."""
+    """Replicates one partition from the leader of one epoch; each epoch has a new follower."""
 
     def __init__(
         self,
@@ -324,6 +326,8 @@ class PartitionFollower:
         self._leader_epoch = leader_epoch
         self._log_start_offset = log_start_offset
         self._log_end_offset = log_end_offset
+        self._accepted_end_offset = log_end_offset
+        """The end of the log, or of the parts of rounds that it has yet to get."""
         self._durable_end_offset = min(durable_end_offset, log_end_offset)
         self._high_watermark = min(high_watermark, log_end_offset)
         self._epochs = epochs
@@ -352,7 +356,7 @@ class PartitionFollower:
             f"durable {self._durable_end_offset}, high watermark {self._high_watermark}>"
         )
 
-    # --- What others may ask ---
+    # --- Properties ---
 
     @property
     def leader_epoch(self) -> LeaderEpoch:
@@ -361,32 +365,32 @@ class PartitionFollower:
 
     @property
     def high_watermark(self) -> Offset:
-        """The end of what is known to be committed and is in our log.
+        """The end of the records in our log that are known to be committed.
 
-        Goes back only if an unclean leader makes us cut what was committed.
+        It decreases only if an uncleanly elected leader requires their truncation.
         """
         return self._high_watermark
 
     @property
     def replicated_offset(self) -> Offset:
-        """Every replica has acknowledged what is below, as the leader reported last."""
+        """The offset that all replicas have acknowledged, as last reported by the leader."""
         return self._replicated_offset
 
     @property
     def next_generation(self) -> int:
-        """What a successor in a later epoch is to begin with."""
+        """The first generation of the follower of a later epoch."""
         return self._generation + 1
 
     def deadline_ms(self) -> int | None:
-        """When to step a :class:`Tick` if nothing else happens: to begin again after a refusal."""
-        return self._begin_at_ms if self._state is _REFUSED else None
+        """Return when to step a :class:`Tick`, to retry after a rejection."""
+        return self._begin_at_ms if self._state is _State.REJECTED else None
 
     # --- Steps ---
 
     def step(self, event: Input, *, now_ms: int) -> list[Effect]:
-        """Apply one input and return what must be done, in order.
+        """Apply one input, and return its effects in order.
 
-        Messages of the leader to an earlier generation are ignored.
+        The leader's messages of an earlier generation are ignored.
         """
         if type(event) is LeaderSent:
             return self.on_sent(event, now_ms)
@@ -399,8 +403,8 @@ class PartitionFollower:
     def _on_other(self, event: _RareInput, now_ms: int) -> list[Effect]:
         match event:
             case LeaderDiverged() | LeaderOutOfRange() | LeaderRejected():
-                if event.generation == self._generation and self._state is _STREAMING:
-                    return self._on_answer(event, now_ms)
+                if event.generation == self._generation and self._state is _State.STREAMING:
+                    return self._on_response(event, now_ms)
             case LinkOpened() | LinkClosed():
                 return self._on_link(event)
             case LogTruncated():
@@ -410,7 +414,7 @@ class PartitionFollower:
             case SettingsChanged():
                 self._write_caching = event.write_caching
             case Tick():
-                if self._state is _REFUSED and now_ms >= self._begin_at_ms:
+                if self._state is _State.REJECTED and now_ms >= self._begin_at_ms:
                     return self._begin()
             case _:
                 assert_never(event)
@@ -418,14 +422,14 @@ class PartitionFollower:
 
     def _on_link(self, event: LinkOpened | LinkClosed) -> list[Effect]:
         self._linked = isinstance(event, LinkOpened)
-        if self._state is _State.CUTTING:
+        if self._state is _State.TRUNCATING:
             return []
         self._state = _State.IDLE
         return self._begin()
 
-    # --- Messages of the leader -
+    # --- Messages from the leader ---
 
-    def _on_answer(
+    def _on_response(
         self,
         event: LeaderDiverged | LeaderOutOfRange | LeaderRejected,
         now_ms: int,
@@ -436,19 +440,17 @@ class PartitionFollower:
             case LeaderOutOfRange():
                 return self._on_out_of_range(event, now_ms)
             case LeaderRejected():
-                return self._refused(now_ms)
+                return self._rejected(now_ms)
             case _:
                 assert_never(event)
 
     def on_sent(self, event: LeaderSent, now_ms: int) -> list[Effect]:
         """Step a :class:`LeaderSent`."""
-        if event.generation != self._generation or self._state is not _STREAMING:
+        if event.generation != self._generation or self._state is not _State.STREAMING:
             return []
         self._backoff_ms = FOLLOWER_BACKOFF_MIN_MS
-        if event.high_watermark > self._leader_high_watermark:  # noqa: PLR1730 -- no call
-            self._leader_high_watermark = event.high_watermark
-        if event.log_start_offset > self._leader_log_start_offset:  # noqa: PLR1730
-            self._leader_log_start_offset = event.log_start_offset
+        self._leader_high_watermark = max(self._leader_high_watermark, event.high_watermark)
+        self._leader_log_start_offset = max(self._leader_log_start_offset, event.log_start_offset)
         self._replicated_offset = event.replicated_offset
         if event.first_offset is None or event.end_offset is None:
             return self.on_appended(self._log_end_offset)
@@ -460,27 +462,48 @@ class PartitionFollower:
             return [AppendBatches()]
         is_empty = self._log_start_offset == self._log_end_offset
         if is_empty and event.first_offset < self._log_end_offset < event.end_offset:
-            # The leader's log starts in the midst of a batch, and batches are sent whole.
-            self._state = _State.CUTTING
+            # The leader's log starts inside a batch, and batches are sent whole.
+            self._state = _State.TRUNCATING
             self._append_pending = True
             return [StartAt(event.first_offset), AppendBatches()]
-        # Not what was asked for. Whatever it is, what we have is right.
-        return self._refused(now_ms)
+        # These are not the requested batches, so our log stays as it is.
+        return self._rejected(now_ms)
+
+    def on_round(
+        self, generation: int, high_watermark: Offset, base_offset: int, end_offset: int
+    ) -> bool:
+        """Return whether a part of a round is current, and continues what was accepted so far."""
+        if (
+            generation != self._generation
+            or self._state is not _State.STREAMING
+            or base_offset != self._accepted_end_offset
+        ):
+            return False
+        self._accepted_end_offset = Offset(end_offset)
+        self._leader_high_watermark = max(self._leader_high_watermark, high_watermark)
+        return True
+
+    def on_committed(self, generation: int, high_watermark: Offset) -> list[Effect]:
+        """Handle a high watermark that came with a round of other partitions."""
+        if generation != self._generation or self._state is not _State.STREAMING:
+            return []
+        self._leader_high_watermark = max(self._leader_high_watermark, high_watermark)
+        return self._advance_high_watermark()
 
     def _on_diverged(self, event: LeaderDiverged, now_ms: int) -> list[Effect]:
         ours = self._epochs.end_offset_for(event.epoch, self._log_end_offset)
         our_end_offset = self._log_end_offset if ours is None else ours[1]
         offset = min(event.end_offset, our_end_offset)
         if offset >= self._log_end_offset:
-            # It says that the logs differ, and where they do, they do not.
-            return self._refused(now_ms)
+            # The leader reports a divergence that would truncate nothing.
+            return self._rejected(now_ms)
         latest = self._epochs.latest
         is_decided = latest is None or latest[0] < self._unclean_epoch
         if offset < self._high_watermark and not is_decided:
             differs = CommittedDiffers(offset=offset, high_watermark=self._high_watermark)
-            return [differs, *self._refused(now_ms)]
+            return [differs, *self._rejected(now_ms)]
         self._backoff_ms = FOLLOWER_BACKOFF_MIN_MS
-        self._state = _State.CUTTING
+        self._state = _State.TRUNCATING
         return [TruncateTo(offset)]
 
     def _on_out_of_range(self, event: LeaderOutOfRange, now_ms: int) -> list[Effect]:
@@ -489,32 +512,29 @@ class PartitionFollower:
         ahead = offset > self._log_end_offset
         incomparable = is_empty or self._epochs.latest is None
         if not ahead and (not incomparable or (is_empty and offset == self._log_end_offset)):
-            # It has what we asked for, by its own account. Perhaps it had not a moment ago.
-            return self._refused(now_ms)
+            # The leader's log has the requested offset now, though perhaps not a moment ago.
+            return self._rejected(now_ms)
         return self._start_at(offset)
 
     def _start_at(self, offset: Offset, *, missed_removal: bool = False) -> list[Effect]:
-        self._state = _State.CUTTING
+        self._state = _State.TRUNCATING
         self._copied_from = offset
         return [StartAt(offset, missed_removal)]
 
-    def _refused(self, now_ms: int) -> list[Effect]:
-        self._state = _State.REFUSED
+    def _rejected(self, now_ms: int) -> list[Effect]:
+        self._state = _State.REJECTED
         self._begin_at_ms = now_ms + self._backoff_ms
         self._backoff_ms = min(2 * self._backoff_ms, FOLLOWER_BACKOFF_MAX_MS)
         return []
 
-    # --- Reports of our log --
+    # --- Changes of our log ---
 
     def on_appended(self, end_offset: Offset) -> list[Effect]:
         """Step a :class:`LogAppended`: follow the leader's offsets as far as our log goes."""
         assert end_offset >= self._log_end_offset, (end_offset, self)
         self._log_end_offset = end_offset
-        effects: list[Effect] = []
-        committed = self._leader_high_watermark
-        if self._high_watermark < committed and self._high_watermark < end_offset:
-            self._high_watermark = committed if committed < end_offset else end_offset  # noqa: FURB136
-            effects = [AdvanceHighWatermark(self._high_watermark)]
+        self._accepted_end_offset = max(self._accepted_end_offset, end_offset)
+        effects = self._advance_high_watermark()
         start_offset = self._log_start_offset
         if start_offset < self._leader_log_start_offset and start_offset < end_offset:
             self._log_start_offset = min(self._leader_log_start_offset, end_offset)
@@ -523,16 +543,21 @@ class PartitionFollower:
             effects += self._acknowledge()
         if self._append_pending:
             self._append_pending = False
-            effects += self._after_cut()
+            effects += self._after_truncation()
         return effects
+
+    def on_applied(self, end_offset: Offset) -> list[Effect]:
+        """Record that the log has the parts below ``end_offset``, which rounds acknowledged."""
+        self._durable_end_offset = self._acknowledged = end_offset
+        return self.on_appended(end_offset)
 
     def on_durable(self, durable_end_offset: Offset) -> list[Effect]:
         """Step a :class:`LogDurable`: acknowledge what is new."""
         end_offset = self._log_end_offset
-        if self._durable_end_offset < durable_end_offset:
-            is_within = durable_end_offset < end_offset
-            self._durable_end_offset = durable_end_offset if is_within else end_offset
-        if self._state is not _STREAMING:
+        self._durable_end_offset = max(
+            self._durable_end_offset, min(durable_end_offset, end_offset)
+        )
+        if self._state is not _State.STREAMING:
             return []
         if not self._write_caching:
             end_offset = self._durable_end_offset
@@ -545,22 +570,29 @@ class PartitionFollower:
         return [Acknowledge(self._generation, self._acknowledged, start_offset)]
 
     def _on_truncated(self, event: LogTruncated) -> list[Effect]:
-        assert self._state is _State.CUTTING, (event, self)
+        assert self._state is _State.TRUNCATING, (event, self)
         self._log_start_offset = event.log_start_offset
-        self._log_end_offset = event.log_end_offset
+        self._log_end_offset = self._accepted_end_offset = event.log_end_offset
         self._durable_end_offset = min(event.durable_end_offset, event.log_end_offset)
         self._durable_log_start_offset = min(self._durable_log_start_offset, event.log_start_offset)
         # What lies below the start was deleted everywhere, so the start counts as committed.
         self._high_watermark = max(
             event.log_start_offset, min(self._high_watermark, event.log_end_offset)
         )
-        return [] if self._append_pending else self._after_cut()
+        return [] if self._append_pending else self._after_truncation()
 
-    def _after_cut(self) -> list[Effect]:
+    def _after_truncation(self) -> list[Effect]:
         self._state = _State.IDLE
         return self._begin()
 
     # --- Consequences ---
+
+    def _advance_high_watermark(self) -> list[Effect]:
+        committed = min(self._leader_high_watermark, self._log_end_offset)
+        if committed <= self._high_watermark:
+            return []
+        self._high_watermark = committed
+        return [AdvanceHighWatermark(committed)]
 
     def _begin(self) -> list[Effect]:
         if not self._linked:

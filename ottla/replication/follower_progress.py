@@ -23,7 +23,7 @@ from typing import Final
 from ottla.model.ids import BrokerEpoch, Offset
 
 NO_BROKER_EPOCH: Final = BrokerEpoch(-1)
-"""Of a replica that has not fetched from this leader yet."""
+"""The broker epoch of a replica that has not fetched from this leader yet."""
 
 
 class FollowerProgress:
@@ -45,15 +45,15 @@ class FollowerProgress:
         self.broker_epoch = NO_BROKER_EPOCH
         """The broker epoch in which the follower fetched last."""
         self.end_offset: Offset | None = None
-        """It holds every record below; ``None``: not known."""
+        """The follower has every record below this offset; ``None`` if that is unknown."""
         self.last_end_offset = Offset(0)
         """The end that it reported last, however long ago."""
         self.lowest_end_offset: Offset | None = None
         """The lowest end that it has ever reported to this leader."""
         self.log_start_offset: Offset | None = None
-        """Where its log begins, whatever happens; ``None``: it has not reported that."""
+        """The follower's durable log start offset; ``None`` if it has not reported one."""
         self.caught_up_at_ms = caught_up_at_ms
-        """When it was last caught up; ``None``: not lately enough to matter, or not known."""
+        """When the follower was last caught up; ``None`` if that is unknown or too long ago."""
         self._mark: Offset | None = None
         self._marked_at_ms = 0
 
@@ -81,11 +81,11 @@ class FollowerProgress:
         self.log_start_offset = log_start_offset
 
     def still_caught_up(self, now_ms: int) -> None:
-        """Note the last fetch once more, which was at the leader's end and still is."""
+        """Record a repetition of the last fetch, which is still at the leader's end."""
         self.caught_up_at_ms = self._marked_at_ms = now_ms
 
     def forget(self) -> None:
-        """Forget where it is now; its broker epoch and its past reports stay."""
+        """Forget the follower's current position, but not its broker epoch or past reports."""
         self.end_offset = None
         self.log_start_offset = None
         self.caught_up_at_ms = None

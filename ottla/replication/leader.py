@@ -64,12 +64,15 @@ Rules for the driver
    ``FollowerFetched`` when a message arrives from the follower, not when one is sent to it.
 5. Step changes of the partition in the order ``ReplicasChanged``, ``ServingChanged``,
    ``IsrCommitted``. The last of these carries the epoch that the leader uses for its next proposal.
-6. ``LocalAppended`` and ``LocalDurable`` may be stepped with the time of the previous step.
+6. ``LocalAppended`` and ``LocalDurable`` may be stepped with the time of the previous step. Step
+   ``LocalAppended`` before the records are sent to a follower or reported as durable.
+7. The fetches that acknowledge one round may wait for each other, and be stepped together as
+   :class:`RoundAcknowledged`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from math import inf
 from typing import Final, NamedTuple, assert_never
 
@@ -94,7 +97,7 @@ and syncs, so that it can join under load, but short for producers if it dies ju
 """
 
 ACKS_ALL: Final = -1
-# --- Inputs ---------------------------------------------------------------------
+# --- Inputs ---
 
 
 class LocalAppended(Struct, frozen=True):
@@ -104,18 +107,18 @@ class LocalAppended(Struct, frozen=True):
 
 
 class LocalDurable(Struct, frozen=True):
-    """Our own log is safe on disk up to ``durable_end_offset``."""
+    """Our own log is durable up to ``durable_end_offset``."""
 
     durable_end_offset: Offset
 
 
 class LocalStartDurable(Struct, frozen=True):
-    """Our own log begins at ``log_start_offset`` or later, whatever happens."""
+    """Our own log start offset is durable: no crash can lower it."""
 
     log_start_offset: Offset
 
 
-class FollowerFetched(Struct, frozen=True, gc=False):
+class FollowerFetched(Struct, gc=False):
     """A follower asked for the records from ``fetch_offset`` on."""
 
     replica: BrokerId
@@ -124,7 +127,13 @@ class FollowerFetched(Struct, frozen=True, gc=False):
     fetch_offset: Offset
     """Its durable end; for a topic with write caching, its log end."""
     log_start_offset: Offset | None = None
-    """Where its log begins, whatever happens; ``None``: its version does not report it."""
+    """Its durable log start offset; ``None`` if its version does not report one."""
+
+
+class RoundAcknowledged(Struct, frozen=True):
+    """Followers acknowledged a round. Their fetches are ignored if they would be rejected."""
+
+    fetches: Sequence[FollowerFetched]
 
 
 class IsrCommitted(Struct, frozen=True, kw_only=True):
@@ -135,7 +144,7 @@ class IsrCommitted(Struct, frozen=True, kw_only=True):
 
 
 class IsrRejected(Struct, frozen=True):
-    """The controller refused proposal ``number``, and no copy of it is under way any more."""
+    """The controller rejected proposal ``number``, and no duplicate of it is in flight."""
 
     number: int
 
@@ -145,7 +154,7 @@ class ReplicasChanged(Struct, frozen=True):
 
     replicas: frozenset[BrokerId]
     adding: frozenset[BrokerId] = frozenset()
-    """Those of them that a reassignment under way brings."""
+    """The replicas that a running reassignment is adding."""
 
 
 class ServingChanged(Struct, frozen=True):
@@ -174,19 +183,19 @@ Change = (
     | SettingsChanged
     | Tick
 )
-Input = LocalAppended | LocalDurable | FollowerFetched | Change
+Input = LocalAppended | LocalDurable | RoundAcknowledged | FollowerFetched | Change
 
-# --- Effects --------------------------------------------------------------------
+# --- Effects ---
 
 
 class AdvanceHighWatermark(Struct, frozen=True):
-    """Records below ``high_watermark`` are committed: answer producers, wake consumers."""
+    """Records below ``high_watermark`` are committed: respond to producers, wake consumers."""
 
     high_watermark: Offset
 
 
 class AdvanceLowWatermark(Struct, frozen=True):
-    """Records below ``low_watermark`` are gone for good: answer those who deleted them."""
+    """Records below ``low_watermark`` are permanently deleted: respond to the deletions."""
 
     low_watermark: Offset
 
@@ -201,8 +210,7 @@ class IsrMember(NamedTuple):
 class ProposeIsr(Struct, frozen=True, kw_only=True):
     """Ask the controller to make ``members`` the in-sync set.
 
-    It refuses if the partition has another epoch by now, or a member another broker epoch
-    (KIP-903).
+    It rejects the proposal if the partition or a member has another epoch by now (KIP-903).
     """
 
     number: int
@@ -214,11 +222,11 @@ class ProposeIsr(Struct, frozen=True, kw_only=True):
 
 Effect = AdvanceHighWatermark | AdvanceLowWatermark | ProposeIsr
 
-# --- State ----------------------------------------------------------------------
+# --- State ---
 
 
 class LeaderStatistics(Struct, frozen=True, kw_only=True):
-    """What a leader knows, for metrics and for people."""
+    """A snapshot of a leader's state, for metrics and descriptions."""
 
     leader_epoch: LeaderEpoch
     partition_epoch: PartitionEpoch
@@ -228,7 +236,7 @@ class LeaderStatistics(Struct, frozen=True, kw_only=True):
     isr: frozenset[BrokerId]
     proposed_isr: frozenset[BrokerId] | None
     follower_end_offsets: dict[BrokerId, Offset | None]
-    """``None``: it has not fetched from this leader yet."""
+    """``None`` for a follower that has not fetched from this leader yet."""
 
 
 class PartitionLeader:
@@ -255,8 +263,8 @@ class PartitionLeader:
     ) -> None:
         """Begin to lead in an epoch.
 
-        ``high_watermark`` is the last that this broker knew as a follower, or that its checkpoint
-        has. ``now_ms`` is any clock's, the same in every call, that never goes back.
+        ``high_watermark`` is the last that this broker had as a follower, or in its checkpoint.
+        ``now_ms`` is the time of a monotonic clock, the same clock in every call.
         """
         assert broker.broker_id in isr, "a leader is always in sync with itself"
         assert isr <= replicas, (isr, replicas)
@@ -271,10 +279,11 @@ class PartitionLeader:
         self._first_log_start_offset = log_start_offset
         self._durable_log_start_offset = Offset(0)
         self._low_watermark = Offset(0)
-        self._log_end_offset = log_end_offset
+        self.log_end_offset = log_end_offset
+        """The end of the records that followers may be sent."""
         self._durable_end_offset = durable_end_offset
         self.high_watermark = high_watermark
-        """An end of what is certain to be committed; never goes back."""
+        """The end of the records that are certainly committed. It never decreases."""
         self._replicas = replicas
         self._adding = adding
         self._min_insync_replicas = min_insync_replicas
@@ -293,7 +302,7 @@ class PartitionLeader:
         """The followers that the high watermark waits for: in sync, or about to join."""
         self._counted: list[FollowerProgress] = []
         self.review_at_ms: int | None = None
-        """:meth:`deadline_ms` as of the last review; it has only moved on since."""
+        """:meth:`deadline_ms` as of the last review; it can only have moved later since."""
         self._quiet_until_ms: float = -inf
         """Before then, the progress of replicas in sync can only move the watermarks."""
         self.is_writable = False
@@ -309,17 +318,17 @@ class PartitionLeader:
         return (
             f"<PartitionLeader {self._broker.broker_id} epoch {self.leader_epoch}: "
             f"high watermark {self.high_watermark}, durable {self._durable_end_offset}, "
-            f"end {self._log_end_offset}, in sync {_listed(self._isr)}"
+            f"end {self.log_end_offset}, in sync {_listed(self._isr)}"
             + (f", asked for {_listed(proposed)}" if proposed is not None else "")
             + (f", followers {followers}" if followers else "")
             + ">"
         )
 
-    # --- What others may ask ---
+    # --- Properties ---
 
     @property
     def partition_epoch(self) -> PartitionEpoch:
-        """Of the latest change of the partition; a proposal made in an earlier one is settled."""
+        """The epoch of the partition's latest change; proposals of earlier epochs are settled."""
         return self._partition_epoch
 
     @property
@@ -331,19 +340,19 @@ class PartitionLeader:
     def served_high_watermark(self) -> Offset | None:
         """The high watermark to show; ``None`` while a predecessor may have shown a higher one.
 
-        Answer ``OFFSET_NOT_AVAILABLE`` then.
+        The response is then ``OFFSET_NOT_AVAILABLE``.
         """
         known = self.high_watermark >= self._epoch_start_offset
         return self.high_watermark if known else None
 
     @property
     def low_watermark(self) -> Offset:
-        """Everything below is gone for good, here and wherever a leader may come from."""
+        """The records below this offset are deleted on every replica that may become leader."""
         return self._low_watermark
 
     @property
     def replicated_offset(self) -> Offset:
-        """Every replica has acknowledged what is below; see :mod:`ottla.replication.removals`."""
+        """The offset that all replicas have acknowledged; see :mod:`ottla.replication.removals`."""
         ends = [follower.last_end_offset for follower in self._followers.values()]
         return min([self.high_watermark, *ends])
 
@@ -351,7 +360,7 @@ class PartitionLeader:
         """Return the lowest end that ``replica`` has reported since it was made a follower."""
         follower = self._followers.get(replica)
         lowest = None if follower is None else follower.lowest_end_offset
-        return self._log_end_offset if lowest is None else lowest
+        return self.log_end_offset if lowest is None else lowest
 
     @property
     def is_under_min_insync(self) -> bool:
@@ -373,11 +382,11 @@ class PartitionLeader:
             )
 
     def statistics(self) -> LeaderStatistics:
-        """Return what the leader knows at this moment."""
+        """Return a snapshot of the leader's state."""
         return LeaderStatistics(
             leader_epoch=self.leader_epoch,
             partition_epoch=self._partition_epoch,
-            log_end_offset=self._log_end_offset,
+            log_end_offset=self.log_end_offset,
             durable_end_offset=self._durable_end_offset,
             high_watermark=self.high_watermark,
             isr=self._isr,
@@ -388,7 +397,7 @@ class PartitionLeader:
         )
 
     def deadline_ms(self) -> int | None:
-        """When to step a :class:`Tick` if nothing else happens; ``None``: no need to."""
+        """Return when to step a :class:`Tick`; ``None`` if none is needed."""
         deadlines = []
         may_propose = self._proposed_isr is None
         if may_propose and self._retry_at_ms is not None:
@@ -405,10 +414,10 @@ class PartitionLeader:
 
     # --- Steps ---
 
-    def step(self, event: Input, *, now_ms: int) -> list[Effect]:  # noqa: C901, PLR0912 -- no calls
-        """Apply one input and return what must be done because of it.
+    def step(self, event: Input, *, now_ms: int) -> list[Effect]:
+        """Apply one input, and return its effects.
 
-        Of the inputs only :class:`FollowerFetched` may be refused; nothing has changed then.
+        Only :class:`FollowerFetched` can be rejected, and then nothing has changed.
 
         Raises:
             FencedLeaderEpochError: the follower follows an earlier leader.
@@ -417,58 +426,48 @@ class PartitionLeader:
             StaleBrokerEpochError: it has been restarted, and this is of its earlier epoch.
             OffsetOutOfRangeError: it has more than we do, so its log is not a part of ours.
         """
-        must_review = now_ms >= self._quiet_until_ms
-        if type(event) is FollowerFetched:
-            if (
-                event.leader_epoch != self.leader_epoch
-                or event.replica not in self._replicas
-                or event.replica not in self._followers
-                or event.broker_epoch < self._followers[event.replica].broker_epoch
-                or event.fetch_offset > self._log_end_offset
-            ):
-                raise self._rejection(event)
-            follower = self._followers[event.replica]
-            caught_up_at_ms = follower.caught_up_at_ms or 0
-            follower.fetched(
-                event.fetch_offset,
-                event.log_start_offset,
-                event.broker_epoch,
-                self._log_end_offset,
-                now_ms,
-            )
-            # An old mark can move the time back, and with it the deadline.
-            if event.replica not in self._isr or (follower.caught_up_at_ms or 0) < caught_up_at_ms:
-                must_review = True
-        elif type(event) is LocalAppended:
-            assert event.log_end_offset >= self._log_end_offset, "a leader never truncates"
-            self._log_end_offset = event.log_end_offset
-        elif type(event) is LocalDurable:
-            end = event.durable_end_offset
-            assert self._durable_end_offset <= end <= self._log_end_offset, (event, self)
-            self._durable_end_offset = end
-        else:
-            must_review = True
-            self._on_change(event, now_ms)  # type: ignore[arg-type]
-        if must_review:
-            self._end_holds(now_ms)
-            self._count_followers()
-            if self.is_under_min_insync:
-                # Nothing is committed: others are eligible, and may lead with less.
-                return self._review_isr(now_ms)
+        match event:
+            case LocalAppended():
+                assert event.log_end_offset >= self.log_end_offset, "a leader never truncates"
+                self.log_end_offset = event.log_end_offset
+            case LocalDurable():
+                end = event.durable_end_offset
+                assert self._durable_end_offset <= end <= self.log_end_offset, (event, self)
+                self._durable_end_offset = end
+            case RoundAcknowledged():
+                for fetch in event.fetches:
+                    self._on_follower_fetched(fetch, now_ms)
+            case FollowerFetched():
+                if rejection := self._on_follower_fetched(event, now_ms):
+                    raise rejection
+            case _:
+                self._on_change(event, now_ms)
+                self._quiet_until_ms = -inf
+        if now_ms < self._quiet_until_ms:
+            return self._advance_watermarks()
+        self._end_holds(now_ms)
+        self._count_followers()
+        # Below the minimum nothing is committed: others are eligible, and may lead with less.
+        effects = [] if self.is_under_min_insync else self._advance_watermarks()
+        return effects + self._review_isr(now_ms)
 
-        effects: list[Effect] = []
-        end = self._log_end_offset if self._write_caching else self._durable_end_offset
-        for follower in self._counted:
-            if follower.end_offset is None:  # It may hold less than is known here.
-                end = self.high_watermark
-            elif follower.end_offset < end:
-                end = follower.end_offset
-        if end > self.high_watermark:
-            self.high_watermark = end
-            effects = [AdvanceHighWatermark(end)]
-        if self._durable_log_start_offset > self._low_watermark:
-            effects += self._advance_low_watermark()
-        return effects + self._review_isr(now_ms) if must_review else effects
+    def _on_follower_fetched(self, event: FollowerFetched, now_ms: int) -> OttlaError | None:
+        """Record a follower's progress, or return why its fetch is rejected."""
+        if rejection := self._rejection(event):
+            return rejection
+        follower = self._followers[event.replica]
+        caught_up_at_ms = follower.caught_up_at_ms or 0
+        follower.fetched(
+            event.fetch_offset,
+            event.log_start_offset,
+            event.broker_epoch,
+            self.log_end_offset,
+            now_ms,
+        )
+        # An old mark can move the time back, and with it the deadline.
+        if event.replica not in self._isr or (follower.caught_up_at_ms or 0) < caught_up_at_ms:
+            self._quiet_until_ms = -inf
+        return None
 
     def _on_change(self, event: Change, now_ms: int) -> None:
         match event:
@@ -477,7 +476,7 @@ class PartitionLeader:
             case IsrCommitted():
                 self._on_isr_committed(event, now_ms)
             case IsrRejected():
-                self._on_isr_refused(event, now_ms)
+                self._on_isr_rejected(event, now_ms)
             case ReplicasChanged():
                 self._on_replicas_changed(event)
             case ServingChanged():
@@ -491,9 +490,9 @@ class PartitionLeader:
                 assert_never(event)
 
     def fetched_again(self, event: FollowerFetched, *, now_ms: int) -> bool:
-        """Take a heartbeat that says nothing new; ``False``: it must go through :meth:`step`.
+        """Handle a heartbeat with no news; return ``False`` if it must go through :meth:`step`.
 
-        Thousands of idle partitions have one every second, and this costs a fraction of a step.
+        Thousands of idle partitions have one per second, and this costs a fraction of a step.
         """
         follower = self._followers.get(event.replica)
         if (
@@ -503,13 +502,13 @@ class PartitionLeader:
             or event.leader_epoch != self.leader_epoch
             or event.broker_epoch != follower.broker_epoch
             or event.log_start_offset != follower.log_start_offset
-            or not event.fetch_offset == follower.end_offset == self._log_end_offset
+            or not event.fetch_offset == follower.end_offset == self.log_end_offset
         ):
             return False
         follower.still_caught_up(now_ms)
         return True
 
-    def _rejection(self, event: FollowerFetched) -> OttlaError:
+    def _rejection(self, event: FollowerFetched) -> OttlaError | None:
         if event.leader_epoch < self.leader_epoch:
             return FencedLeaderEpochError(
                 f"{event} while broker {self._broker.broker_id} leads at epoch "
@@ -530,9 +529,11 @@ class PartitionLeader:
             return StaleBrokerEpochError(
                 f"{event}, but that broker has fetched with broker epoch {follower.broker_epoch}"
             )
-        return OffsetOutOfRangeError(
-            f"{event}, but the leader's log ends at {self._log_end_offset}; truncate first"
-        )
+        if event.fetch_offset > self.log_end_offset:
+            return OffsetOutOfRangeError(
+                f"{event}, but the leader's log ends at {self.log_end_offset}; truncate first"
+            )
+        return None
 
     def _on_isr_committed(self, event: IsrCommitted, now_ms: int) -> None:
         if event.partition_epoch <= self._partition_epoch:
@@ -546,14 +547,14 @@ class PartitionLeader:
             self._followers[replica].caught_up_at_ms = now_ms
         self._isr = event.isr
         self._partition_epoch = event.partition_epoch
-        # Ours bears an earlier epoch: it has been committed just now, or it never will be.
+        # Our proposal has an earlier epoch: it was committed just now, or never will be.
         self._proposed_isr = None
         self._retry_at_ms = None
         self._forget_removed()
 
-    def _on_isr_refused(self, event: IsrRejected, now_ms: int) -> None:
+    def _on_isr_rejected(self, event: IsrRejected, now_ms: int) -> None:
         if self._proposed_isr is None or event.number != self._proposals:
-            return  # The metadata log has overtaken the answer.
+            return  # The metadata log has overtaken the response.
         self._proposed_isr = None
         self._retry_at_ms = now_ms + ISR_RETRY_BACKOFF_MS
         self._forget_removed()
@@ -567,7 +568,7 @@ class PartitionLeader:
         self._forget_removed()
 
     def _forget_removed(self) -> None:
-        """Let go of the followers that were removed, and that no in-sync set has any more."""
+        """Forget the followers that were removed, and that are in no in-sync set."""
         known = self._replicas | self._isr | (self._proposed_isr or frozenset())
         for replica in [replica for replica in self._followers if replica not in known]:
             del self._followers[replica]
@@ -597,24 +598,40 @@ class PartitionLeader:
 
     @property
     def _min_insync_needed(self) -> int:
-        # As the controller counts: who is only being brought makes no write wait, or fail.
+        # As in the controller, a replica that is being added neither delays nor fails a write.
         return min(self._min_insync_replicas, len(self._replicas - self._adding))
 
     def _end_holds(self, now_ms: int) -> None:
-        """Wait no more for those that caught up, and then fell silent."""
+        """Stop waiting for followers that caught up and then fell silent."""
         for replica, follower in self._followers.items():
             if replica not in self._isr and not follower.was_caught_up_within(
                 self._join_hold_max_ms, now_ms
             ):
                 follower.caught_up_at_ms = None
 
+    def _advance_watermarks(self) -> list[Effect]:
+        effects = self._advance_high_watermark()
+        if self._durable_log_start_offset > self._low_watermark:
+            effects += self._advance_low_watermark()
+        return effects
+
+    def _advance_high_watermark(self) -> list[Effect]:
+        end = self.log_end_offset if self._write_caching else self._durable_end_offset
+        for follower in self._counted:
+            # A follower that has not fetched may hold less than is known here.
+            if follower.end_offset is None or follower.end_offset <= self.high_watermark:
+                return []
+            end = min(end, follower.end_offset)
+        if end <= self.high_watermark:
+            return []
+        self.high_watermark = end
+        return [AdvanceHighWatermark(end)]
+
     def _advance_low_watermark(self) -> list[Effect]:
         start = self._durable_log_start_offset
-        if start <= self._low_watermark:
-            return []
         for follower in self._counted:
             if follower.end_offset is None:
-                return []  # What it still has is not known.
+                return []  # Its log start offset is unknown.
             if follower.log_start_offset is not None:
                 start = min(start, follower.log_start_offset)
         if start <= self._low_watermark:

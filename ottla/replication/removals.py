@@ -13,7 +13,7 @@ is 0 after a restart or an election, until every replica has reported.
 **Rebuild.** A replica can lose what it acknowledged, by damage or by a restore from an older copy,
 and a new replica is unknown to the others for a while. So the batch that lost a tombstone or a
 marker carries a *removal mark* (:mod:`ottla.record.rewriting`), which is replicated with it. A
-follower that is sent a marked batch empties its log and copies it from the start, unless
+follower that is sent a marked batch empties its log and replicates it from the start, unless
 
 * all of its records came from this leader, in this epoch, and
 * the leader has retained tombstones and markers for it ever since its log was empty.
@@ -29,7 +29,7 @@ from ottla.model.ids import Offset
 
 
 class RemovalGuard:
-    """The two rules of the module. Without them, removals would go by the clock alone."""
+    """The two rules for removing tombstones and markers, in addition to their expiry."""
 
     def removable_before(self, replicated_offset: Offset) -> Offset:
         """Return the offset below which expired tombstones and markers may be removed."""

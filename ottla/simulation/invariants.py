@@ -17,6 +17,7 @@ from ottla.record.batch import RecordBatch
 from ottla.replication.leader import PartitionLeader
 from ottla.simulation.ledger import Ledger
 from ottla.simulation.world import Violation
+from ottla.storage.journal.entries import Part
 from ottla.storage.log.log import PartitionLog
 
 MIN_INSYNC_KEY: Final = "min.insync.replicas"
@@ -100,6 +101,7 @@ class Invariants:
         """What was durable is still there."""
         ledger = self.ledger(topic_partition)
         ledger.opened(broker, log)
+        ledger.journaled.pop(broker, None)
         if broker in ledger.lossy:
             ledger.lossy.discard(broker)
             ledger.lost_below[broker] = ledger.committed_end
@@ -222,15 +224,33 @@ class Invariants:
         """See what a log that was cut ends with."""
         ledger = self.ledger(topic_partition)
         ledger.opened(broker, log)
+        ledger.journaled.pop(broker, None)
         self._held(ledger, broker, log.log_end_offset)  # later, if it starts at the leader's start
 
     def durable(self, broker: BrokerId, topic_partition: TopicPartition, log: PartitionLog) -> None:
         """Know what is safe."""
         ledger = self.ledger(topic_partition)
-        if not ledger.write_caching:
-            ledger.durable[broker] = end_offset = log.durable_end_offset
+        end_offset = log.durable_end_offset
+        if not ledger.write_caching and end_offset >= ledger.journaled.get(broker, 0):
+            ledger.durable[broker] = end_offset
             epoch = log.leader_epochs.epoch_at(Offset(end_offset - 1))
             ledger.last_durable[broker] = end_offset, epoch
+
+    def journaled(self, broker: BrokerId, topic_partition: TopicPartition, part: Part) -> None:
+        """Know what is safe in the journal alone."""
+        ledger = self.ledger(topic_partition)
+        if ledger.write_caching:
+            return
+        ledger.durable[broker] = ledger.journaled[broker] = end_offset = Offset(part.end_offset)
+        ledger.last_durable[broker] = end_offset, LeaderEpoch(part.last_epoch)
+
+    def settled(self, broker: BrokerId, topic_partition: TopicPartition, log: PartitionLog) -> None:
+        """What a follower has journaled is in its log before it takes another role."""
+        journaled = self.ledger(topic_partition).journaled.get(broker, 0)
+        if log.log_end_offset < journaled:
+            raise Violation(
+                "RoundsAreApplied", f"broker {broker}: {log}, {journaled} was journaled"
+            )
 
     def proposed(self, topic_partition: TopicPartition, members: Collection[BrokerId]) -> None:
         """Know who may be in sync soon."""

@@ -64,6 +64,8 @@ class Ledger:
         """The lowest and the highest high watermark that readers saw from each epoch's leader."""
         self.durable: dict[BrokerId, Offset] = {}
         """What each replica is known to have on disk."""
+        self.journaled: dict[BrokerId, Offset] = {}
+        """Where the last part of a round ended that each follower has journaled."""
         self.last_durable: dict[BrokerId, tuple[Offset, LeaderEpoch | None]] = {}
         """That end as each replica reported it last, and the epoch of the record before it."""
         self.lossy: set[BrokerId] = set()

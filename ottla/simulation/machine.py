@@ -13,6 +13,7 @@ from ottla.broker.wiring import BrokerParts
 from ottla.cluster.controller.catch_up import MetadataCatchUp
 from ottla.cluster.controller.log_reporter import DueReports
 from ottla.cluster.partitions.disk_watch import DiskWatch
+from ottla.cluster.partitions.follower import Following
 from ottla.cluster.partitions.partition import Partition
 from ottla.controller.raft.engine import RaftEngine
 from ottla.controller.raft.messages import Message
@@ -62,6 +63,7 @@ class Machinery:
     follower: type[PartitionFollower] = PartitionFollower
     engine: type[RaftEngine] = RaftEngine
     partition: type[Partition] | None = None
+    following: type[Following] | None = None
     catch_up: type[MetadataCatchUp] = MetadataCatchUp
     due_reports: type[DueReports] = DueReports
     disk: type[SimulatedDisk] = SimulatedDisk

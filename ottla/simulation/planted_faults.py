@@ -14,6 +14,7 @@ from typing import Final
 from ottla.backup.capture import Capture
 from ottla.model.replacing import replace
 from ottla.simulation import planted_in_backups as backups
+from ottla.simulation import planted_in_rounds as rounds
 from ottla.simulation import planted_in_voters as voters
 from ottla.simulation.backlogs import BacklogWorkload
 from ottla.simulation.backups import BackupWorkload
@@ -169,6 +170,18 @@ def _in_backups(
         hanging_leader_drill=0.0,
     )
     return PlantedFault(what=what, profile=profile, found_by=frozenset(found_by), seeds_max=60)
+
+
+def _in_rounds(what: str, machinery: Machinery, *faults: str) -> PlantedFault:
+    profile = replace(
+        _SMALL,
+        machinery=machinery,
+        weights=dict.fromkeys(faults, 1),
+        interval_ms=(500, 1_000),
+        pause_max_ms=(20, 60),
+    )
+    found_by = frozenset({"AcknowledgedIsDurable", "DurableSurvives", "RoundsAreApplied"})
+    return PlantedFault(what=what, profile=profile, found_by=found_by, seeds_max=150)
 
 
 _TWO_MAJORITIES: Final = ("ElectionSafety", "MetadataLogMatching", "BrokerKeepsRunning")
@@ -458,6 +471,38 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         ),
         found_by=frozenset({"DurableSurvives", "LogMatching"}),
         seeds_max=40,
+    ),
+    "round-without-barrier": _in_rounds(
+        "a follower takes its next role without appending the rounds that it acknowledged",
+        Machinery(following=rounds.EndsWithoutBarrier),
+        "kill",
+        "preferred leaders",
+    ),
+    "round-of-deposed-leader": _in_rounds(
+        "a follower acknowledges the rounds of a leader that it knows to be deposed",
+        Machinery(following=rounds.AcknowledgesDeposedLeader),
+        "lost controller",
+        "pause",
+        "preferred leaders",
+    ),
+    "round-released-unapplied": _in_rounds(
+        "a checkpoint releases rounds that the logs do not have yet",
+        Machinery(plant=rounds.release_without_applying),
+        "power loss",
+        "crash",
+    ),
+    "round-dropped": _in_rounds(
+        "a follower forgets acknowledged batches that its disk does not take",
+        Machinery(following=rounds.DropsWhatItCannotApply),
+        "full disk",
+        "kill",
+    ),
+    "round-overtakes": _in_rounds(
+        "a round is acknowledged before earlier batches of its partition are durable",
+        Machinery(following=rounds.OvertakesUnsyncedBatches),
+        "power loss",
+        "crash",
+        "slow disk",
     ),
     "lost-journal-end": PlantedFault(
         what="a journal that lost its last entries looks complete",

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ottla.broker.wiring import BrokerParts
-from ottla.cluster.partitions.flusher import Flusher, LogFlushes
+from ottla.cluster.partitions.flusher import Flusher
+from ottla.cluster.partitions.log_flushes import LogFlushes
 from ottla.storage.journal.journal import Journal
 from ottla.storage.log.log import PartitionLog
 

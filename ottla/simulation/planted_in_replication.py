@@ -73,14 +73,14 @@ class TruncatesToHighWatermark(PartitionFollower):
 
     def __init__(self, **arguments: Any) -> None:  # noqa: ANN401 -- passed through
         super().__init__(**arguments)
-        self._was_cut = False
+        self._was_truncated = False
 
     def step(self, event: following.Input, *, now_ms: int) -> list[following.Effect]:
-        if isinstance(event, following.LinkOpened) and not self._was_cut:
-            self._was_cut = True
+        if isinstance(event, following.LinkOpened) and not self._was_truncated:
+            self._was_truncated = True
             if self.high_watermark < self._log_end_offset:
                 self._linked = True
-                self._state = following._State.CUTTING
+                self._state = following._State.TRUNCATING
                 return [following.TruncateTo(self.high_watermark)]
         return [
             replace(effect, last_fetched_epoch=None)

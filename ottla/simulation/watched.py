@@ -14,7 +14,7 @@ from ottla.model.ids import Offset, TopicPartition
 from ottla.model.image import PartitionImage
 from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
-from ottla.record.batch import RecordBatch
+from ottla.record.batch import RecordBatch, split_batches
 from ottla.replication import follower as following
 from ottla.replication import leader as leading
 from ottla.replication.leader import IsrMember
@@ -24,6 +24,7 @@ from ottla.simulation.world import Violation
 from ottla.storage.directory.log_creation import NewLog
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.directory.opening_report import OpeningReport
+from ottla.storage.journal.entries import Part
 from ottla.storage.log.log import Appended, PartitionLog
 from ottla.storage.log.removal import RemovedSegments
 from ottla.storage.log.retention_plan import RetentionPlan
@@ -46,7 +47,24 @@ class WatchedFollowing(Following):
             machine.watcher.appended(machine.id, self.topic_partition, self.leader_epoch, batches)
         return is_appended
 
-    def _cut(self, effect: following.TruncateTo | following.StartAt) -> None:
+    def _append_parts(self, parts: Sequence[memoryview]) -> StorageError | None:
+        machine, batches = self.machine, split_batches(b"".join(parts), check=True)
+        machine.watcher.appended(machine.id, self.topic_partition, self.leader_epoch, batches)
+        return super()._append_parts(parts)
+
+    def journaled(self, part: Part) -> None:
+        machine = self.machine
+        machine.world.counts["parts of rounds"] += 1
+        machine.watcher.journaled(machine.id, self.topic_partition, part)
+        super().journaled(part)
+
+    def end(self) -> None:
+        had_ended = self.has_ended
+        super().end()
+        if not (had_ended or self.is_truncating):
+            self.machine.watcher.settled(self.machine.id, self.topic_partition, self._log)
+
+    def _truncate(self, effect: following.TruncateTo | following.StartAt) -> None:
         machine, log = self.machine, self._log
         is_end = isinstance(effect, following.TruncateTo)
         machine.note(f"truncates {self.topic_partition}: {effect}")
@@ -56,15 +74,15 @@ class WatchedFollowing(Following):
         else:
             offset = effect.offset if is_end else log.log_start_offset
             machine.watcher.truncating(machine.id, self.topic_partition, log, offset)
-        super()._cut(effect)
+        super()._truncate(effect)
 
-    def _was_cut(self, error: StorageError | None) -> None:
+    def _truncated(self, error: StorageError | None) -> None:
         machine, log = self.machine, self._log
         machine.watcher.truncated(machine.id, self.topic_partition, log)
         machine.watcher.durable(machine.id, self.topic_partition, log)
         if machine.notice_truncation is not None:
             machine.notice_truncation()
-        super()._was_cut(error)
+        super()._truncated(error)
 
     def _report_difference(self, effect: following.CommittedDiffers) -> None:
         raise Violation("LeaderCompleteness", f"{self} has what its leader lacks: {effect}")
@@ -135,13 +153,13 @@ class WatchedPartition(Partition):
                 )
                 base_offset = Offset(base_offset + batch.header.last_offset_delta + 1)
 
-    def step_leader(self, event: leading.Input, now_ms: int | None = None) -> None:
+    def _step(self, leader: leading.PartitionLeader, event: leading.Input, now_ms: int) -> None:
         if not self._is_announced:
             self._is_announced = True
-            machine, leader = self.machine, self.leader
+            machine = self.machine
             machine.note(f"leads {self.topic_partition} in epoch {leader.leader_epoch}")
             machine.watcher.leads(machine.id, self.topic_partition, leader, self.log)
-        super().step_leader(event, now_ms)
+        super()._step(leader, event, now_ms)
         self._stepped()
 
     def _stepped(self) -> None:
@@ -172,7 +190,6 @@ class WatchedPartition(Partition):
         if not self.is_truncating:  # else some of it is about to go
             machine.watcher.durable(machine.id, self.topic_partition, self.log)
         super().flushed(durable_end_offset)
-        self._stepped()
 
 
 def watched(machine: Machine) -> type[Partition]:
@@ -180,7 +197,7 @@ def watched(machine: Machine) -> type[Partition]:
     machinery = machine.machinery
     role = type(
         "Following",
-        (WatchedFollowing,),
+        (machinery.following or WatchedFollowing,),
         {"machine": machine, "follower_type": machinery.follower},
     )
     return type(

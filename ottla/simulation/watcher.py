@@ -14,6 +14,7 @@ from ottla.model.ids import BrokerId, LeaderEpoch, MetadataOffset, Offset, Topic
 from ottla.model.image import ClusterImage
 from ottla.record.batch import RecordBatch
 from ottla.replication.leader import PartitionLeader
+from ottla.storage.journal.entries import Part
 from ottla.storage.log.log import PartitionLog
 
 
@@ -88,6 +89,12 @@ class Watcher(Protocol):
 
     def durable(self, broker: BrokerId, topic_partition: TopicPartition, log: PartitionLog) -> None:
         """A log is safe on disk up to here."""
+
+    def journaled(self, broker: BrokerId, topic_partition: TopicPartition, part: Part) -> None:
+        """A follower's journal has a part of a round, which its log does not have yet."""
+
+    def settled(self, broker: BrokerId, topic_partition: TopicPartition, log: PartitionLog) -> None:
+        """A follower has stopped following, and its log must have all that it acknowledged."""
 
     def acknowledging(
         self,

@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class FollowRequest(_message.Message):
-    __slots__ = ("identity", "begin", "end", "acknowledgements", "credit_bytes", "alive", "catch_up_bytes_per_second", "reads_packed", "packed_acknowledgements")
+    __slots__ = ("identity", "begin", "end", "acknowledgements", "credit_bytes", "alive", "catch_up_bytes_per_second", "reads_packed", "packed_acknowledgements", "reads_rounds", "acknowledged_round", "excluded")
     IDENTITY_FIELD_NUMBER: _ClassVar[int]
     BEGIN_FIELD_NUMBER: _ClassVar[int]
     END_FIELD_NUMBER: _ClassVar[int]
@@ -18,6 +18,9 @@ class FollowRequest(_message.Message):
     CATCH_UP_BYTES_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
     READS_PACKED_FIELD_NUMBER: _ClassVar[int]
     PACKED_ACKNOWLEDGEMENTS_FIELD_NUMBER: _ClassVar[int]
+    READS_ROUNDS_FIELD_NUMBER: _ClassVar[int]
+    ACKNOWLEDGED_ROUND_FIELD_NUMBER: _ClassVar[int]
+    EXCLUDED_FIELD_NUMBER: _ClassVar[int]
     identity: FollowerIdentity
     begin: _containers.RepeatedCompositeFieldContainer[FollowPartition]
     end: _containers.RepeatedScalarFieldContainer[int]
@@ -27,7 +30,18 @@ class FollowRequest(_message.Message):
     catch_up_bytes_per_second: int
     reads_packed: bool
     packed_acknowledgements: bytes
-    def __init__(self, identity: _Optional[_Union[FollowerIdentity, _Mapping]] = ..., begin: _Optional[_Iterable[_Union[FollowPartition, _Mapping]]] = ..., end: _Optional[_Iterable[int]] = ..., acknowledgements: _Optional[_Iterable[_Union[FollowAcknowledgement, _Mapping]]] = ..., credit_bytes: _Optional[int] = ..., alive: _Optional[bool] = ..., catch_up_bytes_per_second: _Optional[int] = ..., reads_packed: _Optional[bool] = ..., packed_acknowledgements: _Optional[bytes] = ...) -> None: ...
+    reads_rounds: bool
+    acknowledged_round: int
+    excluded: _containers.RepeatedCompositeFieldContainer[ExcludedPart]
+    def __init__(self, identity: _Optional[_Union[FollowerIdentity, _Mapping]] = ..., begin: _Optional[_Iterable[_Union[FollowPartition, _Mapping]]] = ..., end: _Optional[_Iterable[int]] = ..., acknowledgements: _Optional[_Iterable[_Union[FollowAcknowledgement, _Mapping]]] = ..., credit_bytes: _Optional[int] = ..., alive: _Optional[bool] = ..., catch_up_bytes_per_second: _Optional[int] = ..., reads_packed: _Optional[bool] = ..., packed_acknowledgements: _Optional[bytes] = ..., reads_rounds: _Optional[bool] = ..., acknowledged_round: _Optional[int] = ..., excluded: _Optional[_Iterable[_Union[ExcludedPart, _Mapping]]] = ...) -> None: ...
+
+class ExcludedPart(_message.Message):
+    __slots__ = ("round", "handle")
+    ROUND_FIELD_NUMBER: _ClassVar[int]
+    HANDLE_FIELD_NUMBER: _ClassVar[int]
+    round: int
+    handle: int
+    def __init__(self, round: _Optional[int] = ..., handle: _Optional[int] = ...) -> None: ...
 
 class FollowerIdentity(_message.Message):
     __slots__ = ("cluster_id", "broker_id", "broker_epoch")
@@ -76,12 +90,14 @@ class FollowAcknowledgement(_message.Message):
     def __init__(self, handle: _Optional[int] = ..., generation: _Optional[int] = ..., end_offset: _Optional[int] = ..., log_start_offset: _Optional[int] = ...) -> None: ...
 
 class FollowResponse(_message.Message):
-    __slots__ = ("partitions", "packed")
+    __slots__ = ("partitions", "packed", "round")
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     PACKED_FIELD_NUMBER: _ClassVar[int]
+    ROUND_FIELD_NUMBER: _ClassVar[int]
     partitions: _containers.RepeatedCompositeFieldContainer[FollowedPartition]
     packed: bytes
-    def __init__(self, partitions: _Optional[_Iterable[_Union[FollowedPartition, _Mapping]]] = ..., packed: _Optional[bytes] = ...) -> None: ...
+    round: bytes
+    def __init__(self, partitions: _Optional[_Iterable[_Union[FollowedPartition, _Mapping]]] = ..., packed: _Optional[bytes] = ..., round: _Optional[bytes] = ...) -> None: ...
 
 class FollowedPartition(_message.Message):
     __slots__ = ("handle", "generation", "error", "diverging", "records", "high_watermark", "log_start_offset", "rest_bytes", "replicated_offset", "retained_from_offset")

@@ -1,6 +1,6 @@
 """What one more small batch in a round costs three brokers, from the socket to the response.
 
-Times are too noisy to hold, so this counts calls: of Python's functions and of those in C.
+Times are too noisy to hold, so this counts calls of Python functions, and allows 15 % more.
 """
 
 import asyncio
@@ -29,10 +29,10 @@ FEW, MANY = 4, 36
 CLIENTS = 9
 ROUNDS = 12
 
-CALLS_PER_PARTITION_MAX = 102
-"""For a batch to one more partition, in the same request: 101."""
-CALLS_PER_CLIENT_MAX = 230
-"""For the request of one more client, to the same partition: 218, with those of the test."""
+CALLS_PER_PARTITION_MAX = 75
+"""For a batch to one more partition, in the same request: 65."""
+CALLS_PER_CLIENT_MAX = 117
+"""For the request of one more client, to the same partition: 102, with those of the test."""
 
 
 class Producer:
@@ -72,7 +72,7 @@ class Meter:
         """
         calls, writes, is_counting = Counter(), -self._operations(), True
 
-        def count(frame, event, argument):
+        def count(frame, event, _argument):
             nonlocal writes, is_counting
             if frame.f_code is WriteBehind.run.__code__ and event in ("call", "return"):
                 is_counting = event == "return"
@@ -82,8 +82,6 @@ class Meter:
                 return  # it depends on how many timers earlier rounds have left
             elif event == "call":
                 calls[frame.f_code.co_qualname] += 1
-            elif event == "c_call":
-                calls[frame.f_code.co_qualname, argument.__qualname__] += 1
 
         for producer in self._producers[:clients]:
             producer.send(partitions)

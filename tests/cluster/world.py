@@ -174,8 +174,8 @@ class NoPartitionFetcher:
     def release(self, following):
         pass
 
-    def cut(self, cut):
-        raise AssertionError(f"no leader to differ from: {cut}")
+    def truncate(self, planned):
+        raise AssertionError(f"no leader to differ from: {planned}")
 
     def remove_later(self, removed, delay_ms):
         raise AssertionError(f"no leader whose log start to follow: {removed}, {delay_ms}")
@@ -219,7 +219,7 @@ class World:
                 waiters=self.waiters,
                 clock=self.clock,
                 propose_isr=self._isr_proposed,
-                copier=self.make_copier(),
+                fetcher=self.make_fetcher(),
                 damage_found=lambda log, error: self.replicas.damage_found(log, error),  # noqa: PLW0108
             ),
             metadata=self.metadata,
@@ -265,7 +265,7 @@ class World:
             remove_later=self.maintenance.remove_later,
         )
 
-    def make_copier(self) -> PartitionFetcher:
+    def make_fetcher(self) -> PartitionFetcher:
         """Make what copies the partitions that other brokers lead."""
         return NoPartitionFetcher()
 

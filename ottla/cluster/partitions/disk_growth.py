@@ -15,20 +15,20 @@ _WINDOW_MS: Final = 24 * _HOUR_MS
 
 
 class DiskGrowth:
-    """Of one disk."""
+    """Estimates how fast one disk fills up."""
 
     def __init__(self) -> None:
         self._free: deque[tuple[int, int]] = deque(maxlen=_WINDOW_MS // DISK_GROWTH_INTERVAL_MS)
-        """When, and how many bytes were free."""
+        """Samples of the time and the free bytes."""
 
     def note(self, now_ms: int, free_bytes: int) -> None:
-        """So many bytes are free now."""
+        """Record the current number of free bytes."""
         while self._free and self._free[0][0] < now_ms - _WINDOW_MS:
             self._free.popleft()
         self._free.append((now_ms, free_bytes))
 
     def bytes_per_hour(self) -> int | None:
-        """Return how many bytes are taken in an hour; ``None`` if it is too early to tell."""
+        """Return the growth in bytes per hour; ``None`` if there are too few samples."""
         if not self._free:
             return None
         (first_ms, first_free), (last_ms, last_free) = self._free[0], self._free[-1]

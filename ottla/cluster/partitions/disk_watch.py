@@ -23,7 +23,7 @@ from ottla.runtime.disk_waits import DiskWait
 from ottla.runtime.intervals import until_next_beat_s
 
 CHECKS_PER_TIMEOUT: Final = 20
-"""A stall is noticed at most a twentieth of the timeout late."""
+"""A stall is detected at most a twentieth of the timeout late."""
 
 
 class DiskWatch:

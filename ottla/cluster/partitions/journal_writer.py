@@ -18,17 +18,17 @@ from ottla.storage.io_errors import storage_error
 from ottla.storage.journal.journal import Journal
 
 GROW_AGAIN_S: Final = 10.0
-"""After the disk had no room for another file."""
+"""The delay before the journal grows again, after the disk had no space for a file."""
 
 Written: TypeAlias = Callable[[bool | StorageError], None]
-"""Gets whether the journal had room, or why the write failed."""
+"""Receives whether the journal had space, or why the write failed."""
 
 Job: TypeAlias = tuple[Callable[[], bool], Written] | None
-"""Work for the thread, and who gets its outcome; or the end."""
+"""Work for the thread, and the receiver of its outcome; or the request to stop."""
 
 
 class JournalWriter:
-    """See the module. Used on the event loop."""
+    """Writes the journal on its own thread. Used on the event loop."""
 
     def __init__(
         self, journal: Journal, *, worker: Worker[Job], grower: Executor, guard: Callable[..., None]
@@ -42,22 +42,22 @@ class JournalWriter:
         self._given = 0
         self._done = 0
         self._grow_at_s: float | None = 0.0
-        """``None`` while it grows, and after the stop."""
+        """When the journal may next grow; ``None`` while it grows, and after the stop."""
         self._is_stopping = False
         self.end_number = journal.next_number
-        """The outcomes of all entries below have been delivered."""
+        """The outcomes of all entries below this number have been delivered."""
 
     def start(self) -> asyncio.Future[None]:
-        """Start the thread; done when it has ended, with what it raised."""
+        """Start the thread; the future completes when it ends, with any error."""
         return self._worker.start(self._work())
 
     def stop(self) -> None:
-        """End the thread when it has done what it was given."""
+        """End the thread after its pending jobs."""
         self._is_stopping = True
         self._worker.put(None)
 
     def close(self) -> None:
-        """Let go of the thread."""
+        """Release the thread."""
         self._worker.close()
 
     def waits(self) -> list[DiskWait]:
@@ -67,12 +67,12 @@ class JournalWriter:
         )
 
     def write(self, body: bytes, written: Written) -> None:
-        """Have an entry made durable."""
+        """Make an entry durable."""
         self._given += 1
         self._worker.put((partial(self._journal.write, body), written))
 
     async def release(self, number: int) -> None:
-        """Make the entries below ``number`` void; raises :exc:`StorageError`."""
+        """Make the entries below ``number`` obsolete; raises :exc:`StorageError`."""
         outcome: asyncio.Future[bool | StorageError] = self._loop.create_future()
 
         def release() -> bool:

@@ -48,7 +48,7 @@ class Position(NamedTuple):
 
 
 class Lag(NamedTuple):
-    """What is committed at and after a position."""
+    """The committed records at and after a position."""
 
     records: int
     seconds: int | None
@@ -58,10 +58,10 @@ class Lag(NamedTuple):
 
 
 _Record = tuple[Position, int]
-"""With the number of truncations of its log, after which another record may have the offset."""
+"""A record, with its log's truncation count: a truncation may reuse the offset."""
 
 _Range = tuple[_Record, Offset, Offset]
-"""With the high watermark and the last stable offset."""
+"""A range of offsets, with the high watermark and the last stable offset."""
 
 
 class _Backlog(NamedTuple):
@@ -89,7 +89,7 @@ class _Read(NamedTuple):
 
 
 class LagMeter:
-    """See the module. Does nothing until it is called."""
+    """Measures the lag of consumer positions in this broker's partitions, on request."""
 
     def __init__(self, find: Callable[[TopicId, int], Partition | None], clock: Clock) -> None:
         """``find`` returns a partition of this broker."""

@@ -18,21 +18,21 @@ from ottla.storage.directory.log_manager import LogManager
 
 
 class LogStartOwner(Protocol):
-    """A partition whose log begins later than it did."""
+    """A partition whose log start offset has advanced."""
 
     @property
     def topic_partition(self) -> TopicPartition:
-        """Which it is."""
+        """The partition's name."""
 
     def log_start_kept(self, log_start_offset: Offset) -> None:
-        """Take note that no crash brings back what lies before."""
+        """Record that no crash can restore the records below this offset."""
 
     def log_start_failed(self, error: StorageError) -> None:
-        """Take note that the disk failed."""
+        """Record that the disk failed."""
 
 
 class LogStarts:
-    """The log starts of one data directory."""
+    """Stores the log start offsets of one data directory."""
 
     def __init__(self, logs: LogManager, *, log_thread: Executor) -> None:
         """Write on ``log_thread``, where the other checkpoints are written."""
@@ -42,12 +42,12 @@ class LogStarts:
         self._arrived = asyncio.Event()
 
     def keep(self, partition: LogStartOwner) -> None:
-        """Write down soon where the log of ``partition`` begins now, and notify it."""
+        """Store the log start offset of ``partition`` soon, and notify it."""
         self._waiting[partition] = None
         self._arrived.set()
 
     async def run(self) -> None:
-        """Write what is asked for, until cancelled."""
+        """Write the requested offsets, until cancelled."""
         while True:
             await self._arrived.wait()
             self._arrived.clear()
@@ -64,6 +64,6 @@ class LogStarts:
                 partition.log_start_failed(error)
             return
         for partition in partitions:
-            # It is not there if its topic was deleted meanwhile.
+            # The log is missing if its topic was deleted meanwhile.
             if partition.topic_partition in kept:
                 partition.log_start_kept(kept[partition.topic_partition])

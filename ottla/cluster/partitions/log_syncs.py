@@ -47,7 +47,7 @@ class Flushable(Protocol):
     """A log that can be synced, and receives the result on the event loop."""
 
     flush_requested: bool
-    """Belongs to :class:`LogSyncs`."""
+    """Whether a sync is pending; only :class:`LogSyncs` uses it."""
 
     def flush(self) -> Offset:
         """Sync the log and return the end that is durable. Called on another thread.
@@ -56,10 +56,10 @@ class Flushable(Protocol):
         """
 
     def flushed(self, durable_end: Offset) -> None:
-        """Take note that everything below ``durable_end`` is durable. Called on the event loop."""
+        """Record that the log is durable below ``durable_end``. Called on the event loop."""
 
     def flush_failed(self, error: StorageError) -> None:
-        """Take note that the disk failed. Called on the event loop."""
+        """Record that the disk failed. Called on the event loop."""
 
 
 Request = Flushable | asyncio.Future[None] | None
@@ -75,7 +75,7 @@ class _Round(NamedTuple):
 
 
 class LogSyncs:
-    """Of one data directory; see the module."""
+    """Syncs the logs of one data directory on threads."""
 
     def __init__(
         self,
@@ -91,9 +91,9 @@ class LogSyncs:
         """
         self._stopwatch = stopwatch
         self._gathered: list[Flushable] = []
-        """Requested, and not given to the thread yet."""
+        """Requests that were not passed to the thread yet."""
         self._with_thread = 0
-        """Logs whose results have not come back."""
+        """Logs whose syncs have not returned."""
         self._flushes_done = 0
         """Counted by the syncing threads; only whether it changes matters."""
         self._threads = threads
@@ -118,7 +118,7 @@ class LogSyncs:
         return [DiskWait("a sync", self._flushes_done)] if self._with_thread else []
 
     async def barrier(self) -> None:
-        """Wait until every request made before this call is done with, and its result delivered."""
+        """Wait until all earlier requests have completed and their results are delivered."""
         passed: asyncio.Future[None] = self._loop.create_future()
         self._give_to_thread()
         self._worker.put(passed)
@@ -127,8 +127,8 @@ class LogSyncs:
     async def run(self) -> None:
         """Sync logs until :meth:`stop`.
 
-        Results are delivered here, in this task, so that what goes wrong with them, as on the
-        thread, is raised here and not lost in a callback.
+        This task delivers the results, so that errors of the receivers and of the thread are raised
+        here, and not lost in a callback.
         """
         driving = self._worker.start(self._sync())
         driving.add_done_callback(lambda _: self._arrived.set())
@@ -140,7 +140,7 @@ class LogSyncs:
                 self._give_to_thread()
             driving.result()
         finally:
-            self.stop()  # if this task was cancelled, the thread does not know it
+            self.stop()  # the thread still runs if this task was cancelled
             self._worker.close()
 
     def stop(self) -> None:
@@ -162,7 +162,7 @@ class LogSyncs:
                 pass
 
     def _round(self, request: Request | Nothing) -> bool:
-        """Serve a request and those behind it now; false when one says stop."""
+        """Serve a request and those queued after it; return ``False`` after the stop."""
         logs: list[Flushable] = []
         barriers: list[Callable[[], None]] = []
         waiting = min(self._worker.waiting(), REQUESTS_PER_ROUND_MAX - 1)
@@ -203,7 +203,7 @@ class LogSyncs:
                     results.put((number, partial(_raise, error)))
                     raise
 
-        # Where the system has no thread to spare, those that are there do all of it.
+        # If no further thread can be started, the existing ones do all the work.
         with suppress(RuntimeError):
             for _ in range(min(len(logs), self._threads) - 1):
                 self._others.submit(work)

@@ -8,7 +8,7 @@ is examined once.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Generic, TypeVar
 
 T = TypeVar("T")
 
@@ -25,19 +25,7 @@ class Pending(Generic[T]):
         """In the order in which they were added."""
 
     def add(self, member: T) -> None:
-        """Add a member. Code that runs for every batch does the same inline."""
+        """Add a member."""
         if not self.members:
             self.wake()
         self.members[member] = None
-
-
-class Watcher(Protocol):
-    """One partition in one follower's stream."""
-
-    @property
-    def changes(self) -> Pending[Any]:
-        """For new records, a new log start offset, and the end of the leadership."""
-
-    @property
-    def updates(self) -> Pending[Any]:
-        """For a new high watermark, which is less urgent."""

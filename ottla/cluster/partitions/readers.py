@@ -52,7 +52,7 @@ class Readers(Purgatory["Watchlist[Any]"]):
     def __init__(self, clock: Clock) -> None:
         super().__init__(clock)
         self.armed: dict[TopicPartition, dict[Watch, None]] = {}
-        """Only this module changes it."""
+        """The armed watches by partition. Only this module changes them."""
 
     def committed(self, log: PartitionLog, high_watermark: Offset) -> None:
         """Report a new high watermark.

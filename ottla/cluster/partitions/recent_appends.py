@@ -26,10 +26,10 @@ producer may have in flight.
 """
 
 _ENTRY_BYTES: Final = 400
-"""What keeping an append takes beside its batches."""
+"""The memory that a kept append takes besides its batches."""
 
 _UNCOPIED_BYTES_MIN: Final = 64 << 10
-"""Smaller appends are copied: that costs little, and lets their requests go."""
+"""Smaller appends are copied, which costs little and frees their requests."""
 
 
 class ScatteredBytes(Struct):
@@ -62,7 +62,7 @@ class _Append(Struct):
 
 
 class RecentAppends:
-    """Of all partitions of a broker; the oldest make room. Used on the event loop."""
+    """The latest appends of all partitions; the oldest are evicted. Used on the event loop."""
 
     def __init__(self, *, bytes_max: int = RECENT_APPENDS_BYTES_MAX) -> None:
         self._bytes_max = bytes_max
@@ -104,7 +104,7 @@ class RecentAppends:
             self._drop(next(iter(self._kept)))
 
     def take(self, leadership: Hashable, offset: int, *, max_bytes: int) -> RecentRead | None:
-        """Return the appends from ``offset`` on that fit; ``None``: none is kept that begins so."""
+        """Return the appends from ``offset`` on that fit; ``None`` if none starts there."""
         found = self._kept.get((leadership, offset))
         if found is None:
             return None

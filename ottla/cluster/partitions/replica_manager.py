@@ -78,7 +78,7 @@ LOSS_ACCEPTED = Event("replica.loss_accepted", Severity.ERROR)
 PARTITION_STRAY = Event("replica.partition_stray", Severity.WARNING)
 
 LOGS_MADE_AT_ONCE_MAX: Final = 64
-"""Logs made in one go on the log thread, before the event loop gets to lead them."""
+"""Logs created in one job on the log thread, before they get their roles."""
 
 ROLES_AT_ONCE_MAX: Final = 100
 """Partitions that are given a role before others get their turn of the event loop: some
@@ -103,12 +103,12 @@ class ReplicaManager:
         incarnation_id: bytes | None = None,
         went_offline: Callable[[], None] = lambda: None,
     ) -> None:
-        """Host what ``metadata`` will say; the logs in ``logs`` are open.
+        """Host the partitions that ``metadata`` assigns; the logs in ``logs`` are open.
 
-        With ``incarnation_id`` partitions get no role before the metadata log has this incarnation
-        of the broker: an earlier one may have had in its log what a crash took from ours, so that
-        we must not lead in its epochs. ``went_offline`` is called when a partition went offline
-        while it was served.
+        With ``incarnation_id``, partitions get no role until the metadata log has this incarnation
+        of the broker. A crash may have removed records that an earlier incarnation had, so this one
+        must not lead in its epochs. ``went_offline`` is called when a served partition goes
+        offline.
         """
         self._broker_id = broker_id
         self._incarnation_id = incarnation_id
@@ -125,9 +125,9 @@ class ReplicaManager:
         self._by_topic_id: dict[tuple[TopicId, int], Partition] = {}
         self._offline: dict[TopicPartition, StorageError] = {}
         self._postponed: set[TopicPartition] = set()
-        """Those of the offline ones that wait for the end of a transient failure."""
+        """The offline partitions that wait for the end of a transient failure."""
         self._may_resume = False
-        self._copied_anew: set[TopicPartition] = set()
+        self._rebuilding: set[TopicPartition] = set()
         self._leaderless: set[TopicPartition] = set()
         self._settings = TopicSettingsCache(settings_of)
         self._latest: ClusterImage | None = None
@@ -141,25 +141,25 @@ class ReplicaManager:
             f"{led} led, {len(self._offline)} offline>"
         )
 
-    # --- What others may ask ---
+    # --- Properties ---
 
     @property
     def partitions(self) -> Mapping[TopicPartition, Partition]:
-        """Those that are hosted here; not to be changed."""
+        """The hosted partitions; read-only."""
         return self._partitions
 
     @property
     def offline(self) -> Mapping[TopicPartition, StorageError]:
-        """Those that should be hosted here and cannot, and why; not to be changed."""
+        """The assigned partitions that cannot be hosted, with the reasons; read-only."""
         return self._offline
 
     @property
     def leaderless(self) -> Collection[TopicPartition]:
-        """Those that are hosted here and have no leader; not to be changed."""
+        """The hosted partitions that have no leader; read-only."""
         return self._leaderless
 
     def known_high_watermark(self, topic_partition: TopicPartition) -> Offset:
-        """Return up to where a log was known to be committed when the broker started."""
+        """Return the high watermark that a log had when the broker started."""
         return self._logs.known_high_watermark(topic_partition)
 
     def at_clean_stop(self, topic_partition: TopicPartition) -> StoppedLog | None:
@@ -193,7 +193,7 @@ class ReplicaManager:
         return self._by_topic_id.get((topic_id, number))
 
     def high_watermarks(self) -> dict[TopicPartition, Offset]:
-        """Return what is known to be committed, for the checkpoint and for retention."""
+        """Return the high watermarks, for the checkpoint and for retention."""
         return {tp: partition.high_watermark for tp, partition in self._partitions.items()}
 
     def _why_not(self, topic_partition: TopicPartition) -> OttlaError:
@@ -213,7 +213,7 @@ class ReplicaManager:
 
     @property
     def partitions_max(self) -> int:
-        """How many partitions this broker takes."""
+        """The largest number of partitions that this broker hosts."""
         return self._logs.logs_max
 
     def max_message_bytes(self, topic: TopicImage, image: ClusterImage) -> int:
@@ -223,7 +223,7 @@ class ReplicaManager:
     # --- Following the metadata log ---
 
     def image_applied(self, image: ClusterImage) -> None:
-        """Take a newer image; :meth:`run` carries it out if it concerns this broker."""
+        """Accept a newer image; :meth:`run` applies it if it concerns this broker."""
         done = self._metadata.image
         if not self._carrying_out and self._latest is None and same_partitions(done, image):
             self._metadata.publish(image)
@@ -231,10 +231,10 @@ class ReplicaManager:
         self._latest = image
         self._arrived.set()
 
-    def go_on(self) -> None:
+    def resume(self) -> None:
         """Retry what a transient failure of the directory prevented."""
         for partition in list(self._partitions.values()):
-            partition.go_on()
+            partition.resume()
         if not self._is_first or self._carrying_out:
             self._may_resume = True
             self._arrived.set()
@@ -244,7 +244,7 @@ class ReplicaManager:
         while True:
             await self._arrived.wait()
             self._arrived.clear()
-            # Without a new one something was found damaged, which the present one may replace.
+            # Without a new image, a log was found damaged, which the current image may replace.
             image, self._latest = self._latest or self._metadata.image, None
             self._carrying_out = True
             await self._carry_out(image)
@@ -311,14 +311,14 @@ class ReplicaManager:
             self._context.directory.fail(error)
 
     def _forget_offline(self, image: ClusterImage) -> None:
-        """Forget what was wrong with partitions of topics that are gone, or made again."""
+        """Forget the errors of partitions whose topics were deleted or recreated."""
         done = self._metadata.image.topics
         for topic_partition in list(self._offline):
             before, now = (topics.get(topic_partition.topic) for topics in (done, image.topics))
             if before is None or now is None or before.topic_id != now.topic_id:
                 del self._offline[topic_partition]
 
-    # --- Partitions that go ---
+    # --- Removing partitions ---
 
     async def _remove(self, gone: Sequence[TopicPartition], image: ClusterImage) -> None:
         if not gone:
@@ -342,14 +342,14 @@ class ReplicaManager:
                 self._instruments.forget_topic(topic)
 
     async def _forget(self, partitions: Iterable[TopicPartition]) -> None:
-        """A log must not be written or synced once its directory is not where it was."""
+        """Stop writing and syncing logs, before their directories are moved or deleted."""
         await self._context.flusher.forget(self._open_logs(partitions))
 
     def _open_logs(self, partitions: Iterable[TopicPartition]) -> list[PartitionLog]:
         return [log for each in partitions if (log := self._logs.get(each)) is not None]
 
     async def _let_go(self, partition: Partition, image: ClusterImage) -> None:
-        """Take its role from a partition that is not hosted any more."""
+        """End the role of a partition that is no longer hosted."""
         name, number = partition.topic_partition
         self._leaderless.discard(partition.topic_partition)
         self._by_topic_id.pop((partition.topic_id, number), None)
@@ -363,7 +363,7 @@ class ReplicaManager:
             self._settings.forget(partition.topic_id)
 
     async def _set_aside(self, stray: Sequence[TopicPartition]) -> None:
-        """Keep what may be good records, but not under a name that a topic may get."""
+        """Keep records that may be valuable, under a name that no topic can have."""
         if stray:
             await self._forget(stray)
         for topic_partition in stray:
@@ -379,9 +379,9 @@ class ReplicaManager:
     # --- Damage ---
 
     def damage_found(self, partition: Partition, error: DamagedLogError) -> None:
-        """Give a log up that was found damaged while it is open, if others are in sync.
+        """Take an open log offline that was found damaged, if other replicas are in sync.
 
-        Else it stays: what is sound of it can still be read.
+        Otherwise it stays, and its intact batches remain readable.
         """
         topic_partition = partition.topic_partition
         image = self._metadata.image.partition(topic_partition)
@@ -420,11 +420,11 @@ class ReplicaManager:
                 self._postponed.add(topic_partition)
                 self._context.directory.fail(error)
                 continue
-            self._copied_anew.add(topic_partition)
+            self._rebuilding.add(topic_partition)
             emit(DAMAGED_REPLACED, partition=topic_partition, kept_as=kept_as, reason=str(reason))
 
     async def _accept(self, accepted: Sequence[Assigned], image: ClusterImage) -> None:
-        """Take what is sound of damaged logs, because an operator makes them lead."""
+        """Accept the intact records of damaged logs, because an operator has elected them."""
         if not accepted:
             return
         partitions = [assigned.topic_partition for assigned in accepted]
@@ -463,7 +463,7 @@ class ReplicaManager:
         self._postpone(partitions, error)
 
     def _forget_damaged(self, topic_partition: TopicPartition) -> None:
-        """Let the damaged log go: there is a whole copy in its place."""
+        """Delete the damaged log, because a complete replica has replaced it."""
 
         def forget() -> None:
             try:
@@ -471,14 +471,14 @@ class ReplicaManager:
             except StorageError as error:
                 emit(NOT_FORGOTTEN, partition=topic_partition, reason=str(error))
 
-        self._copied_anew.discard(topic_partition)
+        self._rebuilding.discard(topic_partition)
         self._log_thread.submit(forget)
         emit(REPAIRED, partition=topic_partition)
 
     async def _on_log_thread(self, work: Callable[[], Result]) -> Result:
         return await asyncio.get_running_loop().run_in_executor(self._log_thread, work)
 
-    # --- Partitions that come ---
+    # --- Adding partitions ---
 
     async def _make(self, new: Sequence[Assigned], image: ClusterImage) -> None:
         requests = [(assigned, self._settings.of(assigned.topic, image)) for assigned in new]
@@ -497,7 +497,7 @@ class ReplicaManager:
                 emit(PARTITION_OFFLINE, partition=topic_partition, reason=str(log))
                 continue
             if log.config != settings.log:
-                # It was opened at the start, with what this broker knew then.
+                # It was opened at startup, with the settings known then.
                 log.reconfigure(settings.log)
             partition = self._context.partition_type(
                 topic_partition=topic_partition,
@@ -511,13 +511,13 @@ class ReplicaManager:
             self._partitions[topic_partition] = partition
             self._by_topic_id[partition.topic_id, topic_partition.partition] = partition
             if self._logs.keeps_damaged(topic_partition):
-                self._copied_anew.add(topic_partition)
+                self._rebuilding.add(topic_partition)
         await self._give_roles(image, [assigned.topic_partition for assigned in new])
 
     def _make_logs(
         self, requests: Sequence[tuple[Assigned, PartitionSettings]], failure: StorageError | None
     ) -> list[PartitionLog | StorageError]:
-        """Make logs, or find those that are open already. On the log thread."""
+        """Create logs, or find those that are already open. Runs on the log thread."""
         wanted = [
             NewLog(assigned.topic_partition, assigned.topic.topic_id, settings.log)
             for assigned, settings in requests
@@ -531,7 +531,7 @@ class ReplicaManager:
         same_topic = self._logs.topic_id(new.topic_partition) == new.topic_id
         return self._logs.get(new.topic_partition) if same_topic else None
 
-    # --- Partitions that stay ---
+    # --- Roles ---
 
     def _me(self, image: ClusterImage) -> BrokerImage | None:
         """Return this broker as ``image`` has it; ``None`` without this incarnation."""
@@ -541,12 +541,12 @@ class ReplicaManager:
         return me
 
     async def _give_roles(self, image: ClusterImage, partitions: Iterable[TopicPartition]) -> None:
-        """Give these partitions the role and the settings that ``image`` says.
+        """Give these partitions their roles and settings from ``image``.
 
-        Those whose logs are being cut come last, so that the others need not wait.
+        Partitions that are being truncated come last, so that the others need not wait.
         """
         serving = serving_brokers(image)
-        cutting: list[Partition] = []
+        truncating: list[Partition] = []
         for number, topic_partition in enumerate(partitions, start=1):
             if number % ROLES_AT_ONCE_MAX == 0:
                 await asyncio.sleep(0)
@@ -558,10 +558,10 @@ class ReplicaManager:
             if settings is not partition.settings:
                 partition.reconfigure(settings)
             if partition.is_truncating:
-                cutting.append(partition)
+                truncating.append(partition)
             else:
                 self._give_role(partition, part, image, serving)
-        for partition in cutting:
+        for partition in truncating:
             part = image.partition(partition.topic_partition)
             assert part is not None
             if partition.following is not None:
@@ -594,7 +594,7 @@ class ReplicaManager:
         else:
             self._resign(partition, part)
             partition.follow(part, broker_id=self._broker_id)
-        if partition.topic_partition in self._copied_anew and partition.was_in_sync:
+        if partition.topic_partition in self._rebuilding and partition.was_in_sync:
             self._forget_damaged(partition.topic_partition)
         if partition.topic_partition in self._logs.suspect and partition.was_in_sync:
             self._log_thread.submit(self._logs.forget_loss_mark, partition.topic_partition)

@@ -22,5 +22,5 @@ class Sent(Struct, gc=False):
     replicated_offset: Offset = _ZERO
     retained_from_offset: Offset = _ZERO
     rest_bytes: int = 0
-    """How much follows of the batch of which ``records`` is a piece."""
+    """The remaining bytes of the batch of which ``records`` is a piece."""
     records: bytes | memoryview | ScatteredBytes = b""

@@ -23,15 +23,15 @@ class Waiters(Struct, frozen=True):
     reads: Readers
     """Consumers: woken when one of their partitions changes."""
     deletions: Purgatory[TopicPartition]
-    """Deletions of records: woken when everything below their threshold is gone for good."""
+    """Deletions of records: woken when the low watermark reaches their threshold."""
 
     @classmethod
     def none_yet(cls, clock: Clock) -> Waiters:
-        """Return empty ones."""
+        """Return waiters with no requests."""
         return cls(CommitWaiters(clock), Readers(clock), Purgatory(clock))
 
     def fail_all_of(self, topic_partition: TopicPartition, reason: OttlaError) -> None:
-        """Fail what waits for a partition that is not led here any more."""
+        """Fail the requests that wait for a partition that is no longer led here."""
         self.commits.fail(topic_partition, reason)
         self.deletions.fail(topic_partition, reason)
         self.reads.changed(topic_partition)

@@ -28,32 +28,32 @@ from ottla.runtime.logging import Event, Severity, emit
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log.log import PartitionLog
 
-LOGS_CUT_AT_ONCE_MAX: Final = 64
+TRUNCATIONS_AT_ONCE_MAX: Final = 64
 """Logs truncated in one job on the log thread before the waiting partitions are notified."""
 
 RECORDS_KEPT: Final = Event("replica.records_kept", Severity.ERROR)
 
 
 class PlannedTruncation(Struct, frozen=True, kw_only=True):
-    """What to do with one log."""
+    """A truncation of one log."""
 
     log: PartitionLog
     offset: Offset
     restarts: bool
-    """Whether to drop everything and begin there, instead of cutting the log's end off."""
+    """Whether to empty the log and start it at the offset, instead of removing its end."""
     keeps_records: bool
-    """Whether the records that are cut off may exist nowhere else, and are kept beside the log."""
+    """Whether to save the removed records beside the log, because no other may have them."""
     done: Callable[[StorageError | None], None]
     """Called on the event loop when it is durable, or has failed."""
 
 
 class LogTruncator:
-    """The cuts of one data directory. One for each log at a time."""
+    """Truncates the logs of one data directory, with one truncation per log at a time."""
 
     def __init__(
         self, *, logs: LogManager, flusher: Flusher, clock: Clock, log_thread: Executor
     ) -> None:
-        """Cut on ``log_thread``, where ``logs`` are made and deleted too."""
+        """Truncate on ``log_thread``, which also creates and deletes ``logs``."""
         self._logs = logs
         self._flusher = flusher
         self._clock = clock
@@ -61,47 +61,47 @@ class LogTruncator:
         self._waiting: deque[PlannedTruncation] = deque()
         self._arrived = asyncio.Event()
 
-    def cut(self, cut: PlannedTruncation) -> None:
-        """Have a log cut soon. Nothing may be appended to it until that is done."""
-        self._waiting.append(cut)
+    def truncate(self, planned: PlannedTruncation) -> None:
+        """Truncate a log soon. The caller must not append to it until that is done."""
+        self._waiting.append(planned)
         self._arrived.set()
 
     async def run(self) -> None:
-        """Cut what waits, until cancelled."""
+        """Perform the waiting truncations, until cancelled."""
         while True:
             await self._arrived.wait()
             self._arrived.clear()
             while self._waiting:
-                count = min(len(self._waiting), LOGS_CUT_AT_ONCE_MAX)
+                count = min(len(self._waiting), TRUNCATIONS_AT_ONCE_MAX)
                 await self._cut([self._waiting.popleft() for _ in range(count)])
 
-    async def _cut(self, cuts: Sequence[PlannedTruncation]) -> None:
+    async def _cut(self, truncations: Sequence[PlannedTruncation]) -> None:
         results: Sequence[StorageError | None]
         try:
-            await self._flusher.release([cut.log for cut in cuts])
+            await self._flusher.release([planned.log for planned in truncations])
         except StorageError as failure:
-            results = [failure] * len(cuts)
+            results = [failure] * len(truncations)
         else:
             results = await asyncio.get_running_loop().run_in_executor(
-                self._log_thread, self._cut_all, cuts
+                self._log_thread, self._truncate_all, truncations
             )
-        for cut, error in zip(cuts, results, strict=True):
-            cut.done(error)
+        for planned, error in zip(truncations, results, strict=True):
+            planned.done(error)
 
-    def _cut_all(self, cuts: Sequence[PlannedTruncation]) -> list[StorageError | None]:
-        return [self._cut_one(cut) for cut in cuts]
+    def _truncate_all(self, truncations: Sequence[PlannedTruncation]) -> list[StorageError | None]:
+        return [self._truncate_one(planned) for planned in truncations]
 
-    def _cut_one(self, cut: PlannedTruncation) -> StorageError | None:
-        """Cut a log and give the space back; on the log thread."""
+    def _truncate_one(self, planned: PlannedTruncation) -> StorageError | None:
+        """Truncate a log and free the space. Runs on the log thread."""
         now_ms = self._clock.wall_ms()
         try:
             # Retention may have deleted more here than the leader ever had.
-            first_offset = max(cut.offset, cut.log.log_start_offset)
-            if cut.keeps_records and first_offset < cut.log.log_end_offset:
-                kept = self._logs.keep_end(cut.log, first_offset)
+            first_offset = max(planned.offset, planned.log.log_start_offset)
+            if planned.keeps_records and first_offset < planned.log.log_end_offset:
+                kept = self._logs.keep_end(planned.log, first_offset)
                 emit(
                     RECORDS_KEPT,
-                    partition=cut.log.topic_partition,
+                    partition=planned.log.topic_partition,
                     first_offset=kept.first_offset,
                     end_offset=kept.end_offset,
                     kept_as=kept.directory,
@@ -110,17 +110,17 @@ class LogTruncator:
                         "these records, which may have been acknowledged"
                     ),
                 )
-            if cut.restarts:
-                removed = cut.log.start_at(cut.offset, now_ms=now_ms)
+            if planned.restarts:
+                removed = planned.log.start_at(planned.offset, now_ms=now_ms)
             else:
-                removed = cut.log.truncate_to(cut.offset, now_ms=now_ms)
+                removed = planned.log.truncate_to(planned.offset, now_ms=now_ms)
         except StorageError as error:
             return error
         try:
             removed.remove()
         except OSError as error:
             return StorageError(
-                f"removing truncated data from {cut.log.directory} failed ({error}); check the "
+                f"removing truncated data from {planned.log.directory} failed ({error}); check the "
                 "disk, then restart the broker"
             )
         return None

@@ -26,10 +26,10 @@ DAMAGE_FOUND: Final = Event("replica.damage_found", Severity.ERROR)
 VERIFIED: Final = Event("broker.logs_verified")
 
 START_DELAY_MS: Final = 60_000
-"""A broker that has just started has other things to read."""
+"""The delay after startup, when a broker has other things to read."""
 
 STEP_BYTES: Final = 1 * MIB
-"""Checked at a time: a millisecond of a thread, while others wait for the interpreter."""
+"""Bytes checked at a time: a millisecond of a thread that holds the interpreter."""
 
 
 class Verifier:
@@ -44,7 +44,7 @@ class Verifier:
         interval_ms: int,
         bytes_per_second: int,
     ) -> None:
-        """Verify what ``hosted`` has."""
+        """Verify the logs of ``hosted``."""
         self._hosted = hosted
         self._readers = readers
         self._clock = clock
@@ -52,7 +52,7 @@ class Verifier:
         self._bytes_per_second = bytes_per_second
 
     async def run(self) -> None:
-        """Verify all logs again and again, until cancelled."""
+        """Verify all logs at an interval, until cancelled."""
         await asyncio.sleep(START_DELAY_MS / 1000)
         while True:
             began_ms = self._clock.now_ms()
@@ -65,7 +65,7 @@ class Verifier:
             await asyncio.sleep(max(1_000, self._interval_ms - took_ms) / 1000)
 
     async def _is_sound(self, name: TopicPartition) -> bool:
-        """Verify one log, as far as it is closed; a broken disk is reported elsewhere."""
+        """Verify the closed segments of one log; a failed disk is reported elsewhere."""
         offset: Offset | None = None
         while (partition := self._hosted.partitions.get(name)) is not None:
             log = partition.log

@@ -1,9 +1,9 @@
 """Writes the tails of logs to their segments, some time after the journal has them.
 
-Each pass visits the logs that have a tail. It drops from memory the batches that the previous pass
-wrote, and writes the rest. So a batch can be read from memory for one to two intervals, and a busy
-log costs one system call per pass. After large appends a pass starts early, which bounds memory
-use.
+Each pass visits the logs that have a tail, or batches that are only in the journal. It appends the
+latter, drops from memory the batches that the previous pass wrote, and writes the rest. So a
+leader's batch can be read from memory for one to two intervals, and a busy log costs one system
+call per pass. After large appends a pass starts early, which bounds memory use.
 """
 
 from __future__ import annotations
@@ -21,30 +21,42 @@ WRITE_BEHIND_BYTES: Final = 4 * MIB
 ``WRITE_BEHIND_INTERVAL_MS`` has passed. About twice this is held in memory.
 """
 
-LOGS_AT_ONCE_MAX: Final = 50
-"""Written before others get their turn of the event loop: about a millisecond."""
+STEPS_AT_ONCE_MAX: Final = 50
+"""Logs written and parts of rounds appended before other work gets its turn of the event loop:
+about a millisecond.
+"""
 
 
 class WriteBehind:
-    """Of one data directory. Used on the event loop."""
+    """Writes the tails of one data directory's logs. Used on the event loop."""
 
-    def __init__(self, failed: Callable[[PartitionLog, StorageError], None]) -> None:
-        """``failed`` is called for a log that could not be written; a full disk is tried again."""
+    def __init__(
+        self,
+        *,
+        apply: Callable[[PartitionLog], int],
+        failed: Callable[[PartitionLog, StorageError], None],
+    ) -> None:
+        """``apply`` appends the parts that only the journal has of a log, and returns their number.
+
+        ``failed`` is called for a log that could not be written; a full disk is retried.
+        """
+        self._apply = apply
         self._failed = failed
         self.logs: dict[PartitionLog, None] = {}
-        self._appended_bytes = 0
+        self.appended_bytes = 0
+        """The bytes appended since the last pass began."""
         self._is_idle = True
         self._due = asyncio.Event()
 
     def add(self, log: PartitionLog, size_bytes: int) -> None:
-        """Take note that so much was appended to the tail of ``log``."""
+        """Record an append of ``size_bytes`` to the tail of ``log``."""
         self.add_all((log,), size_bytes)
 
     def add_all(self, logs: Iterable[PartitionLog], size_bytes: int) -> None:
-        """Take note that so much was appended to the tails of ``logs`` in all."""
+        """Record appends of ``size_bytes`` in total to the tails of ``logs``."""
         self.logs.update(dict.fromkeys(logs))
-        self._appended_bytes += size_bytes
-        if self._is_idle or self._appended_bytes >= WRITE_BEHIND_BYTES:
+        self.appended_bytes += size_bytes
+        if self._is_idle or self.appended_bytes >= WRITE_BEHIND_BYTES:
             self._is_idle = False
             self._due.set()
 
@@ -61,19 +73,21 @@ class WriteBehind:
                 self._is_idle = True
                 await self._due.wait()
                 continue
-            if self._appended_bytes < WRITE_BEHIND_BYTES:
+            if self.appended_bytes < WRITE_BEHIND_BYTES:
                 timer = loop.call_later(WRITE_BEHIND_INTERVAL_MS / 1000, self._due.set)
                 await self._due.wait()
                 timer.cancel()
             await self._pass()
 
     async def _pass(self) -> None:
-        self._appended_bytes = 0
-        for number, log in enumerate(list(self.logs), start=1):
-            if number % LOGS_AT_ONCE_MAX == 0:
+        self.appended_bytes = steps = 0
+        for log in list(self.logs):
+            if steps >= STEPS_AT_ONCE_MAX:
+                steps = 0
                 await asyncio.sleep(0)
             if log not in self.logs:
                 continue
+            steps += 1 + self._apply(log)
             try:
                 if log.trim_tail():
                     log.write_behind()

@@ -32,10 +32,10 @@ def divergence(
 ) -> EpochEnd | None:
     """Compare the leader's ``log`` with that of a follower, which ends at ``fetch_offset``.
 
-    ``last_fetched_epoch`` is the epoch of the follower's last record; ``None``: it has none.
-    Returns ``None`` if the follower may go on from there. Else the largest epoch of ours that is
-    not above the follower's last one, and where it ends; the follower has to cut its log and ask
-    again.
+    ``last_fetched_epoch`` is the epoch of the follower's last record, or ``None`` if it has none.
+    Returns ``None`` if the follower may continue from there. Otherwise returns our largest epoch
+    that is not above the follower's last one, and its end offset; the follower must truncate and
+    retry.
 
     An empty log cannot be compared. If it ``may_have_diverged`` in an unclean election, the records
     that it has deleted may not be ours, so it must not start after our start.

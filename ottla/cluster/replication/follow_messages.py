@@ -1,21 +1,20 @@
 """The packed messages of a ``Follow`` call, which avoid a protobuf message per partition.
 
-A response has the batches and offsets of all partitions in one field, ``packed``. The follower's
-next request likewise has all acknowledgements in one field. ``replication.proto`` defines both
-layouts. Batches are copied once, into the message, and read from it without copying.
+A response has the batches and offsets of all partitions in one field, ``round`` or ``packed``. The
+follower's next request likewise has all acknowledgements in one field. ``replication.proto``
+defines the layouts. Batches are copied once, into the message, and read from it without copying.
 
-Brokers before 0.3.0 know only a message per partition. A follower says that it reads packed
-responses, and packs its acknowledgements once it has received one.
+Brokers before 0.3.0 know only a message per partition, and those before 0.4.0 no rounds. A follower
+says which responses it reads, and packs its acknowledgements once it has received a packed one.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from itertools import takewhile
 from operator import attrgetter
 from struct import Struct
 from struct import error as StructError  # noqa: N812
-from typing import Final, TypeAlias, cast
+from typing import Final, TypeAlias
 
 from google.protobuf.message import DecodeError
 from msgspec.structs import asdict, astuple
@@ -24,6 +23,7 @@ from ottla.cluster.partitions.recent_appends import ScatteredBytes
 from ottla.cluster.partitions.sent import Sent
 from ottla.model.errors import CorruptMessageError, InvalidRequestError
 from ottla.model.ids import Offset
+from ottla.record.checksum import crc32c
 from ottla.replication.follower import Acknowledge
 from ottla.runtime.files import Buffer
 from ottla.v1.replication_pb2 import FollowedPartition, FollowRequest, FollowResponse
@@ -34,12 +34,18 @@ _SENT: Final = Struct("<IIqqqqqI")
 ACKNOWLEDGEMENT: Final = Struct("<IIqq")
 """Handle, generation, end offset, log start offset."""
 
+ROUND_ROW: Final = Struct("<IIq")
+"""Handle, generation, high watermark."""
+
+_ROUND: Final = Struct("<QI")
 _COUNT: Final = Struct("<I")
 _OFFSETS_OF: Final = attrgetter(*Sent.__struct_fields__[:-1])
 _RECORDS_OF: Final = attrgetter("records")
 _WITH_LENGTH: Final = 2
 _PACKED_TAG: Final = FollowResponse.PACKED_FIELD_NUMBER << 3 | _WITH_LENGTH
+_ROUND_TAG: Final = FollowResponse.ROUND_FIELD_NUMBER << 3 | _WITH_LENGTH
 
+RoundRow: TypeAlias = tuple[int, int, Offset]
 
 Response: TypeAlias = list[Sent | FollowedPartition]
 """The protobuf messages are errors and divergences. They come first."""
@@ -52,32 +58,62 @@ def encode(response: Response, *, packed: bool) -> bytes:
     """Return the ``FollowResponse``."""
     if not packed:
         return FollowResponse(partitions=map(_as_message, response)).SerializeToString()
-    answers = cast("list[FollowedPartition]", list(takewhile(_is_answer, response)))
-    sent = response[len(answers) :]
-    records = list(map(_RECORDS_OF, sent))
-    sizes = list(map(len, records))
-    table = b"".join(map(_SENT.pack, *zip(*map(_OFFSETS_OF, sent), strict=True), sizes))
-    start = bytearray((_PACKED_TAG,))
-    put_uvarint(start, _COUNT.size + len(table) + sum(sizes))
-    parts: list[Buffer] = [start, _COUNT.pack(len(sent)), table]
-    for each in records:
-        parts += each.buffers if type(each) is ScatteredBytes else (each,)
-    if answers:
-        parts.append(FollowResponse(partitions=answers).SerializeToString())
-    return b"".join(parts)
+    rejections: list[FollowedPartition] = []
+    table: list[bytes] = []
+    records: list[Buffer] = []
+    for entry in response:
+        if isinstance(entry, Sent):
+            content = entry.records
+            table.append(_SENT.pack(*_OFFSETS_OF(entry), len(content)))
+            records += content.buffers if isinstance(content, ScatteredBytes) else (content,)
+        else:
+            rejections.append(entry)
+    field = _field(_PACKED_TAG, [_COUNT.pack(len(table)), *table, *records])
+    return b"".join([*field, FollowResponse(partitions=rejections).SerializeToString()])
 
 
-def _is_answer(entry: Sent | FollowedPartition) -> bool:
-    return type(entry) is not Sent
+def _field(tag: int, buffers: list[Buffer]) -> list[Buffer]:
+    """Return the buffers of a protobuf field of bytes."""
+    start = bytearray((tag,))
+    put_uvarint(start, sum(map(len, buffers)))
+    return [start, *buffers]
+
+
+def encode_round(number: int, rows: list[bytes], body: bytes) -> bytes:
+    """Return the ``FollowResponse`` of a round, from rows of ``ROUND_ROW`` and its parts."""
+    table = b"".join([_ROUND.pack(number, len(rows)), *rows])
+    checksum = _COUNT.pack(crc32c(body, crc32c(table)))
+    return b"".join(_field(_ROUND_TAG, [checksum, table, body]))
+
+
+def is_round(message: bytes) -> bool:
+    """Whether a response is a round."""
+    return bool(message) and message[0] == _ROUND_TAG
+
+
+def decode_round(message: bytes) -> tuple[int, Iterator[RoundRow], memoryview]:
+    """Return a round's number, rows and parts; :exc:`CorruptMessageError` if it is damaged."""
+    view = memoryview(message)
+    try:
+        _, position = read_uvarint(view, 1)
+        (checksum,) = _COUNT.unpack_from(view, position)
+        content = view[position + _COUNT.size :]
+        number, count = _ROUND.unpack_from(content)
+    except (MalformedError, StructError, IndexError) as error:
+        raise CorruptMessageError(f"the leader's round cannot be parsed: {error}") from None
+    body_at = _ROUND.size + count * ROUND_ROW.size
+    if crc32c(content) != checksum or body_at > len(content):
+        raise CorruptMessageError("the leader's round does not match its checksum")
+    return number, ROUND_ROW.iter_unpack(content[_ROUND.size : body_at]), content[body_at:]
 
 
 def is_packed(message: bytes) -> bool:
-    """Whether a response is of a leader that reads packed acknowledgements."""
+    """Whether a response is from a leader that reads packed acknowledgements."""
     return bool(message) and message[0] == _PACKED_TAG
 
 
 def decode(message: bytes) -> Response:
-    """Take a ``FollowResponse`` apart; :exc:`CorruptMessageError` if it is none."""
+    """Parse a ``FollowResponse``; raises :exc:`CorruptMessageError` if it is invalid."""
     try:
         if not is_packed(message):
             return _from_message(message)
@@ -87,11 +123,13 @@ def decode(message: bytes) -> Response:
         response = _from_message(message[end:]) if end < len(message) else []
         (count,) = _COUNT.unpack_from(view, position)
         position += _COUNT.size
-        table = view[position : (position := position + count * _SENT.size)]
-        response += [
-            Sent(*row[:-1], view[position : (position := position + row[-1])])  # type: ignore[call-arg]
-            for row in _SENT.iter_unpack(table)
-        ]
+        table = view[position : position + count * _SENT.size]
+        position += count * _SENT.size
+        for *offsets, size_bytes in _SENT.iter_unpack(table):
+            sent = Sent(*offsets)
+            sent.records = view[position : position + size_bytes]
+            response.append(sent)
+            position += size_bytes
     except (DecodeError, MalformedError, StructError, IndexError) as error:
         raise CorruptMessageError(f"the leader's message cannot be parsed: {error}") from None
     if not position == end <= len(message):

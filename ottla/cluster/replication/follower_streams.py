@@ -16,6 +16,7 @@ from concurrent.futures import Executor
 from typing import Final
 
 from ottla.cluster.metadata_cache import MetadataCache
+from ottla.cluster.partitions.outgoing_rounds import OutgoingRounds
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.replication.follower_stream import FollowerStream, Write
 from ottla.cluster.replication.throttle import ByteRate
@@ -36,8 +37,9 @@ from ottla.runtime.clock import Clock
 from ottla.v1.replication_pb2 import FollowerIdentity, FollowRequest
 
 IDENTITY_WAIT_MS: Final = 1_000
-"""For the metadata log to bring a broker that has just registered; after it, the broker has to try
-again."""
+"""How long to wait for the metadata of a broker that has just registered. After that, the broker
+must retry.
+"""
 
 
 class FollowerStreams:
@@ -51,25 +53,25 @@ class FollowerStreams:
         metadata: MetadataCache,
         clock: Clock,
         readers: Executor,
-        behind_rate: Callable[[], int | None] = lambda: None,
-        sending: Callable[[], None] = lambda: None,
+        rounds: OutgoingRounds,
+        catch_up_rate: Callable[[], int | None] = lambda: None,
         identity_wait_ms: int = IDENTITY_WAIT_MS,
     ) -> None:
-        """Serve the partitions that ``find`` finds, which is the replica manager's `by_topic_id`.
+        """Serve the partitions that ``find`` returns: the replica manager's `by_topic_id`.
 
-        ``readers`` are the threads for what has to be read from the disk. ``behind_rate`` says how
-        many bytes a second to send of what followers are behind with; ``None``: any number.
-        ``sending`` is called whenever batches go out, so that this broker syncs them meanwhile.
+        ``readers`` are the threads for reads from the disk. ``catch_up_rate`` returns the bytes per
+        second for all followers that are catching up, or ``None`` for no limit. ``rounds`` begins
+        the rounds that the streams send.
         """
         self._broker_id = broker_id
         self._find = find
         self._metadata = metadata
         self._clock = clock
         self._readers = readers
-        self._sending = sending
+        self._rounds = rounds
         self._identity_wait_ms = identity_wait_ms
-        self._wanted_rate = behind_rate
-        self._behind_rate = ByteRate()
+        self._wanted_rate = catch_up_rate
+        self._catch_up_rate = ByteRate()
         self._streams: dict[BrokerId, FollowerStream] = {}
         self._closed = False
         metadata.subscribe(self._image_published)
@@ -77,16 +79,16 @@ class FollowerStreams:
     def __repr__(self) -> str:
         return f"<FollowerStreams {list(self._streams.values())}>"
 
-    # --- What happens here ---
+    # --- Shutdown and metadata ---
 
     def close(self) -> None:
-        """End all streams, and let none in: the broker stops."""
+        """End all streams and reject new ones, because the broker stops."""
         self._closed = True
         for stream in self._streams.values():
             stream.end(self._stopping())
 
     def _image_published(self, image: ClusterImage) -> None:
-        self._behind_rate.limit(self._wanted_rate(), asyncio.get_running_loop().time())
+        self._catch_up_rate.limit(self._wanted_rate(), asyncio.get_running_loop().time())
         for stream in list(self._streams.values()):
             broker = image.brokers.get(stream.follower.broker_id)
             if broker is None or broker.broker_epoch > stream.follower.broker_epoch:
@@ -139,8 +141,8 @@ class FollowerStreams:
             is_ahead=self._is_ahead,
             clock=self._clock,
             readers=self._readers,
-            behind_rate=self._behind_rate,
-            sending=self._sending,
+            catch_up_rate=self._catch_up_rate,
+            rounds=self._rounds,
         )
         self._streams[follower.broker_id] = stream
         try:

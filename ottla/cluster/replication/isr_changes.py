@@ -62,16 +62,18 @@ ISR_CHANGES_PER_REQUEST_MAX: Final = 1_000
 Answer = TypeVar("Answer")
 
 REQUEST_TIMEOUT_MS: Final = 2_000
-"""For one request. A new controller is there well within it, if a majority of the voters is."""
+"""The timeout of one request. A majority of voters elects a new controller well within it."""
 
 RETRY_BACKOFF_MS: Final = 50
-"""After a request of which nothing is known. Who asks meanwhile is in the next one."""
+"""The delay after a request with an unknown outcome. New proposals join the next request."""
 
-REFUSALS_BEFORE_WITHDRAWAL: Final = 5
-"""Of a proposal with a copy in doubt, ``ISR_RETRY_BACKOFF_MS`` apart."""
+REJECTIONS_BEFORE_WITHDRAWAL: Final = 5
+"""Rejections, ``ISR_RETRY_BACKOFF_MS`` apart, before a proposal with a duplicate in doubt is
+withdrawn.
+"""
 
 _RETRIED: Final = (NotControllerError, ThrottlingQuotaExceededError)
-"""Nothing was done, and the proposal was not judged."""
+"""Errors after which the controller has not considered the proposal."""
 
 _METADATA_IS_COMING: Final = (
     InvalidUpdateVersionError,
@@ -79,7 +81,7 @@ _METADATA_IS_COMING: Final = (
     UnknownTopicIdError,
     UnknownTopicOrPartitionError,
 )
-"""The partition is not any more what the leader takes it for."""
+"""Errors which show that the leader's metadata of the partition is stale."""
 
 
 class _Proposal(Struct):
@@ -87,10 +89,10 @@ class _Proposal(Struct):
 
     effect: ProposeIsr
     not_before_s: float = 0.0
-    """In the time of the event loop."""
+    """The earliest retry, by the event loop's clock."""
     in_doubt: bool = False
-    """Whether the outcome of a copy is unknown."""
-    refusals: int = 0
+    """Whether the outcome of an earlier attempt is unknown."""
+    rejections: int = 0
 
 
 class IsrChanges:
@@ -103,14 +105,14 @@ class IsrChanges:
         broker_id: BrokerId,
         broker_epoch: Callable[[], BrokerEpoch],
         retry_backoff_ms: int = RETRY_BACKOFF_MS,
-        refused_backoff_ms: int = ISR_RETRY_BACKOFF_MS,
+        rejected_backoff_ms: int = ISR_RETRY_BACKOFF_MS,
     ) -> None:
-        """Ask ``controller``, in the name of the broker with the present ``broker_epoch``."""
+        """Send proposals to ``controller``, with this broker's current ``broker_epoch``."""
         self._controller = controller
         self._broker_id = broker_id
         self._broker_epoch = broker_epoch
         self._retry_backoff_ms = retry_backoff_ms
-        self._refused_backoff_ms = refused_backoff_ms
+        self._rejected_backoff_ms = rejected_backoff_ms
         self._loop = asyncio.get_running_loop()
         self._proposals: dict[Partition, _Proposal] = {}
         self._woken = asyncio.Event()
@@ -119,14 +121,14 @@ class IsrChanges:
         return f"<IsrChanges {len(self._proposals)} without an outcome>"
 
     def propose(self, partition: Partition, effect: ProposeIsr) -> None:
-        """Ask for another in-sync set until that has an outcome; does not wait."""
+        """Propose another in-sync set, and retry until there is an outcome; does not wait."""
         # A leader has one proposal at a time: the former has been settled, or was of a former
         # epoch.
         self._proposals[partition] = _Proposal(effect)
         self._woken.set()
 
     async def run(self) -> None:
-        """Carry proposals, one request at a time, until cancelled."""
+        """Send proposals, one request at a time, until cancelled."""
         while True:
             self._woken.clear()
             requested = self._due()
@@ -135,10 +137,10 @@ class IsrChanges:
             else:
                 await self._wait()
 
-    # --- What to ask ---
+    # --- Requests ---
 
     def _due(self) -> dict[Partition, _Proposal]:
-        """Forget what is settled, and return what is to be asked now."""
+        """Forget settled proposals, and return those to send now."""
         now_s = self._loop.time()
         for partition, proposal in list(self._proposals.items()):
             if not _is_open(partition, proposal.effect):
@@ -164,14 +166,14 @@ class IsrChanges:
             results = await self._controller.submit(request, timeout_ms=REQUEST_TIMEOUT_MS)
         except OttlaError as error:
             for partition, proposal in requested.items():
-                self._answered(partition, proposal, error)
+                self._handle_response(partition, proposal, error)
             return
         for (partition, proposal), result in zip(requested.items(), results, strict=True):
-            self._answered(partition, proposal, result.error)
+            self._handle_response(partition, proposal, result.error)
 
-    # --- What came of it ---
+    # --- Responses ---
 
-    def _answered(
+    def _handle_response(
         self, partition: Partition, proposal: _Proposal, error: OttlaError | None
     ) -> None:
         if self._proposals.get(partition) is not proposal:
@@ -184,11 +186,11 @@ class IsrChanges:
         elif isinstance(error, _RETRIED):
             self._again(proposal, self._retry_backoff_ms)
         elif error is None or isinstance(error, _METADATA_IS_COMING):
-            # They have not come yet. Should they never, the next answer says more.
-            self._again(proposal, self._refused_backoff_ms)
+            # The metadata has not arrived yet. If it never does, the next response says why.
+            self._again(proposal, self._rejected_backoff_ms)
         elif proposal.in_doubt:
-            proposal.refusals += 1
-            self._again(proposal, self._refused_backoff_ms)
+            proposal.rejections += 1
+            self._again(proposal, self._rejected_backoff_ms)
         else:
             del self._proposals[partition]
             partition.step_leader(IsrRejected(proposal.effect.number))
@@ -209,10 +211,10 @@ def _is_open(partition: Partition, effect: ProposeIsr) -> bool:
 
 
 def _as_request(partition: Partition, proposal: _Proposal) -> AlterPartition:
-    """Say what is proposed, or withdraw it."""
+    """Return the request that makes or withdraws a proposal."""
     effect = proposal.effect
     members = effect.members
-    if proposal.in_doubt and proposal.refusals >= REFUSALS_BEFORE_WITHDRAWAL:
+    if proposal.in_doubt and proposal.rejections >= REJECTIONS_BEFORE_WITHDRAWAL:
         committed = partition.leader.isr
         members = tuple(member for member in members if member.broker_id in committed)
     return AlterPartition(

@@ -19,6 +19,7 @@ from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.pending import Pending
 from ottla.cluster.partitions.recent_appends import RecentRead
 from ottla.cluster.partitions.sent import Sent
+from ottla.cluster.partitions.watcher import RoundPart
 from ottla.cluster.replication.divergence import divergence
 from ottla.cluster.replication.follow_messages import Response
 from ottla.model.errors import InvalidRequestError, OffsetOutOfRangeError, OttlaError
@@ -27,7 +28,6 @@ from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, ORDINARY_REQUEST_BYTES
 from ottla.model.replacing import replace
 from ottla.replication.leader import FollowerFetched, IsrMember, PartitionLeader
 from ottla.storage.log.leader_epochs import EpochEnd
-from ottla.storage.log_config import INT64_MAX
 from ottla.storage.segment.damage import DamagedLogError
 from ottla.storage.segment.reader import LogRead
 from ottla.storage.segment.tail import HeldBatches
@@ -35,7 +35,7 @@ from ottla.v1.replication_pb2 import FollowedPartition, FollowPartition
 from ottla.v1.types_pb2 import Error
 
 MESSAGE_CHARACTERS_MAX: Final = 500
-"""Of one error: it may be sent for thousands of partitions at once."""
+"""The longest error message, which may be sent for thousands of partitions at once."""
 
 _ZERO: Final = Offset(0)
 
@@ -43,11 +43,11 @@ Read: TypeAlias = HeldBatches | RecentRead | LogRead
 
 
 class PiecesToSend:
-    """A large batch on its way to a follower: in pieces, so that neither end stands still for it.
+    """A large batch that is sent to a follower in pieces, so that neither broker pauses.
 
-    Copying fifty megabytes into a message, and out of it, holds an event loop for as long as a
-    session between brokers can bear on a slow machine. So what is larger than an ordinary request
-    is read on a thread, and travels among other messages.
+    On a slow machine, copying fifty megabytes into and out of a message blocks an event loop for as
+    long as a broker's session lasts. So a batch larger than an ordinary request is read on a
+    thread, and its pieces alternate with other messages.
     """
 
     __slots__ = ("_at", "_read", "_view")
@@ -60,7 +60,7 @@ class PiecesToSend:
 
     @property
     def rest_bytes(self) -> int:
-        """How much was not taken yet."""
+        """The bytes that were not taken yet."""
         return len(self._view) - self._at
 
     def take(self, size_bytes: int) -> LogRead:
@@ -71,31 +71,38 @@ class PiecesToSend:
         return replace(self._read, records=piece)
 
 
+class RoundSlot:
+    """The partitions of one stream that have joined the round that is being built."""
+
+    __slots__ = ("has_room", "joined")
+
+    def __init__(self) -> None:
+        self.has_room = False
+        self.joined: dict[SendProgress, RoundPart] = {}
+
+
 class SendProgress:
-    """See the module."""
+    """How far one partition has been sent to one follower, and acknowledged by it."""
 
     __slots__ = (
-        "_acknowledged",
-        "_follower",
         "_large",
-        "_last_fetch",
-        "_leader_epoch",
-        "_log_start_offset",
         "_retained_from",
-        "_sent_high_watermark",
+        "_round",
         "_sent_log_start",
         "_sent_replicated_offset",
         "awaited",
         "changes",
         "cold_read",
+        "fetch",
         "generation",
         "handle",
-        "is_behind",
+        "is_catching_up",
         "is_queued",
         "is_removed",
         "leadership",
         "next_offset",
         "partition",
+        "sent_high_watermark",
         "updates",
     )
 
@@ -107,40 +114,41 @@ class SendProgress:
         *,
         changes: Pending[SendProgress],
         updates: Pending[SendProgress],
+        slot: RoundSlot,
     ) -> None:
-        """Prepare to copy what ``follower`` has requested for; :meth:`begin` does the rest."""
+        """Prepare to send the partition that ``follower`` has requested; see :meth:`begin`."""
         self.partition = partition
         self.changes = changes
         self.updates = updates
         self.handle = requested.handle
         self.generation = requested.generation
         self.is_queued = False
-        """Whether it waits for its turn, or for the disk on its behalf."""
+        """Whether the partition waits for its turn, or for a read from the disk."""
         self.is_removed = False
-        """Whether nothing more is to be sent of it."""
-        self.is_behind = requested.catching_up
+        """Whether the stream no longer sends the partition."""
+        self.is_catching_up = requested.catching_up
         """Whether its follower is catching up, and so may be throttled."""
         self.awaited: frozenset[BrokerId] = frozenset()
-        """The leader's awaited followers when :meth:`decide_is_behind` last looked."""
+        """The leader's awaited followers at the last :meth:`decide_is_catching_up`."""
         self.cold_read: asyncio.Future[LogRead | None] | None = None
-        """What follows, being read from the disk, or read."""
-        self._follower = follower
+        """The running or finished read of the next batches from the disk."""
+        self._round = slot
         self._large: PiecesToSend | None = None
-        """The batch that follows, if a part of it was sent."""
+        """The next batch, if a piece of it was sent."""
         self.leadership: PartitionLeader | None = None
-        """The leadership under which it began."""
-        self._leader_epoch = LeaderEpoch(requested.leader_epoch)
+        """The leadership under which sending began."""
         self.next_offset = Offset(requested.fetch_offset)
-        self._acknowledged = Offset(
-            requested.fetch_offset
-            if partition.settings.log.write_caching
-            else min(requested.fetch_offset, requested.durable_end_offset)
+        acknowledged = requested.fetch_offset
+        if not partition.settings.log.write_caching:
+            acknowledged = min(acknowledged, requested.durable_end_offset)
+        self.fetch: Final = FollowerFetched(
+            *follower,
+            LeaderEpoch(requested.leader_epoch),
+            Offset(acknowledged),
+            Offset(requested.log_start_offset) if requested.HasField("log_start_offset") else None,
         )
-        self._log_start_offset = (
-            Offset(requested.log_start_offset) if requested.HasField("log_start_offset") else None
-        )
-        self._last_fetch: FollowerFetched | None = None
-        self._sent_high_watermark = NO_OFFSET
+        """What the follower has acknowledged, which the leader may not have been told yet."""
+        self.sent_high_watermark = NO_OFFSET
         self._sent_log_start = NO_OFFSET
         self._sent_replicated_offset = Offset(0)
         self._retained_from = self.next_offset
@@ -148,16 +156,16 @@ class SendProgress:
     def __repr__(self) -> str:
         return (
             f"<SendProgress of {self.partition.topic_partition} to broker "
-            f"{self._follower.broker_id}: sent to {self.next_offset}, acknowledged to "
-            f"{self._acknowledged}>"
+            f"{self.fetch.replica}: sent to {self.next_offset}, acknowledged to "
+            f"{self.fetch.fetch_offset}>"
         )
 
-    # --- Messages of the follower -
+    # --- Messages from the follower ---
 
     def begin(self, last_fetched_epoch: LeaderEpoch | None) -> EpochEnd | None:
-        """Compare the logs, and let the leader know of the follower if they agree.
+        """Compare the logs, and report the follower to the leader if they agree.
 
-        Returns where they part if they do not; nothing can be copied then.
+        Otherwise returns where they diverge, and nothing can be sent.
 
         Raises:
             NotLeaderOrFollowerError, FencedLeaderEpochError, UnknownLeaderEpochError: the follower
@@ -166,10 +174,10 @@ class SendProgress:
             StaleBrokerEpochError: the follower has been restarted since.
             InvalidRequestError: the offsets contradict each other.
         """
-        self.partition.check_leader_epoch(self._leader_epoch)
-        if self._acknowledged < 0:
+        self.partition.check_leader_epoch(self.fetch.leader_epoch)
+        if self.fetch.fetch_offset < 0:
             raise InvalidRequestError(
-                f"a follower reported {self._acknowledged} as its durable end offset of "
+                f"a follower reported {self.fetch.fetch_offset} as its durable end offset of "
                 f"{self.partition.topic_partition}; it must be 0 or more"
             )
         parts_at = divergence(
@@ -177,104 +185,116 @@ class SendProgress:
             fetch_offset=self.next_offset,
             last_fetched_epoch=last_fetched_epoch,
             may_have_diverged=self.partition.had_unclean_election
-            and self._follower.broker_id not in self.partition.leader.isr,
+            and self.fetch.replica not in self.partition.leader.isr,
         )
         if parts_at is None:
             self.fetched()
             self.leadership = self.partition.leader
-            self._retained_from = self.leadership.retained_from(self._follower.broker_id)
+            self._retained_from = self.leadership.retained_from(self.fetch.replica)
         return parts_at
 
     def acknowledge(
         self, end_offset: Offset, log_start_offset: Offset | None, now_ms: int | None
     ) -> None:
-        """Take note that what is below ``end_offset`` is durable there, and step the leader.
+        """Record that the follower has synced up to ``end_offset``, and step the leader.
 
-        Its log begins at ``log_start_offset``, whatever happens; ``None``: not reported.
-        ``now_ms`` is for :meth:`Partition.step_leader`. Raises what that does.
+        ``log_start_offset`` is its durable log start offset, or ``None`` if it reports none.
+        ``now_ms`` and the errors are those of :meth:`Partition.step_leader`.
         """
         if end_offset > self.next_offset:
             raise OffsetOutOfRangeError(
                 f"a follower acknowledged {self.partition.topic_partition} up to offset "
                 f"{end_offset}, but was only sent records below {self.next_offset}"
             )
-        if end_offset > self._acknowledged:  # noqa: PLR1730 -- no call
-            self._acknowledged = end_offset
+        fetch = self.fetch
+        fetch.fetch_offset = max(fetch.fetch_offset, end_offset)
         if log_start_offset is not None:
-            self._log_start_offset = log_start_offset
-        broker_id, broker_epoch = self._follower
-        self._last_fetch = FollowerFetched(
-            broker_id, broker_epoch, self._leader_epoch, self._acknowledged, self._log_start_offset
-        )
-        self.partition.step_leader(self._last_fetch, now_ms)
+            fetch.log_start_offset = log_start_offset
+        self.partition.step_leader(fetch, now_ms)
 
     def fetched(self) -> None:
         """Step a heartbeat of the follower, which repeats its last acknowledgement."""
-        self.acknowledge(self._acknowledged, None, None)
+        self.acknowledge(self.fetch.fetch_offset, None, None)
 
     def fetched_again(self) -> bool:
         """Like :meth:`fetched`, if neither end has anything new; return whether that was so."""
         return (
-            self._last_fetch is not None
-            and self.partition.log.log_start_offset == self._sent_log_start
+            self.partition.log.log_start_offset == self._sent_log_start
             and self._replicated_offset() == self._sent_replicated_offset
-            and self.partition.fetched_again(self._last_fetch)
+            and self.partition.fetched_again(self.fetch)
         )
 
-    # --- What is to be sent ---
+    # --- Sending ---
+
+    def join(self, part: RoundPart) -> None:
+        """Send ``part`` with its round if that is possible, and its records otherwise."""
+        if (
+            self._round.has_room
+            and self.next_offset == part.batches.base_offset
+            and self.leadership is part.leader
+            and self.fetch.replica in part.leader.awaited
+            and not self.is_queued
+        ):
+            self.next_offset = part.batches.next_offset
+            self._round.joined[self] = part
+            part.watchers.append(self)
+            part.missing += 1
+        else:
+            self.changes.add(self)
 
     @property
-    def is_unacknowledged(self) -> bool:
-        """Whether whole batches were sent that the follower has not acknowledged."""
-        return self._acknowledged < self.next_offset
+    def end_offset(self) -> Offset:
+        """The end of the records that may be sent: later ones wait for their round."""
+        assert self.leadership is not None, self
+        return self.leadership.log_end_offset
 
     @property
     def has_more(self) -> bool:
-        """Whether the log has records that were not sent."""
-        return self.partition.log.log_end_offset > self.next_offset
+        """Whether there are records to send."""
+        return self.end_offset > self.next_offset
 
     @property
     def is_reading(self) -> bool:
-        """Whether a thread reads what follows."""
+        """Whether a thread is reading the next batches."""
         return self.cold_read is not None and not self.cold_read.done()
 
     @property
     def holds_read(self) -> bool:
-        """Whether something that a thread has read is not sent yet, or not all of it."""
+        """Whether some of the batches that a thread has read are not sent yet."""
         return self.cold_read is not None or self._large is not None
 
     @property
     def has_updates(self) -> bool:
-        """Whether one of the partition's offsets is not what was sent last."""
+        """Whether one of the partition's offsets has changed since it was last sent."""
         partition, leader = self.partition, self.partition.leadership
         return leader is not None and (
-            leader.high_watermark != self._sent_high_watermark
+            leader.high_watermark != self.sent_high_watermark
             or partition.log.log_start_offset != self._sent_log_start
             or self._replicated_offset() != self._sent_replicated_offset
         )
 
-    def decide_is_behind(self) -> bool:
-        """Return what :attr:`is_behind` must become, and remember the leader's view.
+    def decide_is_catching_up(self) -> bool:
+        """Return the new value of :attr:`is_catching_up`, and remember the leader's view.
 
-        A follower is never behind while commits wait for it, and is behind again once they stop.
+        A follower is never catching up while commits wait for it, and is again once they stop.
         """
         if self.cold_read is not None and self.is_reading:
-            return self.is_behind  # it changes queues when the thread is done
-        leader, follower = self.partition.leadership, self._follower.broker_id
+            return self.is_catching_up  # it changes queues when the thread is done
+        leader, follower = self.partition.leadership, self.fetch.replica
         if leader is None:
             return False
         was_awaited, self.awaited = follower in self.awaited, leader.awaited
-        return follower not in leader.awaited and (self.is_behind or was_awaited)
+        return follower not in leader.awaited and (self.is_catching_up or was_awaited)
 
     def _replicated_offset(self) -> Offset:
-        """Only compaction needs it, so other topics send no messages for it."""
+        """Return the replicated offset if compaction needs it; other topics save the messages."""
         partition = self.partition
         if partition.settings.is_compacted and partition.is_leader:
             return partition.leader.replicated_offset
         return _ZERO
 
     def read(self, *, max_bytes: int, minimum_one: bool) -> Read | None:
-        """Read what follows; ``None``: it has to be read from the disk first.
+        """Read the next batches; ``None`` if they must be read from the disk first.
 
         Raises:
             NotLeaderOrFollowerError, FencedLeaderEpochError: we lead no more, or in another epoch.
@@ -283,18 +303,13 @@ class SendProgress:
         """
         partition, log = self.partition, self.partition.log
         if partition.leadership is not self.leadership:
-            partition.check_leader_epoch(self._leader_epoch)
+            partition.check_leader_epoch(self.fetch.leader_epoch)
         if (
             self.cold_read is None
             and self._large is None
             and self.next_offset >= log.log_start_offset
         ):
-            file = log.segments.active.log
-            held = file.tail[-1] if file.tail else None
-            if held is not None and (
-                held.base_offset != self.next_offset or held.size_bytes > max_bytes
-            ):
-                held = file.read_tail(self.next_offset, INT64_MAX, max_bytes)
+            held = log.segments.active.log.read_tail(self.next_offset, self.end_offset, max_bytes)
             if held is not None:
                 return held
         try:
@@ -324,13 +339,13 @@ class SendProgress:
         return self._read_larger_than(max_bytes)
 
     def _read_larger_than(self, max_bytes: int) -> LogRead | RecentRead | None:
-        """Read from a batch that does not fit; a thread does if it is larger than any message.
+        """Read a batch that exceeds ``max_bytes``; ``None`` if it is larger than any message.
 
-        Those behind may be throttled, so they get less than twice its size.
+        The catch-up queue may be throttled, so it gets less than twice the batch's size.
         """
         while max_bytes < FOLLOW_MESSAGE_BYTES_MAX:
             twice = min(2 * max_bytes, FOLLOW_MESSAGE_BYTES_MAX)
-            max_bytes = twice if self.is_behind else FOLLOW_MESSAGE_BYTES_MAX
+            max_bytes = twice if self.is_catching_up else FOLLOW_MESSAGE_BYTES_MAX
             cached = self._read_cached(max_bytes)
             if cached is None or cached.records:
                 return cached
@@ -341,21 +356,21 @@ class SendProgress:
         return self.partition.take_recent(self.next_offset, max_bytes=max_bytes) or log.read(
             self.next_offset,
             max_bytes=max_bytes,
-            end_offset=log.log_end_offset,
+            end_offset=self.end_offset,
             minimum_one=False,
             cached_only=True,
         )
 
     def read_cold(self, *, max_bytes: int) -> LogRead | None:
-        """Read what follows, and wait for the disk; on another thread. Raises as :meth:`read`."""
+        """Read the next batches from the disk, on another thread. Raises as :meth:`read`."""
         log = self.partition.log
-        return log.read(self.next_offset, max_bytes=max_bytes, end_offset=log.log_end_offset)
+        return log.read(self.next_offset, max_bytes=max_bytes, end_offset=self.end_offset)
 
     def put(self, response: Response, read: Read | None) -> None:
         """Add to ``response`` what was read, or the offsets alone; while this broker leads."""
         partition, leader = self.partition, self.partition.leadership
         assert leader is not None, self
-        self._sent_high_watermark = leader.high_watermark
+        self.sent_high_watermark = leader.high_watermark
         self._sent_log_start = partition.log.log_start_offset
         self._sent_replicated_offset = (
             leader.replicated_offset if partition.settings.is_compacted else _ZERO
@@ -363,7 +378,7 @@ class SendProgress:
         sent = Sent(
             self.handle,
             self.generation,
-            self._sent_high_watermark,
+            self.sent_high_watermark,
             self._sent_log_start,
             self._sent_replicated_offset,
             self._retained_from,
@@ -376,11 +391,11 @@ class SendProgress:
                 if sent.rest_bytes:
                     return
                 self._large = None
-            self.next_offset = read.next_offset  # type: ignore[assignment]
+            self.next_offset = Offset(read.next_offset)
 
 
-def refused(handle: int, generation: int, error: OttlaError) -> FollowedPartition:
-    """Answer that nothing, or nothing more, is copied, and why."""
+def rejection_of(handle: int, generation: int, error: OttlaError) -> FollowedPartition:
+    """Return the response that rejects a partition, with the reason."""
     return FollowedPartition(
         handle=handle,
         generation=generation,

@@ -16,11 +16,11 @@ from ottla.model.limits import KIB
 FILL_S: Final = 0.1
 
 PORTION_BYTES: Final = 256 * KIB
-"""Worth reading and sending."""
+"""The smallest amount that is worth reading and sending."""
 
 
 class ByteRate:
-    """See the module. Times are seconds of any clock that never goes back."""
+    """A token bucket of bytes. Times are seconds of any monotonic clock."""
 
     def __init__(self) -> None:
         """Begin without a limit."""
@@ -30,36 +30,36 @@ class ByteRate:
 
     def __repr__(self) -> str:
         rate = self._bytes_per_second
-        return f"<ByteRate: {'no limit' if rate is None else f'{rate} bytes a second'}>"
+        return f"<ByteRate: {'no limit' if rate is None else f'{rate} bytes per second'}>"
 
     def limit(self, bytes_per_second: int | None, now_s: float) -> None:
-        """Allow so many from now on; ``None``: any number."""
+        """Set the rate; ``None`` removes the limit."""
         self._fill(now_s)
         self._bytes_per_second = bytes_per_second
         if bytes_per_second is not None:
             self._bytes = min(self._bytes, self._size)
 
     def available(self, now_s: float) -> int | None:
-        """Return how many bytes may be spent now: none, or a portion; ``None``: any number."""
+        """Return the bytes that may be spent now: 0 or at least a portion; ``None``: no limit."""
         if self._bytes_per_second is None:
             return None
         self._fill(now_s)
         return int(self._bytes) if self._bytes >= self._portion else 0
 
     def spend(self, size_bytes: int) -> None:
-        """Take bytes out."""
+        """Take bytes out of the bucket."""
         if self._bytes_per_second is not None:
             self._bytes -= size_bytes
 
     def wait_s(self) -> float:
-        """Return how long after the last look there will be something; 0 without a limit."""
+        """Return the time from the last check until a portion is available; 0 without a limit."""
         if self._bytes_per_second is None:
             return 0.0
         return max(0.0, (self._portion - self._bytes) / self._bytes_per_second)
 
     @property
     def burst_bytes(self) -> int | None:
-        """How much to spend at once where the size is chosen in advance; ``None``: any number."""
+        """The size for a read whose size is chosen in advance; ``None`` without a limit."""
         return None if self._bytes_per_second is None else max(1, int(self._size / 2))
 
     @property
@@ -69,7 +69,7 @@ class ByteRate:
 
     @property
     def _portion(self) -> float:
-        # Less than the bucket: it is never seen to be quite full.
+        # Less than the bucket, because a check never finds it completely full.
         return min(PORTION_BYTES, self._size / 2)
 
     def _fill(self, now_s: float) -> None:

@@ -414,7 +414,7 @@ class ConsumerReader:
         """Return a partition that is not led here, if the consumer may read from this follower."""
         partition = self._hosted.get(requested.topic_partition)
         if requested.from_follower and partition is not None and partition.following is not None:
-            partition.following.is_read = True
+            partition.following.serve_readers()
             return partition
         return self._partitions.led(requested.topic_partition)  # raises the reason
 

@@ -111,7 +111,7 @@ class ReplicaDescription:
             usable_bytes=usable_bytes,
             total_bytes=total_bytes,
             replicas={
-                name: ReplicaSize(hosted[name].log.size_bytes, hosted[name].log.log_end_offset)
+                name: _measured(hosted[name])
                 for name in (hosted if partitions is None else partitions)
                 if name in hosted
             },
@@ -158,9 +158,15 @@ class ReplicaDescription:
             return -1, -1
 
 
+def _measured(partition: Partition) -> ReplicaSize:
+    partition.apply_journaled()
+    return ReplicaSize(partition.log.size_bytes, partition.log.log_end_offset)
+
+
 def _described(
     partition: Partition, progress: Mapping[TopicPartition, CompactionProgress]
 ) -> HostedPartition:
+    partition.apply_journaled()
     log, name = partition.log, partition.topic_partition
     return HostedPartition(
         topic_partition=name,
@@ -175,6 +181,7 @@ def _described(
 
 
 def _sampled(partition: Partition) -> PartitionSample:
+    partition.apply_journaled()
     log = partition.log
     return PartitionSample(
         topic=partition.topic_partition.topic,

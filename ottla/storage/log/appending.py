@@ -19,7 +19,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ottla.model.errors import OffsetOutOfRangeError, RecordListTooLargeError
+from ottla.model.errors import OffsetOutOfRangeError, RecordListTooLargeError, StorageError
 from ottla.model.ids import NO_TIMESTAMP_MS, LeaderEpoch, Offset
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX
 from ottla.model.replacing import replace
@@ -39,65 +39,111 @@ from ottla.storage.segment.segment import Extent, Span
 from ottla.storage.segment.tail import HeldBatches
 
 
-def append(  # noqa: C901, PLR0912, PLR0915 -- no helper calls: it runs for every batch
+def append(
     state: LogState, batches: Sequence[RecordBatch], *, now_ms: int, leader_epoch: int | None = None
 ) -> None:
     """Append batches whose checksums were checked; see the module."""
+    span, config = _check(state, batches, leader_epoch), state.config
+    if span.size_bytes > config.segment_bytes and (leader_epoch is not None or len(batches) > 1):
+        _append_in_runs(state, batches, now_ms=now_ms, is_leader=leader_epoch is not None)
+        return
+    is_held = state.writes_behind and span.size_bytes <= TAIL_APPEND_BYTES_MAX
+    is_held &= not config.write_caching  # which promises that the page cache has it
+    _write(state, batches, span, now_ms, leader_epoch, is_held=is_held)
+    _record(state, batches, now_ms, leader_epoch, is_held=is_held)
+
+
+def append_acknowledged(
+    state: LogState, batches: Sequence[RecordBatch], *, now_ms: int
+) -> StorageError | None:
+    """Append a follower's batches, whatever the disk does; return its failure, if any.
+
+    They may be acknowledged already, so the log must show them. Batches that cannot be written
+    stay in the tail of the active segment, even if that has no room for them.
+    """
+    failure = None
+    for run in _runs_within(batches, state.config.segment_bytes):
+        try:
+            _write(state, run, _check(state, run, None), now_ms, None, is_held=False)
+        except StorageError as error:
+            failure = error
+            _record(state, run, now_ms, None, is_held=True)
+        else:
+            _record(state, run, now_ms, None, is_held=False)
+    return failure
+
+
+def _check(state: LogState, batches: Sequence[RecordBatch], leader_epoch: int | None) -> Span:
+    """Raise if the batches cannot be appended; return what they add to a segment."""
     assert batches, "an append has batches"
     if state.failure is not None:
         state.check_writable()
-    offset: int = state.log_end_offset
-    end_offset, total_bytes, newest_ms = offset, 0, NO_TIMESTAMP_MS
+    end_offset: int = state.log_end_offset
+    size_bytes, newest_ms = 0, NO_TIMESTAMP_MS
     for batch in batches:
         header = batch.header
         if leader_epoch is None and header.base_offset != end_offset:
             raise _not_contiguous(state, header.base_offset, expected=end_offset)
-        total_bytes += BASE_BYTES + header.batch_length
+        size_bytes += BASE_BYTES + header.batch_length
         end_offset += header.last_offset_delta + 1
         if header.max_timestamp > newest_ms and header.record_count:
             newest_ms = header.max_timestamp
         if header.attributes & CONTROL_BIT and header.producer_id >= 0:
             read_marker(batch)
-    config, segment = state.config, state.segments.active
-    if total_bytes > config.segment_bytes and (leader_epoch is not None or len(batches) > 1):
-        _append_in_runs(state, batches, now_ms=now_ms, is_leader=leader_epoch is not None)
-        return
-    is_held = state.writes_behind and total_bytes <= TAIL_APPEND_BYTES_MAX
-    is_held &= not config.write_caching  # which promises that the page cache has it
+    return Span(end_offset - 1, size_bytes, newest_ms)
+
+
+def _write(
+    state: LogState,
+    batches: Sequence[RecordBatch],
+    span: Span,
+    now_ms: int,
+    leader_epoch: int | None,
+    *,
+    is_held: bool,
+) -> None:
+    """Do all that can fail: roll the segment if it has no room, and write what is not held."""
     try:
-        if not segment.has_room_for(Span(end_offset - 1, total_bytes, newest_ms), now_ms, config):
+        if not state.segments.active.has_room_for(span, now_ms, state.config):
             state.begin_next_segment(now_ms=now_ms)
-            segment = state.segments.active
+        segment = state.segments.active
         if segment.indexes.is_spill_due:
             segment.indexes.spill_if_due()
         if not is_held:
             state.write_tail()
-            segment.log.append(_buffers(batches, offset, leader_epoch))
-        elif state.unwritten_from is None:
-            state.unwritten_from = offset
+            segment.log.append(_buffers(batches, state.log_end_offset, leader_epoch))
     except OSError as error:
         raise state.failed(error, "appending to") from error
 
+
+def _record(
+    state: LogState,
+    batches: Sequence[RecordBatch],
+    now_ms: int,
+    leader_epoch: int | None,
+    *,
+    is_held: bool,
+) -> None:
+    """Add the batches to the tail, the indexes, the leader epochs and the producer states."""
+    segment, offset = state.segments.active, state.log_end_offset
     position = segment.extent.size_bytes
+    if is_held and state.unwritten_from is None:
+        state.unwritten_from = offset
     if not position:
         segment.first_written_ms = now_ms
     for batch in batches:
         header = batch.header
-        next_offset, size_bytes = offset + header.last_offset_delta + 1, batch.view.nbytes
+        next_offset, size_bytes = Offset(offset + header.last_offset_delta + 1), batch.view.nbytes
         epoch = header.partition_leader_epoch if leader_epoch is None else leader_epoch
         if is_held:
-            if leader_epoch is None:
-                content = bytes(batch.view)
-            else:
-                stamp = STAMPED.pack(offset, header.batch_length, epoch)
-                content = stamp + batch.view[STAMPED_BYTES:]
-            segment.log.tail.append(HeldBatches(content, offset, next_offset, position, size_bytes))  # type: ignore[arg-type]
+            content = STAMPED.pack(offset, header.batch_length, epoch) + batch.view[STAMPED_BYTES:]
+            segment.log.tail.append(HeldBatches(content, offset, next_offset, position, size_bytes))
             segment.log.has_empty_batches |= not header.record_count
         newest_ms = header.max_timestamp if header.record_count else NO_TIMESTAMP_MS
         segment.indexes.note(next_offset - 1, size_bytes, newest_ms, position)
         latest = state.leader_epochs.latest
         if epoch >= 0 and (latest is None or latest.epoch != epoch):
-            state.leader_epochs.assign(LeaderEpoch(epoch), Offset(offset))
+            state.leader_epochs.assign(LeaderEpoch(epoch), offset)
         if header.attributes & CONTROL_BIT:
             _note_marker(state, batch, offset, now_ms)
         elif header.producer_id >= 0:
@@ -106,7 +152,7 @@ def append(  # noqa: C901, PLR0912, PLR0915 -- no helper calls: it runs for ever
     if not is_held:
         segment.positions.note(offset, position)
     segment.extent = Extent(offset, position)
-    state.log_end_offset = offset  # type: ignore[assignment]
+    state.log_end_offset = offset
 
 
 def _not_contiguous(state: LogState, base_offset: int, *, expected: int) -> OffsetOutOfRangeError:
@@ -152,9 +198,9 @@ def _runs_within(batches: Sequence[RecordBatch], size_bytes: int) -> list[list[R
     runs: list[list[RecordBatch]] = []
     room_bytes = -1
     for batch in batches:
-        if len(batch.view) > room_bytes:
+        if batch.view.nbytes > room_bytes:
             runs.append([])
             room_bytes = size_bytes
         runs[-1].append(batch)
-        room_bytes -= len(batch.view)
+        room_bytes -= batch.view.nbytes
     return runs

@@ -115,6 +115,9 @@ class Listener:
     def __init__(self):
         self.durable_ends = []
 
+    def apply_journaled(self):
+        return 0
+
     def flushed(self, durable_end_offset):
         self.durable_ends.append(durable_end_offset)
 

@@ -32,6 +32,9 @@ class Pipe:
         self.requests: list[FollowRequest] = []
         """What was asked, in order."""
         self._requested: asyncio.Queue[FollowRequest | None] = asyncio.Queue()
+        self.delivers = asyncio.Event()
+        """Requests reach the leader only while it is set."""
+        self.delivers.set()
         self._answered: asyncio.Queue[bytes | None] = asyncio.Queue()
         self._reason: OttlaError = BrokerNotAvailableError("the far end closed the call")
         self.serving = asyncio.create_task(self._serve(streams))
@@ -46,6 +49,7 @@ class Pipe:
 
     async def _said(self) -> AsyncIterator[FollowRequest]:
         while (request := await self._requested.get()) is not None:
+            await self.delivers.wait()
             yield request
 
     async def _hear(self, response: bytes) -> None:
@@ -76,7 +80,7 @@ class CopyingWorld(World):
         self.streams = FollowerStreams(
             broker_id=broker_id,
             find=self.replicas.by_topic_id,
-            sending=self.flusher.begin_soon,
+            rounds=self.flusher.outgoing,
             metadata=self.metadata,
             clock=self.clock,
             readers=self.readers,
@@ -90,7 +94,7 @@ class CopyingWorld(World):
         self.connected.set()
         self._fetching: asyncio.Task[None] | None = None
 
-    def make_copier(self) -> PartitionFetcher:
+    def make_fetcher(self) -> PartitionFetcher:
         self.fetcher = ReplicaFetcher(
             broker_id=self.broker_id,
             incarnation_id=bytes(16),
@@ -118,6 +122,10 @@ class CopyingWorld(World):
     async def start(self) -> None:
         self._fetching = asyncio.create_task(self.fetcher.run())
         await super().start()
+
+    @property
+    def is_running(self) -> bool:
+        return self._fetching is not None and not self._fetching.done()
 
     async def stop(self) -> None:
         assert self._fetching is not None

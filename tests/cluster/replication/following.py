@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
+from typing import NamedTuple
 from uuid import UUID
 
+from ottla.cluster.replication.follow_messages import decode_round, is_round
 from ottla.cluster.replication.follower_streams import FollowerStreams
 from ottla.model.errors import OttlaError, error_for
 from ottla.model.ids import BrokerId, TopicId
 from ottla.model.image import TopicImage
 from ottla.record.batch import split_batches
+from ottla.storage.journal.entries import parts_in
 from ottla.v1.replication_pb2 import (
     FollowAcknowledgement,
     FollowedPartition,
@@ -37,11 +40,11 @@ class Leading(World):
         self.streams = FollowerStreams(
             broker_id=ME,
             find=self.replicas.by_topic_id,
-            sending=self.flusher.begin_soon,
+            rounds=self.flusher.outgoing,
             metadata=self.metadata,
             clock=self.clock,
             readers=self.readers,
-            behind_rate=lambda: self.sending_rate,
+            catch_up_rate=lambda: self.sending_rate,
             identity_wait_ms=20,
         )
         self.followers: list[Follower] = []
@@ -63,20 +66,36 @@ class Leading(World):
             await follower.leave()
         await super().stop()
 
-    def follower(self, broker_id: int = OTHER, **identity: object) -> Follower:
+    def follower(
+        self, broker_id: int = OTHER, *, reads_rounds: bool = False, **identity: object
+    ) -> Follower:
         """Open a stream, with an identity that is right unless the test says otherwise."""
-        follower = Follower(self.streams, BrokerId(broker_id), identity)
+        follower = Follower(self.streams, BrokerId(broker_id), identity, reads_rounds=reads_rounds)
         self.followers.append(follower)
         return follower
+
+
+class Round(NamedTuple):
+    body: bytes
+
+    @property
+    def offsets(self) -> list[tuple[int, int]]:
+        return [(part.base_offset, part.end_offset) for part in parts_in(memoryview(self.body))]
 
 
 class Follower:
     """The other side of a stream. It says what the test says, and notes what it is sent."""
 
     def __init__(
-        self, streams: FollowerStreams, broker_id: BrokerId, identity: dict[str, object]
+        self,
+        streams: FollowerStreams,
+        broker_id: BrokerId,
+        identity: dict[str, object],
+        *,
+        reads_rounds: bool,
     ) -> None:
         self.messages: list[FollowResponse] = []
+        self.rounds: list[Round] = []
         self.refused_as: Callable[[BrokerId], None] = lambda _: None
         self.reads = asyncio.Event()
         self.reads.set()
@@ -85,6 +104,7 @@ class Follower:
         self.say(
             identity=FollowerIdentity(**described),  # type: ignore[arg-type]
             credit_bytes=CREDIT_BYTES,
+            reads_rounds=reads_rounds,
         )
         self.call = asyncio.create_task(
             streams.serve(self._said(), self._hear, check_caller=self._check)
@@ -99,7 +119,10 @@ class Follower:
 
     async def _hear(self, response: bytes) -> None:
         await self.reads.wait()
-        self.messages.append(FollowResponse.FromString(response))
+        if is_round(response):
+            self.rounds.append(Round(bytes(decode_round(response)[2])))
+        else:
+            self.messages.append(FollowResponse.FromString(response))
 
     # --- What it says ---
 

@@ -312,14 +312,14 @@ async def pair() -> AsyncIterator[Pair]:
 
 @dataclass
 class Link:
-    is_behind: bool
+    is_catching_up: bool
 
 
 @pytest.mark.parametrize(
     ("rate", "behind", "share"), [(900, 3, 300), (900, 1, 900), (900, 0, 900), (2, 3, 1)]
 )
 def test_links_that_are_behind_share_the_rate(rate: int, behind: int, share: int) -> None:
-    links = [Link(is_behind=False)] * 5 + [Link(is_behind=True)] * behind
+    links = [Link(is_catching_up=False)] * 5 + [Link(is_catching_up=True)] * behind
 
     assert share_of(rate, links) == share
 

@@ -53,7 +53,7 @@ async def test_what_was_read_keeps_its_place_until_it_is_sent(readers: ThreadPoo
     await until(lambda: len(reading.read) == FOLLOW_COLD_READS_MAX)
     assert reading.begun == FOLLOW_COLD_READS_MAX
 
-    reading.reads.gone(reading.read[0])
+    reading.reads.release(reading.read[0])
     assert reading.begun == FOLLOW_COLD_READS_MAX + 1
 
 
@@ -63,6 +63,6 @@ async def test_copy_that_is_removed_while_it_is_read_gives_its_place_back(
     reading = Reading(readers)
     for copy in reading.copies[:9]:
         copy.is_removed = True
-        reading.reads.gone(copy)
+        reading.reads.release(copy)
 
     await until(lambda: reading.read == [reading.copies[9]])

@@ -2,6 +2,7 @@
 
 import pytest
 
+from ottla.cluster.partitions.outgoing_rounds import OutgoingRounds
 from ottla.cluster.replication.follower_stream import (
     DEFERRED_MS,
     PARTITIONS_AT_ONCE_MAX,
@@ -48,8 +49,8 @@ def rejections(*steps, write_ms=0):
             is_ahead=lambda *_: True,
             clock=SystemClock(),
             readers=None,
-            behind_rate=ByteRate(),
-            sending=lambda: None,
+            catch_up_rate=ByteRate(),
+            rounds=OutgoingRounds(begin=None, request=None),
         )
         await stream.run(FollowRequest(), requests(), write)
 

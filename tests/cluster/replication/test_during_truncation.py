@@ -127,7 +127,7 @@ async def test_room_on_the_disk_requests_no_flush_during_a_truncation(pair: Pair
     partition = pair.one.partition("orders")
     partition.log.reconfigure(replace(partition.log.config, write_caching=False))
 
-    partition.go_on()
+    partition.resume()
     await turns()
     is_requested = bool(pair.one.flusher.waits())
     await finish_truncation(pair)

@@ -44,6 +44,6 @@ async def test_follower_gives_back_old_records_and_the_leader_does_not(pair, seg
 
 async def test_follower_that_consumers_read_from_keeps_all(pair):
     await pair.put_orders()
-    pair.two.partition("orders").following.is_read = True
+    pair.two.partition("orders").following.serve_readers()
 
     assert await filled(pair) == [[True, True], [True, True]]

@@ -64,7 +64,7 @@ async def test_bad_batch_is_rejected_and_requested_again(pair, caplog, records):
 async def test_rejection_is_retried_and_logged_unless_transient(pair, caplog, error, logged):
     following = pair.two.partition("orders").following
 
-    following.refused(error("no"), generation=following.next_generation - 1)
+    following.rejected(error("no"), generation=following.next_generation - 1)
 
     await until_begun(pair.two, times=2)
     assert caplog.messages == logged

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from ottla.cluster.replication.follower_stream import ROUND_MS_MAX
+from ottla.cluster.replication.send_queue import GATHER_MS_MAX
 from tests.cluster.replication.following import turns
 from tests.cluster.world import batch
 
@@ -27,7 +27,7 @@ async def test_follower_that_does_not_acknowledge_is_sent_more_after_a_moment(le
     leading.begin(("orders", 0, batch()), acks=1)
     await follower.has(2)
 
-    assert loop.time() - began_s >= (ROUND_MS_MAX - 1) / 1000
+    assert loop.time() - began_s >= (GATHER_MS_MAX - 1) / 1000
 
 
 async def test_follower_that_has_acknowledged_is_sent_the_next_append_at_once(leading):

@@ -8,7 +8,7 @@ from typing import cast
 
 import pytest
 
-from ottla.cluster.replication.isr_changes import REFUSALS_BEFORE_WITHDRAWAL, Answer, IsrChanges
+from ottla.cluster.replication.isr_changes import REJECTIONS_BEFORE_WITHDRAWAL, Answer, IsrChanges
 from ottla.controller.requests import AlterPartition, AlterPartitions, PartitionResult, TypedRequest
 from ottla.model.errors import (
     FencedLeaderEpochError,
@@ -83,7 +83,7 @@ class Proposing(Leading):
             broker_id=ME,
             broker_epoch=lambda: BrokerEpoch(1),
             retry_backoff_ms=1,
-            refused_backoff_ms=2,
+            rejected_backoff_ms=2,
         )
         self.propose_isr = self.changes.propose
         self.running = asyncio.create_task(self.changes.run())
@@ -217,7 +217,7 @@ async def test_refusal_after_a_lost_copy_is_none_until_the_proposal_is_withdrawn
     await until(lambda: BEFORE in world.controller.members)
 
     copies = world.controller.members.index(BEFORE)
-    assert copies == 1 + REFUSALS_BEFORE_WITHDRAWAL
+    assert copies == 1 + REJECTIONS_BEFORE_WITHDRAWAL
     assert world.controller.requested[copies].partition_epoch == 1
     assert world.proposed() == frozenset(WANTED)
     world.controller.answers = [APPLIED]

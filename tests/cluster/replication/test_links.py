@@ -1,6 +1,7 @@
 """A follower keeps one call per leader: when it dials, what it sends, and when it hangs up."""
 
 import asyncio
+from types import SimpleNamespace
 from uuid import UUID
 
 import pytest
@@ -96,7 +97,7 @@ class Follower:
             address_of=lambda image: Address(image.host, image.grpc_port),
             logs=None,
             directory=self.directory,
-            flusher=None,
+            flusher=SimpleNamespace(incoming=None),
             clock=SystemClock(),
             log_thread=None,
             lag_time_max_ms=900,

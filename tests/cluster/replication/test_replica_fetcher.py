@@ -107,7 +107,7 @@ async def test_follower_acknowledges_only_synced_records_once_write_caching_is_o
     pair.two.disk.hold()
 
     await pair.one.appended(name="orders", acks=1)
-    await until(lambda: pair.two.log_end("orders") == 2 and pair.two.disk.waiting)
+    await until(lambda: pair.two.disk.waiting)
     await pair.one.flushed()
     await turns()
 

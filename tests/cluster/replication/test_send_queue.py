@@ -8,29 +8,35 @@ from ottla.cluster.replication.throttle import ByteRate
 from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
 
 
-class Copy:
+class Progress:
     """A partition whose high watermark rises, and to which records are appended."""
 
-    is_queued = is_reading = is_removed = is_behind = holds_read = has_updates = False
+    is_queued = is_reading = is_removed = is_catching_up = holds_read = has_updates = False
     awaited = frozenset()
 
     def __init__(self):
         self.next_offset = 0
         self.log = SimpleNamespace(log_end_offset=0)
+        self.fetch = SimpleNamespace(fetch_offset=0)
         self.leadership = SimpleNamespace(awaited=self.awaited)
         self.partition = SimpleNamespace(log=self.log, leadership=self.leadership)
+
+    @property
+    def has_more(self):
+        return self.log.log_end_offset > self.next_offset
 
     def read(self, **_limits):
         return SimpleNamespace(size_bytes=7)
 
     def put(self, response, read):
         self.next_offset, self.has_updates = self.log.log_end_offset, False
+        self.fetch.fetch_offset = self.next_offset
         response.append("offsets" if read is None else "records")
 
 
 async def sent(*steps):
     """Take steps of (after milliseconds, what is new); return messages with their times."""
-    queue, copy = SendQueue(readers=None, failed=None, behind_rate=ByteRate()), Copy()
+    queue, progress = SendQueue(readers=None, failed=None, catch_up_rate=ByteRate()), Progress()
     queue.grant(1_000)
     began_ms, messages = now_ms(), []
 
@@ -43,11 +49,11 @@ async def sent(*steps):
     for after_ms, new in steps:
         await let_pass(after_ms)
         if new == "records":
-            copy.log.log_end_offset += 1
-            queue.changes.add(copy)
+            progress.log.log_end_offset += 1
+            queue.changes.add(progress)
         else:
-            copy.has_updates = True
-            queue.updates.add(copy)
+            progress.has_updates = True
+            queue.updates.add(progress)
     await let_pass(10 * UPDATES_DELAY_MS)
     sending.cancel()
     return messages
@@ -67,9 +73,9 @@ def test_high_watermark_that_keeps_rising_goes_out_in_time():
 
 def test_high_watermark_goes_with_the_records_of_another_partition():
     async def scenario():
-        queue = SendQueue(readers=None, failed=None, behind_rate=ByteRate())
+        queue = SendQueue(readers=None, failed=None, catch_up_rate=ByteRate())
         queue.grant(1_000)
-        committed, appended = Copy(), Copy()
+        committed, appended = Progress(), Progress()
         committed.has_updates, appended.log.log_end_offset = True, 1
         queue.updates.add(committed)
         queue.changes.add(appended)

@@ -27,15 +27,20 @@ class Replica:
 
     def __init__(self, name, *, batch_bytes, batches=1_000):
         self.name = name
-        self.is_behind = name == "behind"
+        self.is_catching_up = name == "catching up"
         self._batch_bytes = batch_bytes
         self.next_offset = 0
+        self.fetch = SimpleNamespace(fetch_offset=0)
         log = SimpleNamespace(log_end_offset=batches * batch_bytes)  # an offset per byte
         self.leadership = SimpleNamespace(awaited=self.awaited)
         self.partition = SimpleNamespace(log=log, leadership=self.leadership)
 
-    def decide_is_behind(self):
-        return self.is_behind
+    @property
+    def has_more(self):
+        return self.partition.log.log_end_offset > self.next_offset
+
+    def decide_is_catching_up(self):
+        return self.is_catching_up
 
     def read(self, *, max_bytes, minimum_one):
         batches = max(max_bytes // self._batch_bytes, minimum_one)
@@ -45,7 +50,7 @@ class Replica:
     def put(self, response, read):
         self.has_updates = False
         size_bytes = 0 if read is None else read.size_bytes
-        self.next_offset += size_bytes
+        self.next_offset = self.fetch.fetch_offset = self.next_offset + size_bytes
         response.append((self.name, size_bytes))
 
 
@@ -58,8 +63,8 @@ def messages(*replicas, credit_bytes=3 * FOLLOW_MESSAGE_BYTES_MAX, rate=None):
             sent.append(await queue.next_response())
 
     async def scenario():
-        queue = SendQueue(readers=None, failed=None, behind_rate=ByteRate())
-        queue.limit_behind(rate)
+        queue = SendQueue(readers=None, failed=None, catch_up_rate=ByteRate())
+        queue.limit_catch_up(rate)
         queue.grant(credit_bytes)
         for replica in replicas:
             queue.changes.add(replica)
@@ -72,20 +77,20 @@ def messages(*replicas, credit_bytes=3 * FOLLOW_MESSAGE_BYTES_MAX, rate=None):
 
 
 def test_quarter_of_each_message_is_left_to_replicas_that_catch_up():
-    sent = messages(Replica("behind", batch_bytes=MIB), Replica("in sync", batch_bytes=MIB))
+    sent = messages(Replica("catching up", batch_bytes=MIB), Replica("in sync", batch_bytes=MIB))
 
-    assert sent == [[("in sync", 3 * MIB), ("behind", MIB)]] * 3
+    assert sent == [[("in sync", 3 * MIB), ("catching up", MIB)]] * 3
 
 
 def test_batch_that_exceeds_the_quarter_comes_first_in_the_next_message():
     sent = messages(
-        Replica("behind", batch_bytes=3 * MIB),
+        Replica("catching up", batch_bytes=3 * MIB),
         Replica("in sync", batch_bytes=MIB),
         credit_bytes=10 * MIB,
     )
 
     first = [("in sync", 3 * MIB)]
-    assert sent == [first, [("behind", 3 * MIB), ("in sync", MIB)], first]
+    assert sent == [first, [("catching up", 3 * MIB), ("in sync", MIB)], first]
 
 
 def test_busy_partitions_get_equal_turns():
@@ -104,7 +109,7 @@ def test_message_has_a_bounded_number_of_partitions():
 
 def test_rate_limits_only_replicas_that_catch_up():
     sent = messages(
-        Replica("behind", batch_bytes=100),
+        Replica("catching up", batch_bytes=100),
         Replica("in sync", batch_bytes=MIB, batches=8),
         rate=9_999,
     )
@@ -113,7 +118,7 @@ def test_rate_limits_only_replicas_that_catch_up():
         return sum(size for message in sent for name, size in message if name == wanted)
 
     assert total("in sync") == 8 * MIB
-    assert 9_000 <= total("behind") <= 11_000
+    assert 9_000 <= total("catching up") <= 11_000
 
 
 def test_any_positive_credit_begins_a_message():
@@ -122,8 +127,8 @@ def test_any_positive_credit_begins_a_message():
 
 def test_empty_queue_keeps_its_writer_waiting():
     async def scenario():
-        queue = SendQueue(readers=None, failed=None, behind_rate=ByteRate())
-        waiting = asyncio.create_task(queue.wait())
+        queue = SendQueue(readers=None, failed=None, catch_up_rate=ByteRate())
+        waiting = asyncio.create_task(queue.next_response())
         await let_pass(1_000)
         return not waiting.done()
 
@@ -168,8 +173,14 @@ async def test_replica_that_catches_up_gets_less_than_twice_an_oversized_batch(w
         await world.appended()
     requested = FollowPartition(catching_up=True)
     progress = SendProgress(
-        world.partition(), requested, IsrMember(OTHER, 1), changes=None, updates=None
+        world.partition(),
+        requested,
+        IsrMember(OTHER, 1),
+        changes=None,
+        updates=None,
+        slot=None,
     )
+    progress.leadership = world.partition().leader
 
     read = progress.read(max_bytes=len(batch()) - 1, minimum_one=True)
 
@@ -184,8 +195,14 @@ async def test_read_from_the_disk_is_sent_if_it_fits_or_is_first_in_its_message(
 ):
     await world.appended()
     progress = SendProgress(
-        world.partition(), FollowPartition(), IsrMember(OTHER, 1), changes=None, updates=None
+        world.partition(),
+        FollowPartition(),
+        IsrMember(OTHER, 1),
+        changes=None,
+        updates=None,
+        slot=None,
     )
+    progress.leadership = world.partition().leader
     progress.cold_read = asyncio.Future()
     progress.cold_read.set_result(progress.read_cold(max_bytes=MIB))
 

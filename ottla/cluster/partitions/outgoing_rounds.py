@@ -1,0 +1,142 @@
+"""Decides when the next round of the partitions that this broker leads begins.
+
+A round is built once, as parts in the journal's format. The flusher writes them to the leader's
+journal, and each follower gets those of its partitions in one message
+(:mod:`ottla.cluster.replication.sent_rounds`)::
+
+    append ─► waits ─► round ─┬─► journal ──────────────────────► LocalDurable ──────┬─► commit
+                              └─► followers' journals ─► numbers ─► RoundAcknowledged ─┘
+
+Appends wait until the followers of some waiting partition have acknowledged all earlier rounds, so
+that they share messages and journal writes. A slow follower therefore delays only the partitions
+that it replicates, and those by ``WAIT_MAX_S`` at most.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Final, Protocol
+
+from ottla.cluster.partitions.log_flushes import LogFlushes
+from ottla.model.ids import BrokerId
+from ottla.model.limits import MIB
+
+WAIT_MAX_S: Final = 0.05
+"""How long appends wait for followers to acknowledge earlier rounds, and then for the journal."""
+
+WAITING_BYTES_MAX: Final = 1 * MIB
+"""Bytes of appends that begin a round at once: a larger one would save nothing."""
+
+
+class RoundStream(Protocol):
+    """The stream of a follower that reads rounds."""
+
+    def send(self) -> bool:
+        """Send the parts that its partitions have joined; return whether there were any."""
+
+
+class OutgoingRounds:
+    """The appends of one data directory that wait for a round. Used on the event loop."""
+
+    def __init__(self, *, begin: Callable[[], None], request: Callable[[LogFlushes], None]) -> None:
+        """``begin`` has the flusher :meth:`take` a round; ``request`` flushes a log outside one."""
+        self._begin = begin
+        self._request = request
+        self._loop = asyncio.get_running_loop()
+        self._streams: dict[BrokerId, RoundStream] = {}
+        self._busy: set[BrokerId] = set()
+        """The followers that have not acknowledged their last round."""
+        self._waiting: dict[LogFlushes, None] = {}
+        self._waiting_bytes = 0
+        self._awaited: set[frozenset[BrokerId]] = set()
+        """The followers of each waiting partition."""
+        self._is_due = False
+        self._deadline_s = 0.0
+        self._timer: asyncio.TimerHandle | None = None
+
+    # --- Followers ---
+
+    def add_stream(self, follower: BrokerId, stream: RoundStream) -> None:
+        """Send rounds to ``follower`` through ``stream`` from now on."""
+        self._streams[follower] = stream
+        self.acknowledged(follower)
+
+    def remove_stream(self, follower: BrokerId, stream: RoundStream) -> None:
+        """Forget a stream that has ended; the follower may have opened another."""
+        if self._streams.get(follower) is stream:
+            del self._streams[follower]
+            self.acknowledged(follower)
+
+    def acknowledged(self, follower: BrokerId) -> None:
+        """Record that a follower has acknowledged all its rounds."""
+        self._busy.discard(follower)
+        if any(map(self._busy.isdisjoint, self._awaited)):
+            self._make_due()
+
+    # --- Partitions ---
+
+    def add(self, flushes: LogFlushes, awaited: frozenset[BrokerId], size_bytes: int) -> bool:
+        """Let an append wait for the next round, unless none of ``awaited`` reads rounds."""
+        if awaited.isdisjoint(self._streams):
+            return False
+        if not self._waiting:
+            self._wait()
+        self._waiting[flushes] = None
+        self._waiting_bytes += size_bytes
+        if not self._is_due:
+            self._awaited.add(awaited)
+            if self._busy.isdisjoint(awaited) or self._waiting_bytes >= WAITING_BYTES_MAX:
+                self._make_due()
+        return True
+
+    # --- The flusher ---
+
+    @property
+    def due_count(self) -> int:
+        """The number of logs that :meth:`take` would return."""
+        return len(self._waiting) if self._is_due else 0
+
+    def take(self, *, even_if_not_due: bool) -> dict[LogFlushes, None]:
+        """Return the logs of the next round. The caller flushes and replicates each of them."""
+        if not (self._is_due or even_if_not_due):
+            return {}
+        waiting, self._waiting = self._waiting, {}
+        self._waiting_bytes, self._is_due = 0, False
+        self._awaited.clear()
+        return waiting
+
+    def send(self) -> None:
+        """Send the round that was taken."""
+        for follower, stream in self._streams.items():
+            if stream.send():
+                self._busy.add(follower)
+
+    def close(self) -> None:
+        """Stop the timer."""
+        if self._timer is not None:
+            self._timer.cancel()
+
+    def _make_due(self) -> None:
+        self._is_due = True
+        self._begin()
+
+    def _wait(self) -> None:
+        self._deadline_s = self._loop.time() + WAIT_MAX_S
+        if self._timer is None:
+            self._timer = self._loop.call_at(self._deadline_s, self._expire, self._deadline_s)
+
+    def _expire(self, deadline_s: float) -> None:
+        self._timer = None
+        if not self._waiting:
+            return
+        if deadline_s < self._deadline_s:  # it was set for an earlier round
+            self._timer = self._loop.call_at(self._deadline_s, self._expire, self._deadline_s)
+        elif not self._is_due:
+            self._make_due()
+            self._wait()
+        else:  # The journal is slow or hangs, which must not keep records from the followers.
+            for flushes in self.take(even_if_not_due=True):
+                assert flushes.listener is not None, flushes.log
+                flushes.listener.replicate()
+                self._request(flushes)
