@@ -23,13 +23,16 @@ last delivery ended without an acknowledgement, and a holder gets one suspect at
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import islice
 from typing import Final, NamedTuple
 
 from msgspec import Struct
 
 from ottla.config.share_settings import RETRY_BACKOFF_MAX_MS, ShareSettings
 from ottla.delivery.spans import ARCHIVING, LOCKED, READY, RETRYING, Holder, Span, Spans
+from ottla.model.errors import PolicyViolationError
 from ottla.model.ids import Offset
+from ottla.model.jobs import DeliveryState, JobRange
 from ottla.model.share_delivery import (
     CAUSE_CHARACTERS_MAX,
     Acknowledgement,
@@ -48,11 +51,23 @@ ARCHIVING_RECORDS_MAX: Final = 2_000
 are part of the stored state.
 """
 
+PASSED_SPANS_MAX: Final = 2_000
+"""Runs of undelivered records between cancelled ones. Each may need two stored ranges."""
+
+STORED_ERROR_BYTES_MAX: Final = 128
+"""Of the error of a record that gets another attempt; a new leader shows only this much."""
+
 LOCK_CHECK_INTERVAL_MIN_MS: Final = 20
 """A check looks at all locks of the partition, so a lock may expire this much too late."""
 
 _HALVING_LIMIT_MIN: Final = 3
 """With a lower limit of attempts, Kafka does not halve."""
+
+_PHASES: Final = {
+    DeliveryState.WAITING: READY,
+    DeliveryState.RUNNING: LOCKED,
+    DeliveryState.RETRYING: RETRYING,
+}
 
 _GAP, _ACCEPT, _RELEASE, _REJECT, _RENEW, _RETURN = AcknowledgeType
 
@@ -92,6 +107,8 @@ class DeliveryMachine:
         """Records by the type of their acknowledgement, since this machine was created."""
         self.expired_records = 0
         self.deleted_records = 0
+        self._abandoned_records = 0
+        self._attempts_taken = 0, 0
         self._spans: Final = Spans()
         self._changed: list[tuple[int, int]] = []
         self._lock_check_ms: int | None = None
@@ -107,8 +124,8 @@ class DeliveryMachine:
         if stored.state in {RecordState.ACKNOWLEDGED, RecordState.ARCHIVED}:
             return
         span = spans.append(first, stored.end_offset, stored.delivery_count)
+        span.cause = stored.cause
         if stored.state is RecordState.ARCHIVING:
-            span.cause = stored.cause
             spans.place(span, ARCHIVING)
         elif stored.not_before_ms > wall_ms:
             span.deadline_ms = now_ms + min(stored.not_before_ms - wall_ms, RETRY_BACKOFF_MAX_MS)
@@ -177,6 +194,8 @@ class DeliveryMachine:
             return None
         span = self._first_ready(with_suspects=with_suspects)
         if span is not None and span.first < end_offset:
+            if not span.delivery_count and records[RETRYING] >= RETRYING_RECORDS_MAX:
+                return None  # A cancellation may have passed over any number of new records.
             size = span.end - span.first
             limit = self.settings.delivery_count_limit
             halvings = self._halvings(span) if span.is_suspect or limit >= _HALVING_LIMIT_MIN else 0
@@ -200,6 +219,7 @@ class DeliveryMachine:
             assert ready.phase is READY and end <= ready.end, (ready, end)  # noqa: PT018
             span = spans.detach(ready, first, end)
         span.delivery_count += 1
+        span.acquired_ms = now_ms
         self._lock(span, holder, now_ms)
         return AcquiredRange(first, end, span.delivery_count)
 
@@ -294,6 +314,7 @@ class DeliveryMachine:
                 doubled_ms = self.settings.retry_backoff_ms << (span.delivery_count - 1)
                 wait_ms = min(doubled_ms, self.settings.retry_backoff_max_ms)
             span.is_suspect, span.deadline_ms = False, now_ms + wait_ms
+            span.cause = outcome.reason[:CAUSE_CHARACTERS_MAX]
             self._spans.place(span, RETRYING if wait_ms else READY)
             self._changed.append((span.first, span.end))
 
@@ -341,10 +362,11 @@ class DeliveryMachine:
 
     def _abandon(self, span: Span, cause: str) -> None:
         """End a delivery that was never acknowledged. Its records need no back-off."""
+        self._abandoned_records += span.end - span.first
         if span.delivery_count >= self.settings.delivery_count_limit:
             self._archive(span, cause)
             return
-        span.is_suspect = self._halvings(span) > 0
+        span.is_suspect, span.cause = self._halvings(span) > 0, cause
         self._spans.place(span, READY)
         self._changed.append((span.first, span.end))
 
@@ -360,6 +382,61 @@ class DeliveryMachine:
     def _finish(self, span: Span) -> None:
         self._spans.remove(span)
         self._changed.append((span.first, span.end))
+
+    # --- Operators ---
+
+    def ranges(
+        self, state: DeliveryState, first: int, limit: int, *, wall_ahead_ms: int
+    ) -> list[JobRange]:
+        """Return the first ranges in a state from ``first`` on, below :attr:`fresh_offset`."""
+        phase = _PHASES[state]
+        spans = self._spans.overlapping(first, self.fresh_offset)
+        return [
+            JobRange(
+                max(first, span.first),
+                span.end,
+                span.delivery_count,
+                span.holder.name if span.holder else "",
+                span.acquired_ms + wall_ahead_ms if phase is LOCKED else 0,
+                span.deadline_ms + wall_ahead_ms if phase is RETRYING else 0,
+                span.cause,
+            )
+            for span in islice((span for span in spans if span.phase is phase), limit)
+        ]
+
+    def cancel(self, offsets: Sequence[int]) -> int:
+        """Finish those of the log's records that wait or retry; return how many there were."""
+        spans, last = self._spans, max(offsets, default=-1)
+        passed = sum(not span.delivery_count for span in spans.ready)
+        if passed >= PASSED_SPANS_MAX and not all(map(self._was_delivered, offsets)):
+            raise PolicyViolationError(
+                f"cancelled jobs split the partition's waiting jobs into {passed} ranges, and the "
+                f"limit is {PASSED_SPANS_MAX}; let workers finish some, or purge the queue"
+            )
+        if last >= self.fresh_offset:
+            spans.place(spans.append(self.fresh_offset, last + 1, 0), READY)
+            self.fresh_offset = last + 1
+        return sum(self.skip(offset, offset + 1) for offset in offsets)
+
+    def _was_delivered(self, offset: int) -> bool:
+        spans = self._spans.overlapping(offset, offset + 1)
+        return offset < self.fresh_offset and all(span.delivery_count for span in spans)
+
+    def end_backoff(self, offset: int) -> bool:
+        """Make a retrying record ready; return whether it was retrying."""
+        for span in self._spans.overlapping(offset, offset + 1):
+            if span.phase is RETRYING:
+                self._spans.place(self._spans.detach(span, offset, offset + 1), READY)
+                self._changed.append((offset, offset + 1))
+                return True
+        return False
+
+    def take_attempts(self) -> tuple[int, int]:
+        """Return how many attempts have finished, and how many failed, since the last call."""
+        counts, before = self.acknowledged, self._attempts_taken
+        failed = counts[_RELEASE] + counts[_REJECT] + self._abandoned_records
+        self._attempts_taken = counts[_ACCEPT], failed
+        return counts[_ACCEPT] - before[0], failed - before[1]
 
     # --- Dead letters ---
 
@@ -433,5 +510,9 @@ def _stored(span: Span, first: int, end: int, wall_ahead_ms: int) -> StoredRange
         RecordState.ARCHIVING if span.phase is ARCHIVING else RecordState.AVAILABLE,
         span.delivery_count - (span.phase is LOCKED),
         span.deadline_ms + wall_ahead_ms if span.phase is RETRYING else 0,
-        span.cause,
+        span.cause if span.phase is ARCHIVING else _summary(span.cause),
     )
+
+
+def _summary(error: str) -> str:
+    return error.partition("\n")[0].encode()[:STORED_ERROR_BYTES_MAX].decode(errors="ignore")

@@ -38,9 +38,11 @@ READY, LOCKED, RETRYING, ARCHIVING, DETACHED = Phase
 class Holder:
     """The owner of locks. One holder may have locks in several partitions."""
 
-    __slots__ = ("records", "suspects")
+    __slots__ = ("name", "records", "suspects")
 
     def __init__(self) -> None:
+        self.name = ""
+        """Its member id, for operators."""
         self.records = 0
         """The records that it holds."""
         self.suspects = 0
@@ -59,6 +61,8 @@ class Span(Struct, eq=False):
     """When the lock or the back-off ends."""
     is_suspect: bool = False
     cause: str = ""
+    """Why the last attempt failed."""
+    acquired_ms: int = 0
 
 
 class Spans:
@@ -73,7 +77,7 @@ class Spans:
         self.records: Final = [0] * len(Phase)
         """The number of records in each phase."""
         self._retrying: list[tuple[int, int, Span]] = []
-        """A heap, which may still contain spans that were removed."""
+        """A heap, which may still contain spans whose back-off was ended early."""
         self._entries = 0
 
     def overlapping(self, first: int, end: int) -> list[Span]:
@@ -127,7 +131,7 @@ class Spans:
         retrying = self._retrying
         while retrying and retrying[0][0] <= now_ms:
             span = heappop(retrying)[2]
-            if span.phase is RETRYING:
+            if span.phase is RETRYING and span.deadline_ms <= now_ms:
                 self.place(self.detach(span, span.first, span.end), READY)
 
     def _split_front(self, span: Span, offset: int) -> Span:
@@ -141,6 +145,7 @@ class Spans:
             span.deadline_ms,
             span.is_suspect,
             span.cause,
+            span.acquired_ms,
         )
         self.all.insert(bisect_left(self.all, span.first, key=_FIRST), front)
         span.first = offset

@@ -17,6 +17,7 @@ from ottla.grpc_api.calls import Calls
 from ottla.grpc_api.group_description import add_assignment
 from ottla.grpc_api.groups import check_heartbeat_wait, heartbeat_response
 from ottla.grpc_api.share_consume import ShareConsumeMethods
+from ottla.grpc_api.share_jobs import ShareJobsMethods
 from ottla.grpc_common.errors import to_message
 from ottla.model.errors import OttlaError
 from ottla.model.ids import Offset, TopicPartition
@@ -28,7 +29,9 @@ if TYPE_CHECKING:
     from ottla.grpc_common.errors import Context
 
 
-class ShareGroupsServicer(ShareConsumeMethods, share_groups_pb2_grpc.ShareGroupsServicer):  # type: ignore[misc]
+class ShareGroupsServicer(  # type: ignore[misc]
+    ShareConsumeMethods, ShareJobsMethods, share_groups_pb2_grpc.ShareGroupsServicer
+):
     """Translates; see ``proto/ottla/v1/share_groups.proto`` for what each method means."""
 
     def __init__(self, services: Services, clock: Clock, calls: Calls) -> None:

@@ -52,7 +52,7 @@ class StoredRange(Struct, frozen=True, gc=False):
     not_before_ms: int = 0
     """For available records: the end of their back-off, since 1970."""
     cause: str = ""
-    """For archiving records: what their dead letters state."""
+    """What the dead letters of archiving records state, or the start of the last error."""
 
 
 class ShareState(Struct, frozen=True):

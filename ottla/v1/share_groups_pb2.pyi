@@ -9,6 +9,17 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
+class JobAction(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    JOB_ACTION_UNSPECIFIED: _ClassVar[JobAction]
+    JOB_ACTION_CANCEL: _ClassVar[JobAction]
+    JOB_ACTION_RUN_NOW: _ClassVar[JobAction]
+    JOB_ACTION_PURGE: _ClassVar[JobAction]
+JOB_ACTION_UNSPECIFIED: JobAction
+JOB_ACTION_CANCEL: JobAction
+JOB_ACTION_RUN_NOW: JobAction
+JOB_ACTION_PURGE: JobAction
+
 class ShareHeartbeatRequest(_message.Message):
     __slots__ = ("group_id", "member_id", "member_epoch", "rack", "topics", "client_id", "max_wait_ms")
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
@@ -304,3 +315,154 @@ class DeleteShareOffsetsResponse(_message.Message):
     TOPICS_FIELD_NUMBER: _ClassVar[int]
     topics: _containers.RepeatedCompositeFieldContainer[DeleteShareOffsetsResponse.Topic]
     def __init__(self, topics: _Optional[_Iterable[_Union[DeleteShareOffsetsResponse.Topic, _Mapping]]] = ...) -> None: ...
+
+class ListJobsRequest(_message.Message):
+    __slots__ = ("group_id", "topic", "partition", "state", "first_offset", "limit")
+    class State(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        STATE_UNSPECIFIED: _ClassVar[ListJobsRequest.State]
+        WAITING: _ClassVar[ListJobsRequest.State]
+        RUNNING: _ClassVar[ListJobsRequest.State]
+        RETRYING: _ClassVar[ListJobsRequest.State]
+    STATE_UNSPECIFIED: ListJobsRequest.State
+    WAITING: ListJobsRequest.State
+    RUNNING: ListJobsRequest.State
+    RETRYING: ListJobsRequest.State
+    GROUP_ID_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    FIRST_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    group_id: str
+    topic: str
+    partition: int
+    state: ListJobsRequest.State
+    first_offset: int
+    limit: int
+    def __init__(self, group_id: _Optional[str] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., state: _Optional[_Union[ListJobsRequest.State, str]] = ..., first_offset: _Optional[int] = ..., limit: _Optional[int] = ...) -> None: ...
+
+class ListJobsResponse(_message.Message):
+    __slots__ = ("ranges",)
+    class Range(_message.Message):
+        __slots__ = ("first_offset", "end_offset", "attempts", "member_id", "since_ms", "due_ms", "last_error")
+        FIRST_OFFSET_FIELD_NUMBER: _ClassVar[int]
+        END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+        ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
+        MEMBER_ID_FIELD_NUMBER: _ClassVar[int]
+        SINCE_MS_FIELD_NUMBER: _ClassVar[int]
+        DUE_MS_FIELD_NUMBER: _ClassVar[int]
+        LAST_ERROR_FIELD_NUMBER: _ClassVar[int]
+        first_offset: int
+        end_offset: int
+        attempts: int
+        member_id: str
+        since_ms: int
+        due_ms: int
+        last_error: str
+        def __init__(self, first_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., attempts: _Optional[int] = ..., member_id: _Optional[str] = ..., since_ms: _Optional[int] = ..., due_ms: _Optional[int] = ..., last_error: _Optional[str] = ...) -> None: ...
+    RANGES_FIELD_NUMBER: _ClassVar[int]
+    ranges: _containers.RepeatedCompositeFieldContainer[ListJobsResponse.Range]
+    def __init__(self, ranges: _Optional[_Iterable[_Union[ListJobsResponse.Range, _Mapping]]] = ...) -> None: ...
+
+class ChangeJobsRequest(_message.Message):
+    __slots__ = ("group_id", "topic", "partition", "action", "offsets")
+    GROUP_ID_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    ACTION_FIELD_NUMBER: _ClassVar[int]
+    OFFSETS_FIELD_NUMBER: _ClassVar[int]
+    group_id: str
+    topic: str
+    partition: int
+    action: JobAction
+    offsets: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, group_id: _Optional[str] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., action: _Optional[_Union[JobAction, str]] = ..., offsets: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class ChangeJobsResponse(_message.Message):
+    __slots__ = ("count",)
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    count: int
+    def __init__(self, count: _Optional[int] = ...) -> None: ...
+
+class DescribeJobHistoryRequest(_message.Message):
+    __slots__ = ("group_id", "topic")
+    GROUP_ID_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    group_id: str
+    topic: str
+    def __init__(self, group_id: _Optional[str] = ..., topic: _Optional[str] = ...) -> None: ...
+
+class DescribeJobHistoryResponse(_message.Message):
+    __slots__ = ("minutes",)
+    class Minute(_message.Message):
+        __slots__ = ("start_ms", "finished", "failed")
+        START_MS_FIELD_NUMBER: _ClassVar[int]
+        FINISHED_FIELD_NUMBER: _ClassVar[int]
+        FAILED_FIELD_NUMBER: _ClassVar[int]
+        start_ms: int
+        finished: int
+        failed: int
+        def __init__(self, start_ms: _Optional[int] = ..., finished: _Optional[int] = ..., failed: _Optional[int] = ...) -> None: ...
+    MINUTES_FIELD_NUMBER: _ClassVar[int]
+    minutes: _containers.RepeatedCompositeFieldContainer[DescribeJobHistoryResponse.Minute]
+    def __init__(self, minutes: _Optional[_Iterable[_Union[DescribeJobHistoryResponse.Minute, _Mapping]]] = ...) -> None: ...
+
+class ListScheduledRequest(_message.Message):
+    __slots__ = ("topic", "cursor", "limit", "schedule_ids")
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    CURSOR_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULE_IDS_FIELD_NUMBER: _ClassVar[int]
+    topic: str
+    cursor: bytes
+    limit: int
+    schedule_ids: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, topic: _Optional[str] = ..., cursor: _Optional[bytes] = ..., limit: _Optional[int] = ..., schedule_ids: _Optional[_Iterable[bytes]] = ...) -> None: ...
+
+class ListScheduledResponse(_message.Message):
+    __slots__ = ("redirect_to", "total", "records", "next_cursor")
+    class Scheduled(_message.Message):
+        __slots__ = ("schedule_id", "due_ms", "key", "value", "headers")
+        SCHEDULE_ID_FIELD_NUMBER: _ClassVar[int]
+        DUE_MS_FIELD_NUMBER: _ClassVar[int]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        HEADERS_FIELD_NUMBER: _ClassVar[int]
+        schedule_id: bytes
+        due_ms: int
+        key: bytes
+        value: bytes
+        headers: _containers.RepeatedCompositeFieldContainer[_types_pb2.Header]
+        def __init__(self, schedule_id: _Optional[bytes] = ..., due_ms: _Optional[int] = ..., key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., headers: _Optional[_Iterable[_Union[_types_pb2.Header, _Mapping]]] = ...) -> None: ...
+    REDIRECT_TO_FIELD_NUMBER: _ClassVar[int]
+    TOTAL_FIELD_NUMBER: _ClassVar[int]
+    RECORDS_FIELD_NUMBER: _ClassVar[int]
+    NEXT_CURSOR_FIELD_NUMBER: _ClassVar[int]
+    redirect_to: int
+    total: int
+    records: _containers.RepeatedCompositeFieldContainer[ListScheduledResponse.Scheduled]
+    next_cursor: bytes
+    def __init__(self, redirect_to: _Optional[int] = ..., total: _Optional[int] = ..., records: _Optional[_Iterable[_Union[ListScheduledResponse.Scheduled, _Mapping]]] = ..., next_cursor: _Optional[bytes] = ...) -> None: ...
+
+class ChangeScheduledRequest(_message.Message):
+    __slots__ = ("topic", "action", "schedule_ids", "before_offset")
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    ACTION_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULE_IDS_FIELD_NUMBER: _ClassVar[int]
+    BEFORE_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    topic: str
+    action: JobAction
+    schedule_ids: _containers.RepeatedScalarFieldContainer[bytes]
+    before_offset: int
+    def __init__(self, topic: _Optional[str] = ..., action: _Optional[_Union[JobAction, str]] = ..., schedule_ids: _Optional[_Iterable[bytes]] = ..., before_offset: _Optional[int] = ...) -> None: ...
+
+class ChangeScheduledResponse(_message.Message):
+    __slots__ = ("redirect_to", "count", "resume_before")
+    REDIRECT_TO_FIELD_NUMBER: _ClassVar[int]
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    RESUME_BEFORE_FIELD_NUMBER: _ClassVar[int]
+    redirect_to: int
+    count: int
+    resume_before: int
+    def __init__(self, redirect_to: _Optional[int] = ..., count: _Optional[int] = ..., resume_before: _Optional[int] = ...) -> None: ...

@@ -57,6 +57,31 @@ class ShareGroupsStub:
                 request_serializer=ottla_dot_v1_dot_share__groups__pb2.DeleteShareOffsetsRequest.SerializeToString,
                 response_deserializer=ottla_dot_v1_dot_share__groups__pb2.DeleteShareOffsetsResponse.FromString,
                 _registered_method=True)
+        self.ListJobs = channel.unary_unary(
+                '/ottla.v1.ShareGroups/ListJobs',
+                request_serializer=ottla_dot_v1_dot_share__groups__pb2.ListJobsRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_share__groups__pb2.ListJobsResponse.FromString,
+                _registered_method=True)
+        self.ChangeJobs = channel.unary_unary(
+                '/ottla.v1.ShareGroups/ChangeJobs',
+                request_serializer=ottla_dot_v1_dot_share__groups__pb2.ChangeJobsRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_share__groups__pb2.ChangeJobsResponse.FromString,
+                _registered_method=True)
+        self.DescribeJobHistory = channel.unary_unary(
+                '/ottla.v1.ShareGroups/DescribeJobHistory',
+                request_serializer=ottla_dot_v1_dot_share__groups__pb2.DescribeJobHistoryRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_share__groups__pb2.DescribeJobHistoryResponse.FromString,
+                _registered_method=True)
+        self.ListScheduled = channel.unary_unary(
+                '/ottla.v1.ShareGroups/ListScheduled',
+                request_serializer=ottla_dot_v1_dot_share__groups__pb2.ListScheduledRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_share__groups__pb2.ListScheduledResponse.FromString,
+                _registered_method=True)
+        self.ChangeScheduled = channel.unary_unary(
+                '/ottla.v1.ShareGroups/ChangeScheduled',
+                request_serializer=ottla_dot_v1_dot_share__groups__pb2.ChangeScheduledRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_share__groups__pb2.ChangeScheduledResponse.FromString,
+                _registered_method=True)
 
 
 class ShareGroupsServicer:
@@ -120,6 +145,42 @@ class ShareGroupsServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ListJobs(self, request, context):
+        """To a partition's leader: the offsets of the group's records in one state. Log.Fetch reads them.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ChangeJobs(self, request, context):
+        """To a partition's leader: change waiting and retrying records, also while the group has members.
+        Responds when the change is replicated. The group must exist; AlterOffsets creates it.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def DescribeJobHistory(self, request, context):
+        """To every broker: the finished and failed attempts per minute that ended there since its start.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListScheduled(self, request, context):
+        """To any broker: count or list the scheduled records of one topic.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ChangeScheduled(self, request, context):
+        """To any broker: change scheduled records that are not yet due. Responds when that is replicated.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_ShareGroupsServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -157,6 +218,31 @@ def add_ShareGroupsServicer_to_server(servicer, server):
                     servicer.DeleteOffsets,
                     request_deserializer=ottla_dot_v1_dot_share__groups__pb2.DeleteShareOffsetsRequest.FromString,
                     response_serializer=ottla_dot_v1_dot_share__groups__pb2.DeleteShareOffsetsResponse.SerializeToString,
+            ),
+            'ListJobs': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListJobs,
+                    request_deserializer=ottla_dot_v1_dot_share__groups__pb2.ListJobsRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_share__groups__pb2.ListJobsResponse.SerializeToString,
+            ),
+            'ChangeJobs': grpc.unary_unary_rpc_method_handler(
+                    servicer.ChangeJobs,
+                    request_deserializer=ottla_dot_v1_dot_share__groups__pb2.ChangeJobsRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_share__groups__pb2.ChangeJobsResponse.SerializeToString,
+            ),
+            'DescribeJobHistory': grpc.unary_unary_rpc_method_handler(
+                    servicer.DescribeJobHistory,
+                    request_deserializer=ottla_dot_v1_dot_share__groups__pb2.DescribeJobHistoryRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_share__groups__pb2.DescribeJobHistoryResponse.SerializeToString,
+            ),
+            'ListScheduled': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListScheduled,
+                    request_deserializer=ottla_dot_v1_dot_share__groups__pb2.ListScheduledRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_share__groups__pb2.ListScheduledResponse.SerializeToString,
+            ),
+            'ChangeScheduled': grpc.unary_unary_rpc_method_handler(
+                    servicer.ChangeScheduled,
+                    request_deserializer=ottla_dot_v1_dot_share__groups__pb2.ChangeScheduledRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_share__groups__pb2.ChangeScheduledResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -354,6 +440,141 @@ class ShareGroups:
             '/ottla.v1.ShareGroups/DeleteOffsets',
             ottla_dot_v1_dot_share__groups__pb2.DeleteShareOffsetsRequest.SerializeToString,
             ottla_dot_v1_dot_share__groups__pb2.DeleteShareOffsetsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListJobs(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/ottla.v1.ShareGroups/ListJobs',
+            ottla_dot_v1_dot_share__groups__pb2.ListJobsRequest.SerializeToString,
+            ottla_dot_v1_dot_share__groups__pb2.ListJobsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ChangeJobs(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/ottla.v1.ShareGroups/ChangeJobs',
+            ottla_dot_v1_dot_share__groups__pb2.ChangeJobsRequest.SerializeToString,
+            ottla_dot_v1_dot_share__groups__pb2.ChangeJobsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def DescribeJobHistory(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/ottla.v1.ShareGroups/DescribeJobHistory',
+            ottla_dot_v1_dot_share__groups__pb2.DescribeJobHistoryRequest.SerializeToString,
+            ottla_dot_v1_dot_share__groups__pb2.DescribeJobHistoryResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListScheduled(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/ottla.v1.ShareGroups/ListScheduled',
+            ottla_dot_v1_dot_share__groups__pb2.ListScheduledRequest.SerializeToString,
+            ottla_dot_v1_dot_share__groups__pb2.ListScheduledResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ChangeScheduled(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/ottla.v1.ShareGroups/ChangeScheduled',
+            ottla_dot_v1_dot_share__groups__pb2.ChangeScheduledRequest.SerializeToString,
+            ottla_dot_v1_dot_share__groups__pb2.ChangeScheduledResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -59,6 +59,18 @@ class ShareGroupsStub:
     """
     DeleteOffsets: _grpc.UnaryUnaryMultiCallable[_share_groups_pb2.DeleteShareOffsetsRequest, _share_groups_pb2.DeleteShareOffsetsResponse]
     """Discard the state of whole topics. Fails with NON_EMPTY_GROUP while the group has members."""
+    ListJobs: _grpc.UnaryUnaryMultiCallable[_share_groups_pb2.ListJobsRequest, _share_groups_pb2.ListJobsResponse]
+    """To a partition's leader: the offsets of the group's records in one state. Log.Fetch reads them."""
+    ChangeJobs: _grpc.UnaryUnaryMultiCallable[_share_groups_pb2.ChangeJobsRequest, _share_groups_pb2.ChangeJobsResponse]
+    """To a partition's leader: change waiting and retrying records, also while the group has members.
+    Responds when the change is replicated. The group must exist; AlterOffsets creates it.
+    """
+    DescribeJobHistory: _grpc.UnaryUnaryMultiCallable[_share_groups_pb2.DescribeJobHistoryRequest, _share_groups_pb2.DescribeJobHistoryResponse]
+    """To every broker: the finished and failed attempts per minute that ended there since its start."""
+    ListScheduled: _grpc.UnaryUnaryMultiCallable[_share_groups_pb2.ListScheduledRequest, _share_groups_pb2.ListScheduledResponse]
+    """To any broker: count or list the scheduled records of one topic."""
+    ChangeScheduled: _grpc.UnaryUnaryMultiCallable[_share_groups_pb2.ChangeScheduledRequest, _share_groups_pb2.ChangeScheduledResponse]
+    """To any broker: change scheduled records that are not yet due. Responds when that is replicated."""
 
 @_typing.type_check_only
 class ShareGroupsAsyncStub(ShareGroupsStub):
@@ -90,6 +102,18 @@ class ShareGroupsAsyncStub(ShareGroupsStub):
     """
     DeleteOffsets: _aio.UnaryUnaryMultiCallable[_share_groups_pb2.DeleteShareOffsetsRequest, _share_groups_pb2.DeleteShareOffsetsResponse]  # type: ignore[assignment]
     """Discard the state of whole topics. Fails with NON_EMPTY_GROUP while the group has members."""
+    ListJobs: _aio.UnaryUnaryMultiCallable[_share_groups_pb2.ListJobsRequest, _share_groups_pb2.ListJobsResponse]  # type: ignore[assignment]
+    """To a partition's leader: the offsets of the group's records in one state. Log.Fetch reads them."""
+    ChangeJobs: _aio.UnaryUnaryMultiCallable[_share_groups_pb2.ChangeJobsRequest, _share_groups_pb2.ChangeJobsResponse]  # type: ignore[assignment]
+    """To a partition's leader: change waiting and retrying records, also while the group has members.
+    Responds when the change is replicated. The group must exist; AlterOffsets creates it.
+    """
+    DescribeJobHistory: _aio.UnaryUnaryMultiCallable[_share_groups_pb2.DescribeJobHistoryRequest, _share_groups_pb2.DescribeJobHistoryResponse]  # type: ignore[assignment]
+    """To every broker: the finished and failed attempts per minute that ended there since its start."""
+    ListScheduled: _aio.UnaryUnaryMultiCallable[_share_groups_pb2.ListScheduledRequest, _share_groups_pb2.ListScheduledResponse]  # type: ignore[assignment]
+    """To any broker: count or list the scheduled records of one topic."""
+    ChangeScheduled: _aio.UnaryUnaryMultiCallable[_share_groups_pb2.ChangeScheduledRequest, _share_groups_pb2.ChangeScheduledResponse]  # type: ignore[assignment]
+    """To any broker: change scheduled records that are not yet due. Responds when that is replicated."""
 
 class ShareGroupsServicer(metaclass=_abc_1.ABCMeta):
     """These are the same groups that Kafka's share consumers use (KIP-932). Several members read one
@@ -160,5 +184,47 @@ class ShareGroupsServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_share_groups_pb2.DeleteShareOffsetsResponse, _abc.Awaitable[_share_groups_pb2.DeleteShareOffsetsResponse]]:
         """Discard the state of whole topics. Fails with NON_EMPTY_GROUP while the group has members."""
+
+    @_abc_1.abstractmethod
+    def ListJobs(
+        self,
+        request: _share_groups_pb2.ListJobsRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_share_groups_pb2.ListJobsResponse, _abc.Awaitable[_share_groups_pb2.ListJobsResponse]]:
+        """To a partition's leader: the offsets of the group's records in one state. Log.Fetch reads them."""
+
+    @_abc_1.abstractmethod
+    def ChangeJobs(
+        self,
+        request: _share_groups_pb2.ChangeJobsRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_share_groups_pb2.ChangeJobsResponse, _abc.Awaitable[_share_groups_pb2.ChangeJobsResponse]]:
+        """To a partition's leader: change waiting and retrying records, also while the group has members.
+        Responds when the change is replicated. The group must exist; AlterOffsets creates it.
+        """
+
+    @_abc_1.abstractmethod
+    def DescribeJobHistory(
+        self,
+        request: _share_groups_pb2.DescribeJobHistoryRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_share_groups_pb2.DescribeJobHistoryResponse, _abc.Awaitable[_share_groups_pb2.DescribeJobHistoryResponse]]:
+        """To every broker: the finished and failed attempts per minute that ended there since its start."""
+
+    @_abc_1.abstractmethod
+    def ListScheduled(
+        self,
+        request: _share_groups_pb2.ListScheduledRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_share_groups_pb2.ListScheduledResponse, _abc.Awaitable[_share_groups_pb2.ListScheduledResponse]]:
+        """To any broker: count or list the scheduled records of one topic."""
+
+    @_abc_1.abstractmethod
+    def ChangeScheduled(
+        self,
+        request: _share_groups_pb2.ChangeScheduledRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_share_groups_pb2.ChangeScheduledResponse, _abc.Awaitable[_share_groups_pb2.ChangeScheduledResponse]]:
+        """To any broker: change scheduled records that are not yet due. Responds when that is replicated."""
 
 def add_ShareGroupsServicer_to_server(servicer: ShareGroupsServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

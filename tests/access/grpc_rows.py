@@ -16,6 +16,7 @@ from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
 
 import ottla.v1
+from ottla.model.topic_names import SCHEDULED_RECORDS
 from ottla.v1 import share_groups_pb2, share_groups_pb2_grpc
 from tests.access.kafka_rows import (
     AUTO_CREATE,
@@ -39,6 +40,7 @@ from tests.access.secured_broker import (
     TOPIC,
     TRANSACTIONAL_ID,
     SecuredBroker,
+    rule,
 )
 
 METHODS = {
@@ -130,6 +132,12 @@ def row(
         return shows in str(response) if shows else is_accepted(response)
 
     return Row(name, requires, is_served, variant)
+
+
+async def cancels_scheduled(broker: SecuredBroker) -> bool:
+    async with broker.also(rule("write topic", SCHEDULED_RECORDS)):
+        fields = {"topic": TOPIC, "action": "JOB_ACTION_CANCEL", "schedule_ids": [b"missing"]}
+        return is_accepted(await call(broker, "ShareGroups.ChangeScheduled", **fields))
 
 
 async def consumes_records(broker: SecuredBroker) -> bool:
@@ -256,6 +264,15 @@ GRPC_ROWS = [
     Row("ShareGroups.Consume", "read group and read topic", consumes_records, "returns records"),
     row("ShareGroups.DescribeDelivery", "describe group and describe topic",
         group_id=SHARE_GROUP, partitions=PARTITIONS),
+    row("ShareGroups.ListJobs", "describe group and read topic",
+        group_id=SHARE_GROUP, topic=TOPIC, state="RUNNING", limit=1),
+    row("ShareGroups.ChangeJobs", "read group and read topic",
+        group_id=SHARE_GROUP, topic=TOPIC, action="JOB_ACTION_RUN_NOW"),
+    row("ShareGroups.DescribeJobHistory", "describe group and describe topic",
+        group_id=SHARE_GROUP, topic=TOPIC),
+    row("ShareGroups.ListScheduled", "describe topic", "counts", topic=TOPIC),
+    row("ShareGroups.ListScheduled", "read topic", topic=TOPIC, limit=1),
+    Row("ShareGroups.ChangeScheduled", "read topic and write topic", cancels_scheduled),
     row("ShareGroups.AlterOffsets", "read group and read topic",
         group_id=SHARE_GROUP, partitions=PARTITIONS),
     row("ShareGroups.DeleteOffsets", "delete group and read topic",

@@ -16,7 +16,7 @@ import grpc
 from google.protobuf.message_factory import GetMessageClass
 
 from compat.rights.messages import filled
-from ottla.client import Admin
+from ottla.client import Admin, Producer
 from ottla.grpc_common.fields import field_start
 from ottla.model import dead_letters
 from ottla.model.errors import OttlaError
@@ -248,6 +248,17 @@ async def consume(broker, topic):
     group = await share_group(broker, topic)
     fields = {"member_id": "m", "add": [{"topic": topic}], "max_records_held": 1}
     return await records_of(broker, "ShareGroups.Consume", group_id=group, **fields)
+
+
+async def list_scheduled(broker, topic):
+    """A super user schedules a record for the topic, or for another if that cannot be a target."""
+    target = TOPIC if topic == SCHEDULED_RECORDS else topic
+    async with Producer(broker.address) as producer:
+        value = SECRET.encode().ljust(4_000)
+        await producer.send_and_wait(target, value, delay=3_600, schedule_id="listed")
+    request = encoded("ShareGroups.ListScheduled", topic=topic, limit=10)
+    async with aclosing(responses(broker, "ShareGroups.ListScheduled", request)) as found:
+        return str(await anext(found))
 
 
 def nested(name, path, content):
@@ -519,6 +530,8 @@ RECORD_ROWS = [
     reader("PubSub.Subscribe", subscribe, grpc_items("PubSub.Subscribe", "ack", topic=TOPIC)),
     reader("ShareGroups.Consume", consume,
            grpc_items("ShareGroups.Consume", "acknowledgements.ranges"), requires=IN_GROUP),
+    reader("ShareGroups.ListScheduled", list_scheduled,
+           grpc_items("ShareGroups.ListScheduled", "schedule_ids")),
 
     *writer("POST /v1/topics/{topic}/records", post_record, *too_large(post_record),
             http_body("lines", RECORDS, "400.* more than 10000 lines", lambda: b"1\n" * 5 * MIB,

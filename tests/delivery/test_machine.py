@@ -14,11 +14,13 @@ from ottla.delivery.acknowledgements import check_acknowledgements
 from ottla.delivery.machine import (
     ARCHIVING_RECORDS_MAX,
     LOCK_CHECK_INTERVAL_MIN_MS,
+    PASSED_SPANS_MAX,
     RETRYING_RECORDS_MAX,
     DeliveryMachine,
 )
 from ottla.delivery.spans import Holder
-from ottla.model.errors import InvalidRequestError
+from ottla.model.errors import InvalidRequestError, PolicyViolationError
+from ottla.model.jobs import DeliveryState
 from ottla.model.share_delivery import RETRY_AFTER_MAX_MS, Acknowledgement, AcknowledgeType
 from ottla.model.share_state import RecordState, ShareState, StoredRange
 from tests.seeds import seeds
@@ -77,6 +79,44 @@ def test_records_in_back_off_block_new_ones_only_at_their_own_bound():
     assert machine.retrying_records == RETRYING_RECORDS_MAX
     machine.tick(1)
     assert take(machine, holder) == (0, 2_000, 2)
+
+
+def test_records_before_a_cancelled_one_obey_the_bound_of_retries():
+    machine, holder = machine_with(retry_backoff_ms=1, record_locks_max=2_000), Holder()
+    machine.cancel([1_000_000])
+    while taken := take(machine, holder):
+        acknowledge(machine, holder, *taken[:2], RELEASE)
+    assert machine.retrying_records == RETRYING_RECORDS_MAX
+
+
+def test_scattered_cancellations_are_bounded_but_a_retrying_record_can_still_be_cancelled():
+    machine, holder = machine_with(retry_backoff_ms=1), Holder()
+    take(machine, holder, 1)
+    acknowledge(machine, holder, 0, 1, RELEASE)
+    machine.cancel([LOG_END, *range(2, 2 * PASSED_SPANS_MAX, 2)])
+    with pytest.raises(PolicyViolationError, match="purge"):
+        machine.cancel([100_000])
+    assert machine.cancel([0]) == 1
+
+
+def test_a_back_off_that_was_ended_early_does_not_shorten_the_next_one():
+    machine, holder = machine_with(retry_backoff_ms=100), Holder()
+    for _ in range(2):
+        machine.end_backoff(0)
+        take(machine, holder, end=1)
+        acknowledge(machine, holder, 0, 1, RELEASE)
+    machine.tick(199)
+    assert machine.retrying_records == 1
+
+
+def test_the_next_leader_has_the_first_line_of_the_last_error():
+    machine, holder = machine_with(retry_backoff_ms=100), Holder()
+    take(machine, holder, 2)
+    acknowledge(machine, holder, 0, 1, RELEASE, reason="KeyError: 'to'\nTraceback")
+    acknowledge(machine, holder, 1, 2, RELEASE, reason="€" * 500)
+    successor = machine_with(*machine.take_changes(now_ms=0, wall_ms=WALL_AHEAD_MS))
+    ranges = successor.ranges(DeliveryState.RETRYING, 0, 10, wall_ahead_ms=0)
+    assert [each.last_error for each in ranges] == ["KeyError: 'to'", "€" * 42]
 
 
 def test_delivery_pauses_while_too_many_dead_letters_are_unwritten():
@@ -272,6 +312,31 @@ class Run:
             if record.state in {"waiting", "retrying"}:
                 record.state = "finished"
 
+    def cancel(self):
+        offsets = self.random.sample(range(min(self.END, self.machine.fresh_offset + 10)), 3)
+        self.cancelled(self.machine.cancel(offsets), [self.records[n] for n in offsets])
+
+    def purge(self):
+        end = min(self.END, self.machine.fresh_offset + 3)
+        self.cancelled(self.machine.skip(self.machine.start_offset, end), self.records[:end])
+
+    def cancelled(self, count, records):
+        records = [each for each in records if each.state in {"waiting", "retrying"}]
+        assert count == len(records)
+        for record in records:
+            record.state = "finished"
+
+    def run_now(self):
+        offset = self.random.choice([*self.in_state("retrying"), self.machine.start_offset % 100])
+        record = self.records[offset]
+        assert self.machine.end_backoff(offset) == (record.state == "retrying")
+        if record.state == "retrying":
+            record.state = "waiting"
+
+    def listed(self, state):
+        ranges = self.machine.ranges(state, 0, self.END, wall_ahead_ms=0)
+        return [n for each in ranges for n in range(each.first_offset, each.end_offset)]
+
     def write(self, *, may_fail=True):
         machine = self.machine
         changes = machine.take_changes(now_ms=self.now_ms, wall_ms=self.now_ms + WALL_AHEAD_MS)
@@ -296,6 +361,10 @@ class Run:
             machine.locked_records,
             machine.retrying_records,
         ]
+        assert [self.listed(each) for each in DeliveryState] == [
+            [n for n in self.in_state(each) if n < machine.fresh_offset]
+            for each in ("waiting", "locked", "retrying")
+        ]
         assert machine.locked_records <= self.settings.record_locks_max
         unfinished = [n for n, each in enumerate(self.records) if each.state != "finished"]
         assert (machine.start_offset, machine.dead_records) == (
@@ -317,6 +386,7 @@ def test_the_machine_agrees_with_a_model_of_single_records(seed):
     run = Run(seed)
     events = [run.acquire] * 6 + [run.acknowledge] * 6 + [run.pass_time, run.write] * 2
     events += [run.end_session, run.archive, run.delete, run.change_leader]
+    events += [run.cancel, run.run_now, run.run_now, run.purge][: run.random.randint(0, 4)]
     for _ in range(250):
         run.random.choice(events)()
         run.compare()

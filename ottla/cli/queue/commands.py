@@ -1,8 +1,9 @@
-"""Options and help of ``ottla queue``; ``run`` and ``letters`` implement the commands."""
+"""Options and help of ``ottla queue``; ``run``, ``jobs`` and ``letters`` implement the commands."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING
 
 import click
 
@@ -16,6 +17,9 @@ from ottla.cli.options import (
     yes_option,
 )
 from ottla.cli.schema_registry import schema_registry_option
+
+if TYPE_CHECKING:
+    from ottla.client.admin.job_lists import JobState
 
 _config_option = click.option(
     "--config",
@@ -32,7 +36,7 @@ _all_option = click.option("--all", "wants_all", is_flag=True, help="Select all 
 
 @click.group
 def queue() -> None:
-    """Manage queues and their dead letters.
+    """Manage queues, their jobs and their dead letters.
 
     A queue NAME is the topic NAME, the share group NAME, and the topic dlq.NAME. These commands
     also apply to the share groups that Kafka's clients create.
@@ -208,6 +212,85 @@ def discard(
     from ottla.cli.queue import letters  # noqa: PLC0415 -- brings gRPC along
 
     letters.discard(connection, name, selected, yes=yes, as_json=as_json)
+
+
+@queue.command
+@click.argument("name")
+@click.option(
+    "--state",
+    type=click.Choice(["waiting", "running", "retrying", "scheduled", "dead"]),
+    default="running",
+    show_default=True,
+    help="List the jobs in this state.",
+)
+@click.option("--search", default="", metavar="TEXT", help="List only jobs that contain this text.")
+@click.option(
+    "--max",
+    "limit",
+    type=click.IntRange(min=1, max=1000),
+    default=100,
+    show_default=True,
+    metavar="N",
+    help="List at most this many.",
+)
+@click.option("--after", "cursor", metavar="CURSOR", help="Continue an earlier list.")
+@json_option
+@connection_options
+def jobs(
+    name: str,
+    *,
+    state: JobState,
+    search: str,
+    limit: int,
+    cursor: str | None,
+    as_json: bool,
+    connection: Connection,
+) -> None:
+    """List jobs with their worker, last error or due time.
+
+    Tasks of Celery show their name and arguments. The table shortens long errors and values; --json
+    has up to 64 KiB of each.
+    """
+    from ottla.cli.queue import jobs as work  # noqa: PLC0415 -- brings gRPC along
+
+    work.list_(connection, name, state, cursor=cursor, limit=limit, search=search, as_json=as_json)
+
+
+@queue.command
+@click.argument("name")
+@click.argument("ids", metavar="ID...", nargs=-1, required=True)
+@connection_options
+def cancel(name: str, ids: Sequence[str], *, connection: Connection) -> None:
+    """Cancel waiting, retrying or scheduled jobs."""
+    from ottla.cli.queue import jobs as work  # noqa: PLC0415 -- brings gRPC along
+
+    work.change(connection, name, ids, cancels=True)
+
+
+@queue.command
+@click.argument("name")
+@click.argument("ids", metavar="ID...", nargs=-1, required=True)
+@connection_options
+def run_now(name: str, ids: Sequence[str], *, connection: Connection) -> None:
+    """Deliver retrying or scheduled jobs without further delay."""
+    from ottla.cli.queue import jobs as work  # noqa: PLC0415 -- brings gRPC along
+
+    work.change(connection, name, ids, cancels=False)
+
+
+@queue.command
+@click.argument("name")
+@yes_option
+@json_option
+@connection_options
+def purge(name: str, *, yes: bool, as_json: bool, connection: Connection) -> None:
+    """Cancel all waiting, retrying and scheduled jobs, after confirmation.
+
+    Workers may stay connected, and keep the jobs that they hold. Dead letters are kept.
+    """
+    from ottla.cli.queue import jobs as work  # noqa: PLC0415 -- brings gRPC along
+
+    work.purge(connection, name, yes=yes, as_json=as_json)
 
 
 def _selected(ids: Sequence[str], *, wants_all: bool) -> Sequence[str] | None:

@@ -116,7 +116,7 @@ def _row(letter: DeadLetter, decoded: DecodedRecord) -> tuple[object, ...]:
         letter.id,
         duration(1000 * int(time.time() - letter.timestamp_ms / 1000)),
         "-" if letter.attempts is None else letter.attempts,
-        *(_shortened(printable(text)) for text in (letter.cause, source, key, value)),
+        *(cell_of(text) for text in (letter.cause, source, key, value)),
     )
 
 
@@ -124,7 +124,9 @@ def _json_of(part: Decoded | None) -> bytes | None:
     return None if part is None else part.json
 
 
-def _shortened(text: str) -> str:
+def cell_of(text: str) -> str:
+    """Return a user's text as a cell of a table: escaped and shortened."""
+    text = printable(text)
     return text if len(text) <= CELL_CHARACTERS_MAX else f"{text[:CELL_CHARACTERS_MAX]}…"
 
 

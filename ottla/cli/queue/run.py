@@ -144,6 +144,8 @@ def reset(
     else:
         print_table(columns, [_cells(*row) for row in rows])
         say(f"{planned.effect()} All records from the new start on are delivered again.".strip())
+    if (scheduled := with_admin(connection, lambda to: to.describe_queue(name)).scheduled) != 0:
+        say(f"{_scheduled_text(scheduled)} will still be delivered; a purge would cancel them")
     if dry_run:
         return
     confirm(f"Reset queue {name}?", yes=yes)
@@ -168,6 +170,9 @@ def delete(
         queue_state.check_no_members(name, queue.members, "deleting")
         own = await queue_state.own_topics(admin, name)
         lines = [f"queue {name} has {counted(queue.unfinished, 'unfinished record')}"]
+        if queue.scheduled != 0:
+            fate = "lost" if name in own and not keep_topic else f"delivered to topic {name}"
+            lines.append(f"{_scheduled_text(queue.scheduled)} will be {fate}")
         if queue.dead_letter_topic in own:
             lost = "all dead letters" if queue.dead is None else counted(queue.dead, "dead letter")
             lines.append(f"topic {queue.dead_letter_topic} will be deleted, with {lost}")
@@ -187,6 +192,10 @@ def delete(
     confirm(f"Delete queue {name}?", yes=yes)
     with_admin(connection, lambda admin: admin.delete_queue(name, keep_topic=keep_topic))
     print(f"deleted queue {name}")
+
+
+def _scheduled_text(count: int | None) -> str:
+    return "any scheduled jobs" if count is None else counted(count, "scheduled job")
 
 
 def _summary(queue: QueueDescription) -> dict[str, object]:
@@ -219,6 +228,7 @@ def _print_queue(queue: QueueDescription) -> None:
     facts = _summary(queue)
     oldest_s = facts.pop("oldest_seconds")
     facts["oldest"] = duration(1000 * oldest_s) if isinstance(oldest_s, int) else None
+    facts["scheduled"] = queue.scheduled
     print_facts(dict(zip(facts, _cells(*facts.values()), strict=True)) | dict(queue.configs))
     print_table(
         PARTITION_COLUMNS,
@@ -252,6 +262,7 @@ def _as_document(queue: QueueDescription) -> dict[str, object]:
         del fields["topic_partition"]
         partitions.append(each.topic_partition._asdict() | fields)
     return _summary(queue) | {
+        "scheduled": queue.scheduled,
         "archiving": queue.archiving,
         "archiving_error": queue.archiving_error,
         "dead_letter_topic": queue.dead_letter_topic,

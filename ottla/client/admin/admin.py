@@ -22,6 +22,7 @@ from types import TracebackType
 from typing import Self, Unpack
 
 from ottla.client.admin.access import AccessAdmin
+from ottla.client.admin.jobs import JobAdmin
 from ottla.client.admin.moves import MovesAdmin
 from ottla.client.admin.queues import QueueAdmin
 from ottla.client.admin.session import AdminSession
@@ -37,7 +38,7 @@ from ottla.client.settings import (
 )
 
 
-class Admin(VoterAdmin, MovesAdmin, QueueAdmin, TransactionAdmin, AccessAdmin):
+class Admin(VoterAdmin, MovesAdmin, QueueAdmin, JobAdmin, TransactionAdmin, AccessAdmin):
     """Administers a cluster; see the module for errors.
 
     Args:

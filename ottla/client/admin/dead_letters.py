@@ -123,7 +123,7 @@ async def read_letters(
     found: list[DeadLetter] = []
     size_bytes = 0
     selected = _selected(await read_state(admin, topic), topic, _parsed(ids))
-    async with aclosing(_letters(admin, topic, selected)) as letters:
+    async with aclosing(letters_at(admin, topic, selected)) as letters:
         async for letter in letters:
             found.append(letter)
             size_bytes += letter.size_bytes
@@ -137,7 +137,7 @@ async def pending_letters(admin: ShareGroupAdmin, topic: LetterTopic) -> OffsetS
     pending = (await read_state(admin, topic)).pending
     if topic.is_own or pending.count > SCANNED_MAX:
         return pending
-    return OffsetSet.parse([letter.id async for letter in _letters(admin, topic, pending)])
+    return OffsetSet.parse([letter.id async for letter in letters_at(admin, topic, pending)])
 
 
 async def resolve(
@@ -194,7 +194,7 @@ class _Run:
     async def resolve_each(self, selected: OffsetSet, resend_to: Collection[str] | None) -> None:
         chunk: list[DeadLetter] = []
         size_bytes = 0
-        async with aclosing(_letters(self._admin, self._topic, selected)) as letters:
+        async with aclosing(letters_at(self._admin, self._topic, selected)) as letters:
             async for letter in letters:
                 ready = letter if resend_to is None else await self._complete(letter, resend_to)
                 if isinstance(ready, str):
@@ -313,9 +313,10 @@ def _selected(state: LetterState, topic: LetterTopic, wanted: OffsetSet | None) 
     return state.pending & wanted
 
 
-async def _letters(
+async def letters_at(
     admin: ShareGroupAdmin, topic: LetterTopic, offsets: OffsetSet
 ) -> AsyncGenerator[DeadLetter]:
+    """Yield the group's letters at some offsets."""
     for number, first_offset, end_offset in offsets:
         partition = TopicPartition(topic.name, number)
         async with aclosing(read_records(admin, partition, first_offset, end_offset)) as records:

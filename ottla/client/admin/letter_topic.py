@@ -17,7 +17,7 @@ import msgspec
 
 from ottla.client.admin.logs import Logs
 from ottla.client.admin.offset_sets import OffsetSet, Span
-from ottla.client.admin.pieces import read_pieces
+from ottla.client.admin.pieces import PIECE_BYTES_MAX, read_pieces
 from ottla.client.admin.queue_creation import DEAD_LETTER_PREFIX, RESOLVED_SUFFIX, topic_exists
 from ottla.client.admin.share_groups import ShareGroupAdmin
 from ottla.model.errors import InvalidRecordError, InvalidRequestError
@@ -25,6 +25,8 @@ from ottla.model.ids import TopicPartition
 from ottla.record.records import Record, iterate_records
 
 _ANY_END: Final = 2**63 - 1
+_RECORD_BYTES_GUESS: Final = 16_384
+"""Keeps the fetch of a few records small. A larger first batch is returned anyway."""
 
 
 class LetterTopic(NamedTuple):
@@ -142,7 +144,9 @@ async def read_records(
 ) -> AsyncGenerator[Record]:
     """Yield the committed records in a range of offsets, up to the end of the log."""
     while offset < end_offset:
-        piece = (await read_pieces(admin, {partition: offset}, committed=True))[partition]
+        bytes_max = min(PIECE_BYTES_MAX, (end_offset - offset) * _RECORD_BYTES_GUESS)
+        pieces = await read_pieces(admin, {partition: offset}, committed=True, bytes_max=bytes_max)
+        piece = pieces[partition]
         for batch in piece.batches:
             header = batch.header
             if not header.is_control and header.base_offset < end_offset:

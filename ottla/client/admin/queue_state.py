@@ -15,7 +15,9 @@ from typing import Final, NamedTuple
 
 from ottla.client.admin.dead_letters import pending_letters
 from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
+from ottla.client.admin.job_requests import count_scheduled, purge_scheduled
 from ottla.client.admin.letter_topic import LetterTopic
+from ottla.client.admin.logs import describe_existing
 from ottla.client.admin.offset_sets import OffsetSet
 from ottla.client.admin.queue_creation import (
     DEAD_LETTER_PREFIX,
@@ -42,12 +44,16 @@ from ottla.model.errors import (
     RequestTimedOutError,
     UnknownTopicOrPartitionError,
 )
+from ottla.model.ids import TopicPartition
 from ottla.model.wording import counted, named, plural
 
 QUEUES_AT_ONCE: Final = 16
 
 QUEUE_TIMEOUT_S: Final = 8.0
 """In a list, a queue whose coordinator takes longer is unavailable."""
+
+SCHEDULED_TIMEOUT_S: Final = 2.0
+"""After this, a description leaves out the number of scheduled records."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +69,8 @@ class QueueDescription:
     """The unresolved dead letters, as ranges of ids; ``None`` without a readable topic of them."""
     dead_letter_error: str = ""
     """Why the dead letters cannot be counted."""
+    scheduled: int | None = 0
+    """Scheduled records for the topic of the group's name; ``None`` if that is unknown."""
 
     @property
     def topics(self) -> list[str]:
@@ -147,20 +155,43 @@ async def list_queues(admin: ShareGroupAdmin, topics: Iterable[str]) -> list[str
 
 async def describe_queue(admin: ShareGroupAdmin, name: str) -> QueueDescription:
     """See :meth:`ottla.client.Admin.describe_queue`."""
-    group, configs, is_queue = await _find(admin, name)
-    members = group.members if group else ()
-    topics = {name} if is_queue else set()
-    if group is not None:
-        topics.update(each.topic for each in await started_partitions(session_of(admin), name))
-        topics.update(*(member.topics for member in members))
+    found = await _find(admin, name)
+    members, configs = found.group.members if found.group else (), found.configs
+    topics = await _topics(admin, name, found)
     partitions = await describe_delivery(admin, name, topics)
+    scheduled = await _scheduled(admin, name) if name in topics else 0
     ids, why_not = None, "" if configs else f"you may not describe the settings of group {name}"
     if letters := configs.get(DEAD_LETTER_TOPIC):
         try:
             ids = (await pending_letters(admin, LetterTopic(letters, name))).texts()
         except OttlaError as error:
             why_not = str(error)
-    return QueueDescription(name, members, partitions, configs, ids, why_not)
+    return QueueDescription(name, members, partitions, configs, ids, why_not, scheduled)
+
+
+async def members_and_partitions(
+    admin: ShareGroupAdmin, name: str
+) -> tuple[Sequence[GroupMemberDescription], list[TopicPartition]]:
+    """Return a queue's members, and the partitions that it reads, sorted."""
+    found = await _find(admin, name)
+    topics = await describe_existing(admin, sorted(await _topics(admin, name, found)))
+    partitions = (TopicPartition(t.name, each.partition) for t in topics for each in t.partitions)
+    return found.group.members if found.group else (), sorted(partitions)
+
+
+async def _topics(admin: ShareGroupAdmin, name: str, found: _Found) -> set[str]:
+    topics = {name} if found.is_queue else set()
+    if found.group is not None:
+        topics.update(each.topic for each in await started_partitions(session_of(admin), name))
+        topics.update(*(member.topics for member in found.group.members))
+    return topics
+
+
+async def _scheduled(admin: ShareGroupAdmin, topic: str) -> int | None:
+    with suppress(OttlaError, TimeoutError):
+        async with asyncio.timeout(SCHEDULED_TIMEOUT_S):
+            return await count_scheduled(session_of(admin), topic)
+    return None
 
 
 async def describe_queues(
@@ -232,6 +263,10 @@ async def delete_queue(admin: ShareGroupAdmin, name: str, *, keep_topic: bool) -
         if topic != name or not keep_topic:
             with suppress(UnknownTopicOrPartitionError):
                 await admin.delete_topics([topic])
+    if name in topics and not keep_topic and await _scheduled(admin, name):
+        # Otherwise they are dropped when due, and until then a new queue would count them.
+        with suppress(OttlaError):
+            await purge_scheduled(session_of(admin), name)
     if unset:
         await admin.alter_configs({group: unset})
 

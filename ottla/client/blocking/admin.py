@@ -9,6 +9,8 @@ from ottla.client.admin.access import AccessVerdict
 from ottla.client.admin.admin import Admin as AsyncioAdmin
 from ottla.client.admin.dead_letters import DeadLetter, Resolution
 from ottla.client.admin.groups import GroupDescription, GroupListing
+from ottla.client.admin.job_lists import JobDescription, JobPage, JobState
+from ottla.client.admin.jobs import JobCounts
 from ottla.client.admin.queue_state import QueueDescription
 from ottla.client.admin.transactions import TransactionDescription, TransactionListing
 from ottla.client.admin.values import (
@@ -133,6 +135,44 @@ class Admin(BlockingClient):
     def discard_dead_letters(self, name: str, ids: Iterable[str] | None = None) -> Resolution:
         """Discard dead letters; by default, all."""
         return self._call(self._admin.discard_dead_letters, name, ids)
+
+    def list_jobs(
+        self,
+        name: str,
+        state: JobState,
+        *,
+        cursor: str | None = None,
+        limit: int = 100,
+        search: str = "",
+    ) -> JobPage:
+        """Return a page of a queue's waiting, running, retrying, scheduled or dead jobs."""
+        return self._call(
+            self._admin.list_jobs, name, state, cursor=cursor, limit=limit, search=search
+        )
+
+    def describe_job(self, name: str, job_id: str) -> JobDescription | None:
+        """Return the job with an id from a list; ``None`` if it is no longer in any list."""
+        return self._call(self._admin.describe_job, name, job_id)
+
+    def cancel_jobs(self, name: str, ids: Iterable[str]) -> int:
+        """Cancel waiting, retrying and scheduled jobs, and return how many were cancelled."""
+        return self._call(self._admin.cancel_jobs, name, ids)
+
+    def run_jobs_now(self, name: str, ids: Iterable[str]) -> int:
+        """End the wait of retrying and scheduled jobs, and return how many were waiting."""
+        return self._call(self._admin.run_jobs_now, name, ids)
+
+    def purge_queue(self, name: str) -> int:
+        """Cancel all waiting, retrying and scheduled jobs, and return their number."""
+        return self._call(self._admin.purge_queue, name)
+
+    def count_scheduled(self, topic: str) -> int:
+        """Return the number of scheduled records that wait for delivery to a topic."""
+        return self._call(self._admin.count_scheduled, topic)
+
+    def job_history(self, name: str) -> list[JobCounts]:
+        """Return the minutes of the last 24 hours in which attempts ended, oldest first."""
+        return self._call(self._admin.job_history, name)
 
     def reset_queue(self, name: str, offsets: Mapping[TopicPartition, int]) -> None:
         """Deliver all records from these offsets on, with fresh attempts, and none before them."""

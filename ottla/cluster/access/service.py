@@ -19,6 +19,7 @@ from ottla.cluster.access.coordination import (
 )
 from ottla.cluster.access.dead_letters import batches_refusal, record_refusal
 from ottla.cluster.access.delivery import AuthorizedDeliveryService
+from ottla.cluster.access.jobs import AuthorizedJobsService
 from ottla.cluster.access.records import (
     AuthorizedFetchService,
     AuthorizedOffsetsService,
@@ -166,6 +167,7 @@ def authorized(services: Services, authorizer: Authorizer, *, auto_create_topics
         administration=AuthorizedAdministrationService(services.administration, authorizer),
         groups=AuthorizedGroupsService(services.groups, authorizer, cluster),
         delivery=AuthorizedDeliveryService(services.delivery, authorizer),
+        jobs=services.jobs and AuthorizedJobsService(services.jobs, authorizer),
         transactions=AuthorizedTransactionsService(services.transactions, authorizer),
         markers=AuthorizedMarkersService(services.markers, authorizer),
     )

@@ -32,6 +32,7 @@ from msgspec import Struct, field
 from ottla.cluster.api.access import AccessService
 from ottla.cluster.api.admin import AdministrationService, ConfigsService
 from ottla.cluster.api.backups import BackupsService
+from ottla.cluster.api.jobs import JobsService
 from ottla.cluster.api.publish import PublishService
 from ottla.cluster.api.share import DeliveryService
 from ottla.cluster.api.subscribe import SubscribeService
@@ -646,6 +647,7 @@ class Services(Struct, frozen=True, kw_only=True):
     quotas: QuotasService
     access: AccessService
     backups: BackupsService | None = None
+    jobs: JobsService | None = None
     subscribe: SubscribeService | None = None
     publish: PublishService | None = None
     """Built on top of the others, so it is added last."""

@@ -30,7 +30,7 @@ async def describe_partitions(
 ) -> list[Result[DeliveryDescription]]:
     """Verify the state of all partitions with one call to the coordinator, and describe each."""
     loaded = [each for each in partitions if isinstance(each, SharePartition)]
-    errors = dict(zip(loaded, await asyncio.gather(*map(_verify, loaded)), strict=True))
+    errors = dict(zip(loaded, await asyncio.gather(*map(verify, loaded)), strict=True))
     results: list[Result[DeliveryDescription]] = []
     for each in partitions:
         if isinstance(each, OttlaError):
@@ -43,7 +43,8 @@ async def describe_partitions(
     return results
 
 
-async def _verify(partition: SharePartition) -> OttlaError | None:
+async def verify(partition: SharePartition) -> OttlaError | None:
+    """Return why the state, if the group has any, is not known to be current."""
     partition.used_at_ms = partition.group.context.clock.now_ms()
     try:
         try:

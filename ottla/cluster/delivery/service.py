@@ -23,6 +23,7 @@ from ottla.cluster.delivery.partition import SharePartition
 from ottla.cluster.delivery.session import BrokerShareSession
 from ottla.cluster.services.produce import check_partitions
 from ottla.coordinator.share.serving import check_share_groups_enabled
+from ottla.delivery.history import AttemptHistory
 from ottla.model.errors import (
     BrokerNotAvailableError,
     InvalidGroupIdError,
@@ -34,6 +35,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
+from ottla.model.jobs import MinuteCounts
 from ottla.model.limits import GROUP_STRING_BYTES_MAX
 from ottla.runtime.tasks import TaskSupervisor
 
@@ -57,6 +59,7 @@ class BrokerDeliveryService:
         self._gate = gate
         self._groups: dict[str, DeliveryGroup] = {}
         self._partitions: dict[tuple[str, TopicPartition], SharePartition] = {}
+        self._history = AttemptHistory()
         self._session_count = 0
         self._tasks = TaskSupervisor(self._fail)
         self._failure: BaseException | None = None
@@ -100,9 +103,11 @@ class BrokerDeliveryService:
                     partition.metadata_changed()
         group.session_count += 1
         self._session_count += 1
-        return BrokerShareSession(
+        session = BrokerShareSession(
             group, self._gate, load=partial(self._load, group), closed=partial(self._closed, group)
         )
+        session.name = member_id
+        return session
 
     def _closed(self, group: DeliveryGroup) -> None:
         group.session_count -= 1
@@ -123,6 +128,30 @@ class BrokerDeliveryService:
                 loaded.append(error)
         self._forget_if_unused(group)
         return await describe_partitions(loaded, self.context)
+
+    def load(self, group_id: str, topic_partition: TopicPartition) -> SharePartition:
+        """Return a group's state in a partition that this broker leads; it may be unread."""
+        self.check_group(group_id)
+        group = self._group(group_id)
+        try:
+            return self._load(group, PartitionToShare(topic_partition))
+        finally:
+            self._forget_if_unused(group)
+
+    def history(self, group_id: str, topic: str) -> list[MinuteCounts]:
+        """Return the attempts of a group in a topic that ended on this broker."""
+        self.check_group(group_id)
+        if (found := self.context.metadata.image.topics.get(topic)) is None:
+            return []
+        for number in range(len(found.partitions)):
+            if partition := self._partitions.get((group_id, TopicPartition(topic, number))):
+                self._count_attempts(partition)
+        return self._history.of((group_id, found.topic_id), wall_ms=self.context.clock.wall_ms())
+
+    def _count_attempts(self, partition: SharePartition) -> None:
+        if (machine := partition.state.machine) is not None:
+            key = partition.group.group_id, partition.hosted.topic_id
+            self._history.add(key, *machine.take_attempts(), wall_ms=self.context.clock.wall_ms())
 
     def check_group(self, group_id: str) -> None:
         check_share_groups_enabled(self.context.metadata.image)
@@ -168,6 +197,7 @@ class BrokerDeliveryService:
     def _ended(self, partition: SharePartition) -> None:
         del self._partitions[partition.group.group_id, partition.topic_partition]
         partition.group.partition_count -= 1
+        self._count_attempts(partition)
 
     def _metadata_changed(self, _image: ClusterImage) -> None:
         for group in self._groups.values():
@@ -201,6 +231,7 @@ class BrokerDeliveryService:
         for partition in self.partitions():
             partition.changed()
             machine = partition.state.machine
+            self._count_attempts(partition)
             if (
                 partition.members
                 or now_ms - partition.used_at_ms < IDLE_STATE_MS

@@ -95,8 +95,8 @@ class Schedule:
         """Set when the log is loaded, or the schedule has ended."""
         self.is_loaded = False
         self.wake = asyncio.Event()
-        self._log = GroupLog(partition, context.log)
-        self._context = context
+        self.log = GroupLog(partition, context.log)
+        self.context = context
         self._clock = context.log.clock
         self._in_flight: dict[asyncio.Future[PartitionAppended], None] = {}
 
@@ -121,12 +121,20 @@ class Schedule:
             for committed in list(self._in_flight):
                 committed.cancel()
 
+    def store(self, records: Sequence[GroupRecord]) -> None:
+        """Append records and apply them to the timetable. They are committed later."""
+        first_offset = self.log.end_offset
+        self.log.append(records)
+        for offset, record in enumerate(records, start=first_offset):
+            self.timetable.apply(offset, record.key, record.value)
+        self.wake.set()
+
     async def _load(self) -> None:
         began_ms = self._clock.now_ms()
-        timetable = self.timetable_type(self._context.random_bytes())
+        timetable = self.timetable_type(self.context.random_bytes())
         producers: set[tuple[int, int]] = set()
-        offset, count = self._log.start_offset, 0
-        while offset < self._log.end_offset:
+        offset, count = self.log.start_offset, 0
+        while offset < self.log.end_offset:
             read = await self._read(offset, READ_BYTES_MAX)
             for batch in split_batches(read.records):
                 header = batch.header
@@ -142,7 +150,7 @@ class Schedule:
                     if count % SLICE_RECORDS == 0:
                         await asyncio.sleep(0)
             offset = Offset(read.next_offset)
-        self._log.check_ours()
+        self.log.check_ours()
         self.timetable, self.is_loaded = timetable, True
         self.settled.set()
         took_ms = self._clock.now_ms() - began_ms
@@ -153,8 +161,8 @@ class Schedule:
         taken = timetable.take_due(wall_ms=clock.wall_ms(), now_ms=clock.now_ms())
         try:
             self._write_tombstones(or_barrier=bool(taken))
-            barrier_end = self._log.end_offset
-            count = await self._read_due(taken)
+            barrier_end = self.log.end_offset
+            count = await self.read_due(taken)
             if taken:
                 await self._confirm_leadership(barrier_end)
         except OttlaError:
@@ -167,21 +175,21 @@ class Schedule:
     def _write_tombstones(self, *, or_barrier: bool) -> None:
         keys = self.timetable.tombstones()
         if keys:
-            self._log.append([GroupRecord(key, None) for key in keys])
+            self.log.append([GroupRecord(key, None) for key in keys])
             self.timetable.tombstones_written()
         elif or_barrier:
-            self._log.append([GroupRecord(BARRIER_KEY, None)])
+            self.log.append([GroupRecord(BARRIER_KEY, None)])
 
     async def _confirm_leadership(self, barrier_end: Offset) -> None:
-        await self._log.wait_committed(end_offset=barrier_end, timeout_ms=BARRIER_TIMEOUT_MS)
-        self._log.check_ours()
+        await self.log.wait_committed(end_offset=barrier_end, timeout_ms=BARRIER_TIMEOUT_MS)
+        self.log.check_ours()
 
-    async def _read_due(self, taken: Sequence[Due]) -> int:
+    async def read_due(self, taken: Sequence[Due]) -> int:
         """Fill in the records of the first entries; return how many those are."""
         unread = {due.offset: due for due in taken}
         size_bytes = decoded = 0
         for count, due in enumerate(taken):
-            if due.offset not in unread or due.offset < self._log.start_offset:
+            if due.offset not in unread or due.offset < self.log.start_offset:
                 continue
             if size_bytes >= READ_BYTES_MAX:
                 return count
@@ -199,14 +207,14 @@ class Schedule:
         return len(taken)
 
     async def _read(self, offset: Offset, max_bytes: int) -> LogRead:
-        self._log.check_ours()
+        self.log.check_ours()
         read = partial(
-            self.partition.log.read, offset, max_bytes=max_bytes, end_offset=self._log.end_offset
+            self.partition.log.read, offset, max_bytes=max_bytes, end_offset=self.log.end_offset
         )
         try:
             found = read(cached_only=True)
             if found is None:
-                readers = self._context.log.readers
+                readers = self.context.log.readers
                 found = await asyncio.get_running_loop().run_in_executor(readers, read)
         except DamagedLogError as error:
             self.partition.damage_found(error)  # so that a broker with a sound replica takes over
@@ -215,7 +223,7 @@ class Schedule:
         return found
 
     def _deliver(self, taken: Sequence[Due]) -> None:
-        context, clock = self._context, self._clock
+        context, clock = self.context, self._clock
         routed = self.timetable.route(
             taken, context.target_of, wall_ms=clock.wall_ms(), now_ms=clock.now_ms()
         )
@@ -239,7 +247,7 @@ class Schedule:
         del self._in_flight[committed]
         if committed.cancelled():
             return
-        counts, clock, error = self._context.counts, self._clock, committed.exception()
+        counts, clock, error = self.context.counts, self._clock, committed.exception()
         if error is None:
             counts.delivered += len(delivery.records)
             self.timetable.delivered(delivery)

@@ -59,6 +59,12 @@ class EntryIndex:
         """Whether a key has an entry, or whether an entry is current."""
         return digest_or_entry in self._bucket(digest_or_entry)
 
+    def get(self, digest: bytes) -> bytes | None:
+        """Return the current entry of a key."""
+        bucket = self._bucket(digest)
+        at = bucket.find(digest)
+        return None if at < 0 else bytes(bucket[at - _DIGEST_AT : at + _DIGEST_BYTES])
+
     def put(self, entry: bytes) -> bool:
         """Make an entry current; return whether its key had none."""
         bucket = self._bucket(entry)
@@ -101,6 +107,10 @@ class DueQueue:
         """Return the earliest entry."""
         heap = self._earlier()
         return heap[0] if heap else None
+
+    def copy(self) -> list[bytes]:
+        """Return all entries, in no order."""
+        return self._old + self._heap
 
     def pop(self) -> bytes:
         """Remove and return the earliest entry."""

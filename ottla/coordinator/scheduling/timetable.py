@@ -167,6 +167,32 @@ class Timetable:
         topic.pending += self._index.put(entry)
         self._push(topic, topic.waiting, entry)
 
+    # --- For operators ---
+
+    def pending_of(self, name: str) -> int:
+        """Return the number of pending records of one target."""
+        topic = self._topics.get(name.encode())
+        return topic.pending if topic else 0
+
+    def entries_of(self, name: str) -> list[list[bytes]]:
+        """Return copies of a target's queues, which lack the records that are being delivered."""
+        if (topic := self._topics.get(name.encode())) is None:
+            return []
+        return [topic.waiting.copy(), *(lane.parked.copy() for lane in topic.lanes.values())]
+
+    def entry_of(self, key: bytes) -> bytes | None:
+        """Return the entry of the pending record with this stored key."""
+        return self._index.get(self._index.digest(key))
+
+    def is_current(self, entry: bytes) -> bool:
+        """Whether an entry's record is still pending, and was not replaced."""
+        return self._index.has(entry)
+
+    def to_read(self, name: str, entries: Iterable[bytes]) -> list[Due]:
+        """Return entries of a target for the shell to fill in. They stay in their queues."""
+        topic = self._topics.get(name.encode())
+        return [Due(entry, topic, topic.waiting) for entry in entries] if topic else []
+
     # --- When ---
 
     def wait_ms(self, *, wall_ms: int, now_ms: int) -> int | None:

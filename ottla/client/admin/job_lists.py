@@ -1,0 +1,322 @@
+"""Pages of a queue's jobs in one state.
+
+Leaders name the offsets of unfinished jobs, and the records are read like any others. A search
+filters here, and examines a bounded number of jobs per page.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import aclosing
+from dataclasses import dataclass
+from typing import Final, Literal, TypeAlias, get_args
+from urllib.parse import quote, unquote_to_bytes
+
+from ottla.client.admin.dead_letters import DeadLetter, letters_at
+from ottla.client.admin.groups import GroupMemberDescription
+from ottla.client.admin.job_calls import TaskCall, task_call_of
+from ottla.client.admin.job_requests import ask_leader, ask_scheduler
+from ottla.client.admin.letter_topic import read_records, read_state
+from ottla.client.admin.offset_sets import OffsetSet
+from ottla.client.admin.queue_state import letters_of, members_and_partitions
+from ottla.client.admin.session import session_of
+from ottla.client.admin.share_groups import ShareGroupAdmin
+from ottla.model.errors import InvalidRequestError
+from ottla.model.ids import TopicPartition
+from ottla.model.jobs import JOBS_PER_REQUEST_MAX
+from ottla.model.limits import MIB
+from ottla.record.records import Record
+from ottla.v1 import share_groups_pb2 as pb
+
+JobState: TypeAlias = Literal["waiting", "running", "retrying", "scheduled", "dead"]
+
+SCHEDULED_PREFIX: Final = "scheduled:"
+"""Begins the id of a scheduled job; its percent-encoded schedule id follows."""
+
+SEARCHED_MAX: Final = 2_000
+"""The jobs that a search examines for one page."""
+
+PAGE_BYTES_MAX: Final = 8 * MIB
+"""A page ends when the jobs that it has examined have this much in their values."""
+
+_SKIPPED_MAX: Final = 100
+"""Offsets between two listed jobs that are read and dropped, to save a request."""
+
+_RANGES_MAX: Final = 250
+"""Per request; each may have the text of an error."""
+
+_POSITION: Final = re.compile(r"([^:]+):([0-9]{1,9}):([0-9]{1,18})")
+_LETTER_ID: Final = re.compile(r"([0-9]{1,9}:)?[0-9]{1,18}")
+
+
+@dataclass(frozen=True, slots=True)
+class JobDescription:
+    """A job in a list. Its texts come from users, so a display must escape them."""
+
+    id: str
+    """``TOPIC:PARTITION:OFFSET``, ``scheduled:ID``, or for a dead job the id of its letter."""
+    state: JobState
+    key: bytes | None
+    value: bytes | None
+    headers: tuple[tuple[str, bytes | None], ...] = ()
+    call: TaskCall | None = None
+    """The name and arguments of a task of Celery or Django."""
+    attempts: int = 0
+    """Deliveries so far, including a running one."""
+    worker: str = ""
+    """The client id and host of the member that holds a running job."""
+    since_ms: int | None = None
+    """When a running job was delivered, a dead one failed, or any other was sent."""
+    due_ms: int | None = None
+    """When a retrying or scheduled job is delivered."""
+    error: str = ""
+    """Why the last attempt failed. After a change of leader, only a dead job has all of it."""
+
+
+@dataclass(frozen=True, slots=True)
+class JobPage:
+    """Some jobs. A page may be short, or empty, without being the last."""
+
+    jobs: Sequence[JobDescription]
+    next_cursor: str | None
+    """Selects the next page; ``None`` on the last one."""
+
+
+async def list_jobs(
+    admin: ShareGroupAdmin, name: str, state: JobState, *, cursor: str, limit: int, search: str
+) -> JobPage:
+    """See :meth:`ottla.client.Admin.list_jobs`."""
+    if state not in get_args(JobState):
+        raise InvalidRequestError(f"state is {state!r}; use {', '.join(get_args(JobState))}")
+    if not 1 <= limit <= JOBS_PER_REQUEST_MAX:
+        raise InvalidRequestError(f"limit is {limit}; it takes 1 to {JOBS_PER_REQUEST_MAX}")
+    if state == "scheduled":
+        return await _scheduled_page(admin, name, cursor, limit, search)
+    found = _dead(admin, name, cursor) if state == "dead" else _live(admin, name, state, cursor)
+    jobs: list[JobDescription] = []
+    examined = size_bytes = 0
+    async with aclosing(found):
+        async for job in found:
+            if len(jobs) == limit or examined == SEARCHED_MAX or size_bytes >= PAGE_BYTES_MAX:
+                return JobPage(jobs, cursor)
+            cursor, examined = job.id, examined + 1
+            size_bytes += len(job.value or b"")
+            if _matches(job, search):
+                jobs.append(job)
+    return JobPage(jobs, None)
+
+
+async def describe_job(admin: ShareGroupAdmin, name: str, job_id: str) -> JobDescription | None:
+    """See :meth:`ottla.client.Admin.describe_job`."""
+    if _LETTER_ID.fullmatch(job_id):
+        topic = await letters_of(admin, name)
+        pending = (await read_state(admin, topic)).pending & OffsetSet.parse([job_id])
+        letters = [_dead_job(each) async for each in letters_at(admin, topic, pending)]
+        return next(iter(letters), None)
+    members, partitions = await members_and_partitions(admin, name)
+    if (schedule_id := schedule_id_of(job_id)) is not None:
+        request = pb.ListScheduledRequest(topic=name, limit=1, schedule_ids=[schedule_id])
+        return next(iter((await _scheduled(admin, request)).jobs), None)
+    partition, offset = position_of(job_id)
+    states: tuple[JobState, ...] = ("waiting", "running", "retrying", "waiting", "running")
+    for state in states if partition in partitions else ():  # It may change its state meanwhile.
+        for found in await _ranges(admin, name, partition, state, offset, limit=1):
+            if found.first_offset == offset:
+                records = [
+                    each async for each in read_records(admin, partition, offset, offset + 1)
+                ]
+                workers = _workers(members)
+                return _live_job(partition, records[0], state, found, workers) if records else None
+    return None
+
+
+def position_of(job_id: str) -> tuple[TopicPartition, int]:
+    """Return the partition and the offset in the id of an unfinished job."""
+    if _LETTER_ID.fullmatch(job_id):
+        raise InvalidRequestError(f"{job_id} is the id of a dead job; resend or discard it")
+    if (found := _POSITION.fullmatch(job_id)) is None:
+        raise InvalidRequestError(
+            f"{job_id[:300]!r} is not the id of a job; specify one such as mail:0:17 or "
+            "scheduled:order-7"
+        )
+    return TopicPartition(found[1], int(found[2])), int(found[3])
+
+
+def schedule_id_of(job_id: str) -> bytes | None:
+    """Return the schedule id in a job's id. The id of a job in a topic has one more colon."""
+    if job_id.startswith(SCHEDULED_PREFIX) and job_id.count(":") == 1:
+        return unquote_to_bytes(job_id.removeprefix(SCHEDULED_PREFIX).encode(errors="replace"))
+    return None
+
+
+async def _scheduled_page(
+    admin: ShareGroupAdmin, name: str, cursor: str, limit: int, search: str
+) -> JobPage:
+    _, partitions = await members_and_partitions(admin, name)
+    if all(each.topic != name for each in partitions):
+        return JobPage([], None)
+    try:
+        request = pb.ListScheduledRequest(topic=name, cursor=bytes.fromhex(cursor), limit=limit)
+    except ValueError:
+        raise InvalidRequestError(f"{cursor[:300]!r} is not a cursor of scheduled jobs") from None
+    if not search:
+        return await _scheduled(admin, request)
+    if not cursor:
+        ids = [schedule_id_of(search) or search.encode(errors="replace")]
+        exact = pb.ListScheduledRequest(topic=name, limit=1, schedule_ids=ids)
+        if (page := await _scheduled(admin, exact)).jobs:
+            return page
+    request.limit = JOBS_PER_REQUEST_MAX
+    page = await _scheduled(admin, request)
+    matching = [index for index, job in enumerate(page.jobs) if _matches(job, search)]
+    if len(matching) > limit:  # Only the broker can make the cursor of a shorter page.
+        request.limit = matching[limit]
+        page = await _scheduled(admin, request)
+    return JobPage([job for job in page.jobs if _matches(job, search)], page.next_cursor)
+
+
+async def _scheduled(admin: ShareGroupAdmin, request: pb.ListScheduledRequest) -> JobPage:
+    found = await ask_scheduler(
+        session_of(admin), lambda to: to.share_groups.ListScheduled, request
+    )
+    return JobPage(list(map(_scheduled_job, found.records)), found.next_cursor.hex() or None)
+
+
+def _scheduled_job(record: pb.ListScheduledResponse.Scheduled) -> JobDescription:
+    return JobDescription(
+        SCHEDULED_PREFIX + quote(record.schedule_id, safe=""),
+        "scheduled",
+        record.key if record.HasField("key") else None,
+        record.value if record.HasField("value") else None,
+        tuple(
+            (each.key, each.value if each.HasField("value") else None) for each in record.headers
+        ),
+        task_call_of(record.value),
+        due_ms=record.due_ms,
+    )
+
+
+async def _dead(admin: ShareGroupAdmin, name: str, cursor: str) -> AsyncGenerator[JobDescription]:
+    topic = await letters_of(admin, name)
+    pending = (await read_state(admin, topic)).pending
+    for last in OffsetSet.parse([cursor] if cursor else []):
+        pending = OffsetSet(
+            span._replace(first_offset=max(span.first_offset, last.end_offset))
+            if span.partition == last.partition
+            else span
+            for span in pending
+            if (span.partition, span.end_offset) > (last.partition, last.end_offset)
+        )
+    async with aclosing(letters_at(admin, topic, pending)) as letters:
+        async for letter in letters:
+            yield _dead_job(letter)
+
+
+def _dead_job(letter: DeadLetter) -> JobDescription:
+    return JobDescription(
+        letter.id,
+        "dead",
+        letter.key,
+        letter.value,
+        letter.headers,
+        task_call_of(letter.value),
+        attempts=letter.attempts or 0,
+        since_ms=letter.timestamp_ms,
+        error=letter.cause,
+    )
+
+
+async def _live(
+    admin: ShareGroupAdmin, name: str, state: JobState, cursor: str
+) -> AsyncGenerator[JobDescription]:
+    members, partitions = await members_and_partitions(admin, name)
+    workers = _workers(members)
+    start, last_offset = position_of(cursor) if cursor else (TopicPartition("", 0), -1)
+    for partition in (each for each in partitions if each >= start):
+        first = last_offset + 1 if partition == start else 0
+        while ranges := await _ranges(admin, name, partition, state, first, limit=_RANGES_MAX):
+            async with aclosing(_records(admin, partition, ranges)) as records:
+                async for record, its in records:
+                    yield _live_job(partition, record, state, its, workers)
+            if len(ranges) < _RANGES_MAX:
+                break
+            first = ranges[-1].end_offset
+
+
+async def _ranges(
+    admin: ShareGroupAdmin,
+    name: str,
+    partition: TopicPartition,
+    state: JobState,
+    first_offset: int,
+    *,
+    limit: int,
+) -> Sequence[pb.ListJobsResponse.Range]:
+    request = pb.ListJobsRequest(
+        group_id=name,
+        state=state.upper(),
+        first_offset=first_offset,
+        limit=limit,
+        **partition._asdict(),
+    )
+    session = session_of(admin)
+    return (
+        await ask_leader(session, partition, lambda to: to.share_groups.ListJobs, request)
+    ).ranges
+
+
+def _workers(members: Sequence[GroupMemberDescription]) -> dict[str, str]:
+    return {each.member_id: f"{each.client_id} at {each.client_host}" for each in members}
+
+
+def _live_job(
+    partition: TopicPartition,
+    record: Record,
+    state: JobState,
+    its: pb.ListJobsResponse.Range,
+    workers: dict[str, str],
+) -> JobDescription:
+    return JobDescription(
+        f"{partition.topic}:{partition.partition}:{record.offset}",
+        state,
+        record.key,
+        record.value,
+        tuple(record.headers),
+        task_call_of(record.value),
+        attempts=its.attempts,
+        worker=workers.get(its.member_id, its.member_id),
+        since_ms=its.since_ms or record.timestamp_ms,
+        due_ms=its.due_ms or None,
+        error=its.last_error,
+    )
+
+
+async def _records(
+    admin: ShareGroupAdmin, partition: TopicPartition, ranges: Sequence[pb.ListJobsResponse.Range]
+) -> AsyncGenerator[tuple[Record, pb.ListJobsResponse.Range]]:
+    """Yield each record with its range. Ranges that are close together are read at once."""
+    runs: list[list[pb.ListJobsResponse.Range]] = []
+    for each in ranges:
+        if not runs or each.first_offset - runs[-1][-1].end_offset > _SKIPPED_MAX:
+            runs.append([])
+        runs[-1].append(each)
+    for run in runs:
+        index, offsets = 0, (run[0].first_offset, run[-1].end_offset)
+        async with aclosing(read_records(admin, partition, *offsets)) as records:
+            async for record in records:
+                while record.offset >= run[index].end_offset:
+                    index += 1
+                if record.offset >= run[index].first_offset:
+                    yield record, run[index]
+
+
+def _matches(job: JobDescription, search: str) -> bool:
+    if not search:
+        return True
+    texts = [job.id, job.worker, job.error, (job.key or b"").decode(errors="replace")]
+    if job.call is None:
+        texts.append((job.value or b"").decode(errors="replace"))
+    else:
+        texts += job.call.name, job.call.arguments, job.call.task_id
+    return any(search.casefold() in text.casefold() for text in texts)
