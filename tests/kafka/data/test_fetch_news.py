@@ -123,7 +123,7 @@ async def enforce(server, *rules):
 class Copier(NoPartitionFetcher):
     """Leaves the files of removed segments where they are, and never finishes a truncation."""
 
-    def cut(self, cut):
+    def truncate(self, planned):
         pass
 
     def remove_later(self, removed, delay_ms):
@@ -131,7 +131,7 @@ class Copier(NoPartitionFetcher):
 
 
 class Racks(Reading):
-    def make_copier(self):
+    def make_fetcher(self):
         return Copier()
 
 
