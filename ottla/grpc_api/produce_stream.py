@@ -142,12 +142,12 @@ class ProduceStream:
         self._answered = call.answered
         self._context = context
         self._clock = clock
-        self._unanswered: deque[BegunProduce] = deque()
-        self._unanswered_bytes = 0
+        self._pending: deque[BegunProduce] = deque()
+        self._pending_bytes = 0
         self._changed = asyncio.Event()
 
     async def run(self) -> None:
-        """Serve until the client has closed its side and everything is answered."""
+        """Serve until the client has closed its side and every request has its response."""
         reader = may_go_unretrieved(asyncio.create_task(self._read()))
         reader.add_done_callback(lambda _: self._changed.set())
         closing = asyncio.create_task(self._end.wait_closing())
@@ -157,7 +157,7 @@ class ProduceStream:
         finally:
             closing.cancel()
             reader.cancel()
-        if reader.cancelled():  # the broker stops; what it had taken is answered
+        if reader.cancelled():  # The broker stops, and has responded to what it had read.
             raise self._end.refusal()
         try:
             reader.result()  # raises the error of the request that failed as a whole
@@ -169,10 +169,10 @@ class ProduceStream:
             begun = await begin_produce(self._service, request, self._clock)
             del request  # or it would stay until the next one comes
             self._reception.release()
-            self._unanswered.append(begun)
-            self._unanswered_bytes += begun.size_bytes
+            self._pending.append(begun)
+            self._pending_bytes += begun.size_bytes
             begun.pending.when_done(self._changed.set)
-            while self._unanswered_bytes > PRODUCE_STREAM_UNANSWERED_BYTES_MAX:
+            while self._pending_bytes > PRODUCE_STREAM_UNANSWERED_BYTES_MAX:
                 await self._wait_change()
 
     async def _next_request(self) -> log_pb2.ProduceRequest | None:
@@ -199,16 +199,16 @@ class ProduceStream:
         return request
 
     async def _write_until_done(self, reader: asyncio.Task[None]) -> None:
-        while self._unanswered or not reader.done():
-            results = self._unanswered[0].pending.results() if self._unanswered else None
+        while self._pending or not reader.done():
+            results = self._pending[0].pending.results() if self._pending else None
             if results is None:
                 await self._wait_change()
                 continue
-            begun = self._unanswered[0]
+            begun = self._pending[0]
             await self._context.write(begun.response(results))
             self._answered(time.perf_counter() - begun.arrived_s)
-            self._unanswered.popleft()
-            self._unanswered_bytes -= begun.size_bytes
+            self._pending.popleft()
+            self._pending_bytes -= begun.size_bytes
             self._changed.set()
 
     async def _wait_change(self) -> None:

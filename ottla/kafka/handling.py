@@ -41,11 +41,11 @@ BARE_TOKEN_VERSION: Final = -1
 
 
 class DisconnectError(OttlaError):
-    """The connection must be closed: no response can have the error."""
+    """The connection must be closed: no response can report the error."""
 
 
 class Awaited(Struct):
-    """What the client has announced, and may be stuck with; handlers note it here."""
+    """What the client has announced but not yet sent; handlers record it here."""
 
     offsets_are_missing: Callable[[], bool] | None = None
     """See :mod:`ottla.kafka.transactions.add_offsets_to_txn`."""
@@ -65,13 +65,13 @@ class Connection(Struct, frozen=True, kw_only=True):
     """The listener's name, as in the setting ``listeners``."""
     client: Address
     local: Address
-    """The address of ours that the client used."""
+    """The broker's address that the client connected to."""
     principal: str
-    """``User:ANONYMOUS``, the name in the client's certificate, or who it has proved to be."""
+    """``User:ANONYMOUS``, the name in the client's certificate, or its SASL user."""
     number: int
-    """Of this connection, never used again while the broker runs."""
+    """Identifies the connection; it is not reused while the broker runs."""
     sasl: SaslSession | None = None
-    """On listeners where clients prove who they are."""
+    """The state of authentication, on a SASL listener."""
     awaited: Awaited = field(default_factory=Awaited)
     rejected_batches: RejectedBatches = field(default_factory=dict)
     """See :mod:`ottla.kafka.data.rejected_batches`."""
@@ -81,14 +81,14 @@ class Connection(Struct, frozen=True, kw_only=True):
 
 
 class RequestContext(Struct, frozen=True, kw_only=True):
-    """What a handler may want to know beside the request itself."""
+    """A request's header fields and connection, for its handler."""
 
     api_version: int
     client_id: str
     connection: Connection
     leave_out: Callable[[float], None] = lambda _: None
-    """Called with the seconds in which the request waited as the client wished, as in a long
-    poll, so that the duration of the request is that of its work."""
+    """Called with the seconds that the client asked to wait, as in a long poll. They are excluded
+    from the request's duration."""
     reservation: Reservation | None = None
     """The memory for the records of a Fetch; the connection releases it when they are sent."""
 
@@ -101,11 +101,10 @@ class RequestContext(Struct, frozen=True, kw_only=True):
 class Throttled(Struct, Generic[M], frozen=True):
     """A response, after which no request of the connection is begun for ``mute_ms`` (KIP-219).
 
-    A handler, or what a :class:`Begun` waits for, gives this instead of the response to a client
-    that is over its quota (:class:`~ottla.cluster.api.services.QuotasService`). A field of the
-    response says so, and clients that know it wait by themselves. A request that brings records is
-    handled first, for they have been sent already. One that asks for records gets an answer
-    without any, and asks again.
+    A handler returns this to a client that exceeds its quota
+    (:class:`~ottla.cluster.api.services.QuotasService`). The response has the throttle time, so
+    newer clients also wait by themselves. A Produce is still handled, because its records were
+    already sent. A Fetch gets a response without records.
     """
 
     response: M
@@ -113,7 +112,7 @@ class Throttled(Struct, Generic[M], frozen=True):
 
 
 def throttled_by(response: M, results: Iterable[object]) -> M | Throttled[M]:
-    """Return a response; with the time to wait if a quota refused some of the results."""
+    """Return the response, with a throttle time if a quota rejected some of the results."""
     refusals = (each for each in results if isinstance(each, ThrottlingQuotaExceededError))
     wait_ms = max((refusal.wait_ms for refusal in refusals), default=0)
     if not wait_ms:
@@ -200,7 +199,7 @@ class ServedApi(Struct, frozen=True, kw_only=True):
     max_version: int
     handler: Handler
     advertised_min_version: int | None = None
-    """Where it differs."""
+    """Set if it differs from ``min_version``."""
 
 
 ADVERTISED_FROM: Final = {ApiKey.PRODUCE: 0}
@@ -220,7 +219,7 @@ class ApiHandler(Protocol):
 
     @property
     def api(self) -> Api:
-        """Which requests it takes."""
+        """The API and the versions that it handles."""
 
     def __call__(
         self, context: RequestContext, request: Message, /
@@ -245,8 +244,8 @@ def served(*handlers: ApiHandler) -> list[ServedApi]:
 def admin_timeout_ms(timeout_ms: int) -> int:
     """Return how long to wait for a request with ``timeout_ms``.
 
-    Some clients say zero and mean that they do not care; in Kafka that ends with a timeout as soon
-    as anything has to be waited for.
+    Some clients send 0 to mean the default. In Kafka, such a request times out as soon as it has to
+    wait.
     """
     if timeout_ms <= 0:
         return ADMIN_TIMEOUT_DEFAULT_MS

@@ -5,7 +5,7 @@ and a rising high watermark takes them from the front. Only the retry of an earl
 inserted further ahead.
 
 Nearly every waiter is committed long before its deadline, so deadlines are not indexed. One timer
-rings at the earliest deadline seen and sweeps all queues; under steady traffic that happens once
+expires at the earliest deadline seen and sweeps all queues; under steady traffic that happens once
 per request timeout. Sweeps are spaced in proportion to their size, which delays a timeout by about
 100 ms when the broker has as many waiters as it allows.
 
@@ -35,8 +35,6 @@ from ottla.runtime.purgatory import Done, Outcome
 
 _Waiter: TypeAlias = tuple[int, int, Done]
 """End offset, deadline and callback."""
-
-REACHED: Final = Outcome.REACHED
 
 _END_OFFSET: Final = itemgetter(0)
 _NEVER_MS: Final = sys.maxsize
@@ -101,13 +99,11 @@ class CommitWaiters:
 
     def advance(self, key: TopicPartition, high_watermark: int) -> None:
         """Wake the waiters of a partition whose records are below ``high_watermark``."""
-        if key not in self._queues:
-            return
-        queue = self._queues[key]
+        queue = self._queues.get(key)
         while queue and queue[0][0] <= high_watermark:
             _, _, done = queue.popleft()
             self._waiting -= 1
-            done(REACHED)
+            done(Outcome.REACHED)
 
     def fail(self, key: TopicPartition, error: OttlaError) -> None:
         """Wake all waiters of a partition with ``error``."""

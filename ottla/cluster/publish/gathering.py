@@ -51,7 +51,7 @@ class Wave(Struct, eq=False):
 
 
 class Gathering:
-    """One for a broker."""
+    """Collects a broker's small requests into waves."""
 
     def __init__(self, quiet_ms: int) -> None:
         self._quiet_s = quiet_ms / 1000

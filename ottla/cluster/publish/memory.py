@@ -20,7 +20,7 @@ WAITING_REQUESTS_MAX: Final = 1_000
 
 
 class PublishMemory:
-    """One for a broker. A request that is admitted may exceed the bound by its own size."""
+    """Counts a broker's queued records. An admitted request may exceed the bound by its size."""
 
     def __init__(self, bytes_max: int) -> None:
         self._bytes_max = bytes_max

@@ -17,7 +17,7 @@ UNITS_PER_ITERATION: Final = 500
 
 
 class Pacer:
-    """One for a broker."""
+    """Shares a broker's units of work per iteration among its publishers."""
 
     def __init__(self) -> None:
         self._spent = 0

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Final
 
 from ottla.cluster.api.publish import Published
-from ottla.cluster.publish.plan import Chunk, Plan
+from ottla.cluster.publish.plan import Plan, PublishChunk
 from ottla.model.errors import OttlaError, RequestTimedOutError
 from ottla.model.ids import NO_OFFSET, Offset
 
@@ -38,7 +38,7 @@ class PendingPublication:
         """The time until the request expires."""
         return max(1, round((self.deadline_s - self._loop.time()) * 1000))
 
-    def committed(self, chunk: Chunk, base_offset: int, *, is_repeat: bool = False) -> None:
+    def committed(self, chunk: PublishChunk, base_offset: int, *, is_repeat: bool = False) -> None:
         """Record where a chunk is."""
         if self.future.done():
             return

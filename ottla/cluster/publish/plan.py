@@ -43,7 +43,7 @@ _OVERESTIMATE_BYTES: Final = 27
 """By how much ``size_upper_bound`` exceeds the size of an ordinary record."""
 
 
-class Chunk(Struct):
+class PublishChunk(Struct):
     """Records of one request that go into the same batch."""
 
     partition: int
@@ -64,7 +64,7 @@ class Plan:
         self.topic: Final = topic
         self.settings: Final = settings
         self.wall_ms: Final = wall_ms
-        self.chunks: Final[list[Chunk]] = []
+        self.chunks: Final[list[PublishChunk]] = []
         self.record_count = 0
         self.size_bytes = 0
         rules = settings.rules
@@ -73,7 +73,7 @@ class Plan:
         self.keyless_partition: int | None = None
         """Chosen for the first record without a key."""
         self._is_numbered = bool(publication.publisher)
-        self._open: dict[int, Chunk] = {}
+        self._open: dict[int, PublishChunk] = {}
         self._unchecked: list[RecordToPublish] = []
         self._needs_check = settings.is_compacted or bool(settings.parts_with_schema)
 
@@ -106,7 +106,7 @@ class Plan:
                 and chunk.units + units <= BATCH_UNITS_MAX
             )
         ):
-            chunk = self._open[partition] = Chunk(partition)
+            chunk = self._open[partition] = PublishChunk(partition)
             self.chunks.append(chunk)
         chunk.records.append(record)
         chunk.indexes.append(index)

@@ -25,8 +25,8 @@ from ottla.cluster.publish.memory import PublishMemory
 from ottla.cluster.publish.pacer import Pacer
 from ottla.cluster.publish.pending import PendingPublication
 from ottla.cluster.publish.plan import (
-    Chunk,
     Plan,
+    PublishChunk,
     builder_for,
     check_fields,
     choose_keyless_partition,
@@ -56,7 +56,7 @@ LARGE_REQUESTS_MAX: Final = 4
 """Requests of several slices that are decoded at a time; their memory is not counted yet."""
 
 UNGATHERED_MAX: Final = 3
-"""While at most this many requests are under way, none waits for others to join it."""
+"""While at most this many requests are in progress, none waits for others to join it."""
 
 GATHER_BYTES_MAX: Final = 16 * KIB
 """Larger requests never wait for others, because their memory is not counted yet."""
@@ -115,7 +115,7 @@ class BrokerPublishService:
         self._wall_ms = wall_ms
         self._pacer = Pacer()
         self._gathering = Gathering(quiet_ms)
-        self._under_way = 0
+        self._in_progress = 0
         self._large = asyncio.Semaphore(LARGE_REQUESTS_MAX)
         self.memory: Final = PublishMemory(bytes_max)
         self._shared = SharedBatches(
@@ -126,15 +126,17 @@ class BrokerPublishService:
         )
 
     async def publish(self, publication: Publication) -> Published:
-        self._under_way += 1
+        self._in_progress += 1
         released, in_wave = None, False
         try:
             planned = await self._planned(publication)
-            if (self._gathering.is_active or self._under_way > UNGATHERED_MAX) and planned.may_wait:
+            if (
+                self._gathering.is_active or self._in_progress > UNGATHERED_MAX
+            ) and planned.may_wait:
                 in_wave = (await (released := self._gathering.hold())).is_large
             return await self._send(planned, in_wave=in_wave).future
         finally:
-            self._under_way -= 1
+            self._in_progress -= 1
             if released is not None:
                 self._gathering.finished(released)
 
@@ -277,7 +279,7 @@ class BrokerPublishService:
     def _settle(
         self,
         topic: str,
-        chunk: Chunk,
+        chunk: PublishChunk,
         request: PendingPublication,
         appended: asyncio.Future[PartitionAppended],
     ) -> None:
@@ -291,11 +293,11 @@ class BrokerPublishService:
         else:
             request.committed(chunk, result.base_offset, is_repeat=result.is_repeat)
 
-    def _release(self, topic: str, chunk: Chunk) -> None:
+    def _release(self, topic: str, chunk: PublishChunk) -> None:
         self.memory.release(topic, _memory_bytes(chunk))
 
 
-def _memory_bytes(chunk: Chunk) -> int:
+def _memory_bytes(chunk: PublishChunk) -> int:
     """Its records are held twice: as objects, and in a batch."""
     return CHUNK_MEMORY_BYTES + 2 * chunk.size_bytes + RECORD_MEMORY_BYTES * len(chunk.indexes)
 

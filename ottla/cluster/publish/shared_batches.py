@@ -23,13 +23,13 @@ from ottla.cluster.api.forwarding import Forwarder
 from ottla.cluster.api.services import PartitionAppended
 from ottla.cluster.publish.pacer import Pacer
 from ottla.cluster.publish.pending import PendingPublication
-from ottla.cluster.publish.plan import BATCH_UNITS_MAX, Chunk, Plan, builder_for, fill
+from ottla.cluster.publish.plan import BATCH_UNITS_MAX, Plan, PublishChunk, builder_for, fill
 from ottla.model.errors import OttlaError, OutOfOrderSequenceError, RequestTimedOutError
 from ottla.model.ids import TopicId, TopicPartition
 
 
 class _Queued(Struct):
-    chunk: Chunk
+    chunk: PublishChunk
     request: PendingPublication
     wall_ms: int
     batch_bytes_max: int
@@ -45,7 +45,7 @@ class _Queue(Struct):
 
 
 class SharedBatches:
-    """One for a broker."""
+    """A broker's queues of unnumbered chunks, one per partition."""
 
     def __init__(
         self,
@@ -53,7 +53,7 @@ class SharedBatches:
         pacer: Pacer,
         *,
         producer_id: int,
-        released: Callable[[str, Chunk], None],
+        released: Callable[[str, PublishChunk], None],
     ) -> None:
         """``released`` is called once for each chunk, with its topic, when it is no longer held."""
         self._forwarder = forwarder

@@ -28,7 +28,7 @@ METADATA_WAIT_MS: Final = 500
 
 
 class Targets:
-    """One for a broker."""
+    """Resolves the topics of requests, and caches their settings until the next image."""
 
     def __init__(
         self,

@@ -18,7 +18,7 @@ from ottla.cluster.api.services import QuotasService
 from ottla.cluster.controller.catch_up import MetadataCatchUp
 from ottla.cluster.coordinator.shards import CoordinatorShards
 from ottla.cluster.metadata_cache import MetadataCache
-from ottla.cluster.partitions.commit_waiters import REACHED, CommitWaiters
+from ottla.cluster.partitions.commit_waiters import CommitWaiters
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.cluster.partitions.settings import SettingsOf
@@ -50,6 +50,7 @@ from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.record.batch import CONTROL_BIT, TRANSACTIONAL_BIT, RecordBatch, crc_matches
 from ottla.replication.leader import ACKS_ALL
 from ottla.runtime.clock import Clock
+from ottla.runtime.purgatory import Outcome
 
 BACKUP_WAIT_MAX_MS: Final = 5_000
 """How long a request waits for markers or for metadata. Both usually take milliseconds."""
@@ -178,7 +179,7 @@ class BrokerBackupsService:
         outcome = await self._commits.outcome(partition.topic_partition, end_offset, deadline_ms)
         if isinstance(outcome, OttlaError):
             raise outcome
-        if outcome is not REACHED:
+        if outcome is not Outcome.REACHED:
             raise RequestTimedOutError(
                 f"the batches were appended to {partition.topic_partition} but not committed "
                 f"within {PRODUCE_TIMEOUT_DEFAULT_MS} ms; retry"

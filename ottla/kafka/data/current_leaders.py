@@ -16,29 +16,29 @@ from ottla.model.ids import NO_BROKER, BrokerId, LeaderEpoch, TopicPartition
 from ottla.model.image import BrokerImage, ClusterImage
 
 AddressOf = Callable[[BrokerImage, Connection], Address | None]
-"""Where the client of a connection reaches a broker; ``None``: not through its listener."""
+"""Returns a broker's address for a connection's listener, or ``None`` if it lacks that listener."""
 
 CODES: Final = (NotLeaderOrFollowerError.code, FencedLeaderEpochError.code)
 """The errors that come with a leader."""
 
 
 class Cluster(Protocol):
-    """What handlers want to know of the service that describes the cluster."""
+    """The part of the cluster service that these handlers use."""
 
     @property
     def image(self) -> ClusterImage:
-        """The cluster as this broker knows it."""
+        """This broker's current metadata."""
 
 
 class Leader(NamedTuple):
-    """Who leads a partition."""
+    """The leader of a partition."""
 
     broker_id: BrokerId
     epoch: LeaderEpoch
 
 
 class Endpoint(NamedTuple):
-    """Where a broker is."""
+    """A broker's address and rack."""
 
     broker_id: BrokerId
     address: Address
@@ -46,7 +46,7 @@ class Endpoint(NamedTuple):
 
 
 class CurrentLeaders:
-    """Looks them up in the metadata as it is now."""
+    """Looks up leaders and their addresses in the current metadata."""
 
     def __init__(self, cluster: Cluster, address_of: AddressOf) -> None:
         self._cluster = cluster

@@ -24,7 +24,7 @@ class DeleteRecordsHandler:
     async def __call__(
         self, context: RequestContext, request: DeleteRecordsRequest
     ) -> DeleteRecordsResponse:
-        """Answer each partition by itself, with the log start that it has now."""
+        """Respond with each partition's new log start offset, or its error."""
         del context
         before = [
             (TopicPartition(topic.name, requested.partition_index), Offset(requested.offset))
@@ -40,15 +40,15 @@ class DeleteRecordsHandler:
         remaining = iter(results)
         topics = []
         for topic in request.topics:
-            answer = DeleteRecordsTopicResult(name=topic.name)
+            entry = DeleteRecordsTopicResult(name=topic.name)
             for requested in topic.partitions:
                 result = next(remaining)
-                answer.partitions.append(
+                entry.partitions.append(
                     DeleteRecordsPartitionResult(
                         partition_index=requested.partition_index,
                         low_watermark=NO_OFFSET if isinstance(result, OttlaError) else result,
                         error_code=result.code if isinstance(result, OttlaError) else 0,
                     )
                 )
-            topics.append(answer)
+            topics.append(entry)
         return DeleteRecordsResponse(topics=topics)

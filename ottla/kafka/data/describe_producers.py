@@ -26,7 +26,7 @@ class DescribeProducersHandler:
     async def __call__(
         self, context: RequestContext, request: DescribeProducersRequest
     ) -> DescribeProducersResponse:
-        """Answer each partition by itself."""
+        """Respond with each partition's producers, or its error."""
         del context
         requested = [
             TopicPartition(topic.name, partition)
@@ -40,7 +40,7 @@ class DescribeProducersHandler:
         remaining = iter(results)
         topics = []
         for topic in request.topics:
-            answer = TopicResponse(name=topic.name)
+            entry = TopicResponse(name=topic.name)
             for partition in topic.partition_indexes:
                 result = next(remaining)
                 described = PartitionResponse(partition_index=partition)
@@ -48,8 +48,8 @@ class DescribeProducersHandler:
                     described.error_code, described.error_message = result.code, str(result)
                 else:
                     described.active_producers = [_state(entry) for entry in result]
-                answer.partitions.append(described)
-            topics.append(answer)
+                entry.partitions.append(described)
+            topics.append(entry)
         return DescribeProducersResponse(topics=topics)
 
 

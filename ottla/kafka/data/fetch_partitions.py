@@ -51,7 +51,7 @@ class Translation:
         """The partitions of topics whose ids are unknown; the service is not asked for them."""
 
     def advance(self, image: ClusterImage) -> bool:
-        """Translate by ``image`` from now on, unless it changes a name; return whether not."""
+        """Switch to ``image`` and return true, unless it changes the name of a topic id."""
         if image.topic_names is not self._image.topic_names and any(
             name_of(key, image) != name for key, name in self.names.items()
         ):
@@ -60,7 +60,7 @@ class Translation:
         return True
 
     def add(self, named: Named) -> list[PartitionToFetch]:
-        """Translate partitions; of one that is named twice, the last entry counts."""
+        """Translate partitions; if one is listed twice, its last entry counts."""
         read_committed, from_follower, rack = self.options
         wanted: dict[TopicPartition, PartitionToFetch] = {}
         for given, partitions in named:
@@ -108,7 +108,7 @@ class Translation:
 
 
 class SessionReader:
-    """The session of the service that stands behind one of Kafka's."""
+    """The fetch service's session that serves one Kafka fetch session."""
 
     __slots__ = ("session", "translation")
 

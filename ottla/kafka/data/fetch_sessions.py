@@ -52,9 +52,9 @@ fetches without a session instead.
 
 NO_SESSION: Final = 0
 FIRST_EPOCH: Final = 0
-"""Begins a session."""
+"""The epoch that starts a session."""
 LAST_EPOCH: Final = -1
-"""Ends one, and asks for none."""
+"""The epoch that closes a session, or fetches without one."""
 _EPOCH_MAX: Final = 2**31 - 1
 
 
@@ -122,7 +122,7 @@ class Session:
             )
 
     def update(self, request: SessionRequest) -> None:
-        """Add, move and forget partitions, and go on to the next epoch."""
+        """Add, move and forget partitions, and advance the epoch."""
         for key, named in request.partitions:
             if not named:
                 continue
@@ -178,7 +178,7 @@ class Session:
 
 
 class FetchSessions:
-    """The sessions of one broker, the longest unused first."""
+    """The sessions of one broker, the least recently used first."""
 
     def __init__(
         self,
@@ -187,7 +187,7 @@ class FetchSessions:
         sessions_max: int = FETCH_SESSIONS_MAX,
         partitions_max: int = FETCH_SESSION_PARTITIONS_MAX,
     ) -> None:
-        """Keep sessions; ``new_id`` returns some number above 0 that is hard to guess."""
+        """``new_id`` returns a positive number that is hard to guess."""
         self._new_id = new_id
         self._sessions_max = sessions_max
         self._partitions_max = partitions_max
@@ -207,8 +207,8 @@ class FetchSessions:
 
         Raises:
             FetchSessionIdNotFoundError: there is no such session of this principal.
-            InvalidFetchSessionEpochError: the session goes on at another epoch, or is in use.
-            FetchSessionTopicIdError: the session names topics in another way.
+            InvalidFetchSessionEpochError: the session expects another epoch, or is in use.
+            FetchSessionTopicIdError: the session identifies topics differently.
         """
         session = self._of(request)
         if request.epoch in (FIRST_EPOCH, LAST_EPOCH):
@@ -227,7 +227,7 @@ class FetchSessions:
         self._partition_count += session.partition_count
         session.used_ms, session.is_busy = now_ms, True
         self._sessions[session.session_id] = self._sessions.pop(session.session_id)
-        if not self._make_room(0, 0, now_ms):
+        if not self._evict_for(0, 0, now_ms):
             self._remove(session)
             raise _not_found(request.session_id)
         if not session.topics:
@@ -236,9 +236,9 @@ class FetchSessions:
         return session
 
     def finish(self, session: Session, now_ms: int) -> int:
-        """Return the id for a response with results. A new session gets one if there is room."""
+        """Return the id for a response with results. A new session gets one if a slot is free."""
         is_new = session.session_id == NO_SESSION and session.topics
-        if is_new and self._make_room(1, session.partition_count, now_ms):
+        if is_new and self._evict_for(1, session.partition_count, now_ms):
             while session.session_id == NO_SESSION or session.session_id in self._sessions:
                 session.session_id = self._new_id()
             session.used_ms = now_ms
@@ -247,7 +247,7 @@ class FetchSessions:
         return session.session_id
 
     def release(self, session: Session) -> None:
-        """End the request of :meth:`begin`, however it went."""
+        """End the request of :meth:`begin`, whatever its outcome."""
         session.is_busy = False
         if self._sessions.get(session.session_id) is not session:
             session.close_reader()
@@ -258,7 +258,7 @@ class FetchSessions:
             return None
         return session
 
-    def _make_room(self, sessions: int, partitions: int, now_ms: int) -> bool:
+    def _evict_for(self, sessions: int, partitions: int, now_ms: int) -> bool:
         while (
             len(self._sessions) + sessions > self._sessions_max
             or self._partition_count + partitions > self._partitions_max

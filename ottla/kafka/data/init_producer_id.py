@@ -1,7 +1,7 @@
-"""``InitProducerId``: an identity for an idempotent producer, or for one with transactions.
+"""``InitProducerId``: assigns an id and an epoch to an idempotent or transactional producer.
 
-The latter has a transactional id, whose coordinator ends what an earlier producer left open, and
-fences that producer.
+For a transactional id, the coordinator first ends the transaction that an earlier producer left
+open, and fences that producer.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 
 _FENCED_FROM: Final = 4
-_OF_COORDINATORS: Final = (
+_COORDINATOR_ERRORS: Final = (
     ConcurrentTransactionsError,
     CoordinatorNotAvailableError,
     NotCoordinatorError,
@@ -36,7 +36,7 @@ _OF_COORDINATORS: Final = (
 
 class InitProducerIdHandler:
     api = Api(ApiKey.INIT_PRODUCER_ID, 0, 5)
-    """Version 6 prepares transactions for two phases, and is not stable in Kafka 4.4."""
+    """Version 6 adds two-phase commit, and is not stable in Kafka 4.4."""
 
     def __init__(self, producer_ids: ProducerIdsService, transactions: TransactionsService) -> None:
         self._producer_ids = producer_ids
@@ -45,7 +45,7 @@ class InitProducerIdHandler:
     async def __call__(
         self, context: RequestContext, request: InitProducerIdRequest
     ) -> InitProducerIdResponse:
-        """Answer with a fresh id, or the one in the request with its epoch raised."""
+        """Respond with a new id, or with the request's id and a higher epoch."""
         try:
             producer_id, epoch = await self._init(request)
         except OttlaError as error:
@@ -70,10 +70,9 @@ class InitProducerIdHandler:
 
 
 def _code(error: OttlaError, version: int) -> int:
-    if isinstance(error, _OF_COORDINATORS):
+    if isinstance(error, _COORDINATOR_ERRORS):
         return error.code
-    # Kafka's answer while it waits for a block of ids; not every client knows another error here
-    # after which it should try again.
+    # Kafka returns this error while it waits for a block of ids. Some clients retry no other.
     if error.retriable:
         return CoordinatorLoadInProgressError.code
     return code_for(error, version, fenced_from=_FENCED_FROM)

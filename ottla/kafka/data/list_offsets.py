@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
+from ottla.cluster.api.request_errors import named_twice
 from ottla.cluster.api.services import OffsetFound, OffsetsService, OffsetToFind, SpecialPosition
 from ottla.kafka.handling import Api, RequestContext
 from ottla.model.errors import (
-    InvalidRequestError,
     LeaderNotAvailableError,
     OffsetNotAvailableError,
     OttlaError,
@@ -33,13 +33,13 @@ _POSITIONS: Final = {
     -1: (1, SpecialPosition.LATEST),
     -2: (1, SpecialPosition.EARLIEST),
     -3: (7, SpecialPosition.MAX_TIMESTAMP),
-    -4: (8, SpecialPosition.EARLIEST),  # on the broker's own disk
-    -5: (9, SpecialPosition.EARLIEST),  # the latest in slower storage
-    -6: (11, SpecialPosition.EARLIEST),  # the earliest that is still to go there
+    -4: (8, SpecialPosition.EARLIEST),  # the earliest local offset
+    -5: (9, SpecialPosition.EARLIEST),  # the latest tiered offset
+    -6: (11, SpecialPosition.EARLIEST),  # the earliest offset that awaits its upload
 }
-"""What each negative timestamp means, and since which version."""
-_NOWHERE: Final = (-5, -6)
-"""There is no such position in any partition; it must be one that is led here all the same."""
+"""The first version that supports each negative timestamp, and its position."""
+_TIERED: Final = (-5, -6)
+"""No partition has these positions, but the lookup still checks that this broker leads it."""
 _NOTHING: Final = OffsetFound(NO_OFFSET, NO_TIMESTAMP_MS, LeaderEpoch(-1))
 
 _OFFSET_NOT_AVAILABLE_FROM: Final = 5
@@ -55,7 +55,7 @@ class ListOffsetsHandler:
     async def __call__(
         self, context: RequestContext, request: ListOffsetsRequest
     ) -> ListOffsetsResponse:
-        """Answer each partition by itself."""
+        """Respond with each partition's offset, or its error."""
         version = context.api_version
         named = Counter(
             (topic.name, partition.partition_index)
@@ -74,7 +74,7 @@ class ListOffsetsHandler:
                 partition = TopicPartition(topic.name, requested.partition_index)
                 query = _query(partition, requested, version, read_committed=read_committed)
                 if named[partition] > 1:
-                    _fill(response, _named_twice(partition), version)
+                    _fill(response, named_twice(partition), version)
                 elif isinstance(query, OffsetToFind):
                     queries.append(query)
                     expected.append((response, requested.timestamp))
@@ -85,7 +85,7 @@ class ListOffsetsHandler:
         except OttlaError as error:
             results = [error] * len(queries)
         for (response, timestamp), result in zip(expected, results, strict=True):
-            found = timestamp in _NOWHERE and isinstance(result, OffsetFound)
+            found = timestamp in _TIERED and isinstance(result, OffsetFound)
             _fill(response, _NOTHING if found else result, version)
         return ListOffsetsResponse(topics=topics)
 
@@ -97,7 +97,7 @@ def _query(
     *,
     read_committed: bool,
 ) -> OffsetToFind | OttlaError:
-    """Say it in the service's words, or why that is not possible."""
+    """Translate one partition into the service's query, or return its error."""
     position: SpecialPosition | int = requested.timestamp
     if requested.timestamp < 0:
         since, position = _POSITIONS.get(
@@ -129,7 +129,3 @@ def _code(error: OttlaError, version: int) -> int:
     if isinstance(error, OffsetNotAvailableError) and version < _OFFSET_NOT_AVAILABLE_FROM:
         return LeaderNotAvailableError.code
     return error.code
-
-
-def _named_twice(partition: TopicPartition) -> InvalidRequestError:
-    return InvalidRequestError(f"the request has {partition} more than once; specify it once")

@@ -32,7 +32,7 @@ class OffsetForLeaderEpochHandler:
     async def __call__(
         self, context: RequestContext, request: OffsetForLeaderEpochRequest
     ) -> OffsetForLeaderEpochResponse:
-        """Answer each partition by itself; -1 for both where there was no such epoch."""
+        """Respond with each partition's epoch and end offset; both are -1 for an unknown epoch."""
         del context
         queries = [
             EpochToFind(
@@ -52,7 +52,7 @@ class OffsetForLeaderEpochHandler:
         remaining = iter(results)
         topics = []
         for topic in request.topics:
-            answer = OffsetForLeaderTopicResult(topic=topic.topic)
+            entry = OffsetForLeaderTopicResult(topic=topic.topic)
             for requested in topic.partitions:
                 result = next(remaining)
                 end = EpochEndOffset(
@@ -62,6 +62,6 @@ class OffsetForLeaderEpochHandler:
                     end.error_code = result.code
                 elif result is not None:
                     end.leader_epoch, end.end_offset = result
-                answer.partitions.append(end)
-            topics.append(answer)
+                entry.partitions.append(end)
+            topics.append(entry)
         return OffsetForLeaderEpochResponse(topics=topics)

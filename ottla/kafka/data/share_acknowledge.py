@@ -7,6 +7,7 @@ from functools import partial
 from itertools import groupby
 from typing import Final
 
+from ottla.cluster.api.request_errors import unknown_topic_id
 from ottla.cluster.api.share import PartitionAcknowledged, PartitionToAcknowledge
 from ottla.kafka.data.current_leaders import CODES, Cluster, CurrentLeaders, Leader
 from ottla.kafka.data.share_sessions import (
@@ -23,7 +24,6 @@ from ottla.model.errors import (
     InvalidShareSessionEpochError,
     NotLeaderOrFollowerError,
     OttlaError,
-    UnknownTopicIdError,
 )
 from ottla.model.ids import BrokerId, TopicId, TopicPartition
 from ottla.model.image import ClusterImage
@@ -43,11 +43,6 @@ def name_of(partition: SharePartitionId, image: ClusterImage) -> TopicPartition 
     """Return a partition with the name of its topic; ``None`` for an unknown id."""
     topic = image.topic_names.get(partition.topic_id)
     return None if topic is None else TopicPartition(topic, partition.partition)
-
-
-def unknown_topic_id(partition: SharePartitionId) -> UnknownTopicIdError:
-    """Return the error for a partition that has no :func:`name_of`."""
-    return UnknownTopicIdError(f"no topic has the id {partition.topic_id}; refresh the metadata")
 
 
 class PartitionErrors:
@@ -93,7 +88,7 @@ class Acknowledging:
                 name = name_of(key, image)
                 self._errors[key] = None
                 if name is None:
-                    self._errors[key] = unknown_topic_id(key)
+                    self._errors[key] = unknown_topic_id(key.topic_id)
                     continue
                 try:
                     ranges = list(_ranges(each.acknowledgement_batches, may_renew=may_renew))

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
+from ottla.cluster.api.request_errors import unknown_topic_id
 from ottla.cluster.api.services import QuotasService
 from ottla.cluster.api.share import AcquireLimits, PartitionAcquired, PartitionToShare
 from ottla.kafka.data.current_leaders import Cluster, CurrentLeaders
@@ -18,7 +19,6 @@ from ottla.kafka.data.share_acknowledge import (
     Acknowledging,
     PartitionErrors,
     name_of,
-    unknown_topic_id,
 )
 from ottla.kafka.data.share_sessions import (
     CLOSING_EPOCH,
@@ -160,7 +160,7 @@ class ShareFetchHandler:
         for key in list(session.inactive):
             name = name_of(key, image)
             if name is None:
-                fetched[key] = unknown_topic_id(key)
+                fetched[key] = unknown_topic_id(key.topic_id)
                 continue
             del session.inactive[key]
             previous = session.reading.get(name)

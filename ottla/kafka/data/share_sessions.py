@@ -41,7 +41,7 @@ class KafkaShareSession:
         self.reading: Final[dict[TopicPartition, SharePartitionId]] = {}
         self.inactive: Final[dict[SharePartitionId, None]] = {}
         """Partitions that the service does not read: new ones, and those that failed. They stay in
-        the session until the client forgets them, and every fetch tries them again."""
+        the session until the client forgets them, and every fetch retries them."""
 
     def add(self, partitions: Iterable[SharePartitionId]) -> None:
         """Add partitions; raises :exc:`InvalidRequestError` if there are too many."""

@@ -1,4 +1,4 @@
-"""``WriteTxnMarkers``: end a transaction that has no coordinator any more.
+"""``WriteTxnMarkers``: ends a transaction that no longer has a coordinator.
 
 Ottla's brokers use their own call for markers (``transaction_markers.proto``). This
 request serves ``kafka-transactions.sh abort``, which identifies a producer by the values from
@@ -7,11 +7,11 @@ request serves ``kafka-transactions.sh abort``, which identifies a producer by t
 
 from __future__ import annotations
 
+from ottla.cluster.api.request_errors import check_partition_count
 from ottla.cluster.api.transactions import TransactionMarker, TransactionMarkersService
 from ottla.kafka.handling import Api, RequestContext
-from ottla.model.errors import InvalidRequestError, OttlaError
+from ottla.model.errors import OttlaError
 from ottla.model.ids import ProducerEpoch, ProducerId, TopicPartition
-from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
 from ottla.model.transactions import ProducerIdentity
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.write_txn_markers import (
@@ -33,19 +33,19 @@ class WriteTxnMarkersHandler:
     async def __call__(
         self, context: RequestContext, request: WriteTxnMarkersRequest
     ) -> WriteTxnMarkersResponse:
-        """Answer for each partition by itself, once the in-sync replicas have the markers."""
+        """Respond with each partition's result, once the in-sync replicas have the markers."""
         del context
         markers = list(map(_marker, request.markers))
         try:
-            _check_count(markers)
+            check_partition_count(sum(len(marker.partitions) for marker in markers))
             results = await self._markers.write_markers(markers)
         except OttlaError as error:
             results = [[error] * len(marker.partitions) for marker in markers]
         response = WriteTxnMarkersResponse()
         for requested, outcomes in zip(request.markers, results, strict=True):
             codes = iter([0 if outcome is None else outcome.code for outcome in outcomes])
-            answer = WritableTxnMarkerResult(producer_id=requested.producer_id)
-            answer.topics = [
+            entry = WritableTxnMarkerResult(producer_id=requested.producer_id)
+            entry.topics = [
                 WritableTxnMarkerTopicResult(
                     name=topic.name,
                     partitions=[
@@ -57,7 +57,7 @@ class WriteTxnMarkersHandler:
                 )
                 for topic in requested.topics
             ]
-            response.markers.append(answer)
+            response.markers.append(entry)
         return response
 
 
@@ -74,11 +74,3 @@ def _marker(requested: WritableTxnMarker) -> TransactionMarker:
             for number in topic.partition_indexes
         ],
     )
-
-
-def _check_count(markers: list[TransactionMarker]) -> None:
-    count = sum(len(marker.partitions) for marker in markers)
-    if count > PARTITIONS_PER_REQUEST_MAX:
-        raise InvalidRequestError(
-            f"the request has {count} partitions; specify at most {PARTITIONS_PER_REQUEST_MAX}"
-        )

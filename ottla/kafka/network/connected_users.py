@@ -11,7 +11,7 @@ _USER = "User:"
 
 
 class ConnectedUsers:
-    """Of all connections of a broker."""
+    """The number of Kafka connections that each user has to this broker."""
 
     def __init__(self, quotas: QuotasService) -> None:
         self._quotas = quotas

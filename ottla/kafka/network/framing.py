@@ -39,16 +39,16 @@ next one, up to this limit. Producers send many requests of the same size.
 
 SIZE_BYTES: Final = 4
 START_BYTES: Final = 8
-"""Size, kind and version."""
+"""The size, API key and version at the start of a request."""
 _START: Final = Struct(">ihh")
 _FRAME_BYTES_MIN: Final = 8
-"""Kind, version and correlation id."""
+"""The API key, version and correlation id, which every request has."""
 
 _BARE_TOKEN: Final = (int(ApiKey.SASL_AUTHENTICATE), BARE_TOKEN_VERSION)
 
 _CAPACITY_MIN: Final = 2_048
 
-_OF_OTHER_PROTOCOLS: Final = (
+_OTHER_PROTOCOLS: Final = (
     (b"\x16\x03", "TLS, but this listener is plaintext"),
     (b"GET ", "HTTP, which is served on another port"),
     (b"POST", "HTTP, which is served on another port"),
@@ -63,16 +63,15 @@ class Frame(msgspec.Struct, frozen=True, gc=False):
     api_version: int
     content: memoryview
     size: int
-    """To be given back to the :class:`~ottla.runtime.request_memory.Claim`."""
+    """The bytes to release to the :class:`~ottla.runtime.request_memory.Claim`."""
 
 
 CheckSize = Callable[[int, int, int], None]
-"""Raises :exc:`DisconnectError` for a kind or version of request that is not served, or may not
-have this size."""
+"""Raises :exc:`DisconnectError` for an unsupported API or version, or an oversized request."""
 
 
 class FrameReader:
-    """Of one connection."""
+    """Splits the bytes of one connection into requests."""
 
     __slots__ = (
         "_api",
@@ -107,25 +106,25 @@ class FrameReader:
         self._start = b""
         """The first bytes of a request, if there are too few to know its size."""
         self._size = 0
-        """Of the request in ``_buffer``."""
+        """The size of the request in ``_buffer``."""
         self._api = (0, 0)
         self._buffer: bytearray | None = None
         self._filled = 0
         self._trusted = _CAPACITY_MIN
         self.frames: list[Frame] = []
-        """Take what is whole."""
+        """The complete requests, which the caller removes."""
 
     @property
-    def is_within_a_request(self) -> bool:
-        """Whether a request has begun and is not whole."""
+    def has_partial_request(self) -> bool:
+        """Whether part of a request has been received."""
         return self._buffer is not None or bool(self._start)
 
     @property
     def expected_bytes(self) -> int:
-        """Of the request that has begun; 0 if that is not known, or none has."""
+        """The size of the partial request; 0 if there is none, or its size is unknown."""
         return self._size if self._buffer is not None else 0
 
-    def room(self) -> memoryview:
+    def next_buffer(self) -> memoryview:
         """Return where to receive the next bytes."""
         if self._buffer is None:
             return self._shared
@@ -133,16 +132,16 @@ class FrameReader:
         return memoryview(self._buffer)[self._filled :]
 
     def received(self, count: int) -> bool:
-        """Look at ``count`` bytes in :meth:`room`.
+        """Process ``count`` new bytes in :meth:`next_buffer`.
 
-        Returns whether to go on receiving; if not, there is no memory for the rest of the request,
-        and :meth:`grow` must be called when the claim says that there is.
+        Returns whether to continue reading; if not, there is no memory for the rest of the request,
+        and :meth:`grow` must be called when the claim is granted.
 
         Raises:
-            DisconnectError: what has come is no request that is served; receive no more.
+            DisconnectError: the bytes are not a supported request; stop reading.
         """
         if self._buffer is None:
-            return self._cut(count)
+            return self._split(count)
         self._filled += count
         if self._filled == self._size:
             self._finish_large()
@@ -150,31 +149,31 @@ class FrameReader:
         return self._filled < len(self._buffer) or self._extend()
 
     def grow(self) -> None:
-        """Use the memory that was waited for."""
+        """Enlarge the buffer, after its memory was granted."""
         begun = self._buffer
         assert begun is not None
         self._buffer = unfilled(self._next_capacity())
         memoryview(self._buffer)[: self._filled] = memoryview(begun)[: self._filled]
 
     def forget(self) -> None:
-        """Nothing more will come."""
+        """Free the buffers of a closed connection."""
         self._buffer = None
         self._start = b""
         self.frames = []
 
-    def _cut(self, end: int) -> bool:
-        """Take whole requests out of the shared buffer, and begin the one that is not whole."""
+    def _split(self, end: int) -> bool:
+        """Copy complete requests out of the shared buffer, and keep a partial one."""
         view, position = self._shared, 0
         if self._start:
             view = memoryview(self._start + view[:end])
             end = len(view)
             self._start = b""
         if self._sasl is not None and self._sasl.expects_bare_token:
-            return self._cut_token(view[:end])
+            return self._split_token(view[:end])
         while end - position >= START_BYTES:
             size, api_key, api_version = _START.unpack_from(view, position)
             if not _FRAME_BYTES_MIN <= size <= self._bytes_max:
-                raise _refusal(size, view[position : position + START_BYTES])
+                raise _invalid_size(size, view[position : position + START_BYTES])
             self._check_size(size, api_key, api_version)
             position += SIZE_BYTES
             if end - position < size:
@@ -187,7 +186,7 @@ class FrameReader:
             self._start = bytes(view[position:end])
         return True
 
-    def _cut_token(self, received: memoryview) -> bool:
+    def _split_token(self, received: memoryview) -> bool:
         """Take or begin one bare token; the client awaits its response before it sends more."""
         if len(received) < SIZE_BYTES:
             self._start = bytes(received)
@@ -236,10 +235,10 @@ class FrameReader:
         self._claim.received()
 
 
-def _refusal(size: int, start: memoryview) -> DisconnectError:
-    """Say what kind of bytes these might be, if they are no request."""
+def _invalid_size(size: int, start: memoryview) -> DisconnectError:
+    """Return the error for an invalid size; it names the protocol if it is a known one."""
     content = bytes(start)
-    for prefix, what in _OF_OTHER_PROTOCOLS:
+    for prefix, what in _OTHER_PROTOCOLS:
         if content.startswith(prefix):
             return DisconnectError(f"the client's data looks like {what}")
     return DisconnectError(f"invalid request size of {size} bytes")

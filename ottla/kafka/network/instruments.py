@@ -9,7 +9,7 @@ from ottla.metrics.registry import OK, BrokerMetrics
 from ottla.model.errors import ERRORS_BY_CODE
 
 METHOD_PREFIX: Final = "kafka."
-"""Before the name of an API in the label ``method``, where gRPC's methods stand as well."""
+"""Precedes the name of an API in the label ``method``, which also has gRPC's methods."""
 
 
 class ApiInstruments:
@@ -20,7 +20,7 @@ class ApiInstruments:
     def __init__(self, metrics: BrokerMetrics, name: str) -> None:
         self._method = METHOD_PREFIX + name
         self._metrics = metrics
-        # Made when first needed: most kinds of request never come.
+        # Created at first use, because most APIs are never called.
         self._ok: CounterSeries | None = None
         self._seconds: HistogramSeries | None = None
 
@@ -53,13 +53,13 @@ class KafkaInstruments:
         self.sent = metrics.kafka.sent_bytes.inc
 
     def api(self, name: str) -> ApiInstruments:
-        """Return the counters of one kind of request, to be kept."""
+        """Return the counters of one kind of request; the caller keeps them."""
         return ApiInstruments(self._metrics, name)
 
     def connections_changed(self, listener: str, count: int) -> None:
         """Record how many connections are open at a listener."""
         self._metrics.kafka.connections.labels(listener).set(count)
-        # There from the first connection on: Prometheus sees no increase in a series that is new.
+        # Created early, because Prometheus sees no increase in a new series.
         self._metrics.kafka.refused_connections.labels(listener)
 
     def connection_refused(self, listener: str) -> None:
@@ -68,6 +68,6 @@ class KafkaInstruments:
 
 
 def error_name(code: int) -> str:
-    """Return Kafka's name of an error code, as far as it has a class here."""
+    """Return Kafka's name of an error code, or its number if Ottla has no class for it."""
     kind = ERRORS_BY_CODE.get(code)
     return str(code) if kind is None else kind.name

@@ -43,14 +43,14 @@ HANDSHAKE_FAILED: Final = Event("kafka.handshake_failed", Severity.WARNING)
 _MAPPED: Final = "::ffff:"
 
 Admit = Callable[[str, str], int | None]
-"""With the listener and a client's host: the number of its connection, or ``None`` if there are
-too many."""
+"""Takes a listener's name and a client's host. Returns the number of the connection, or ``None`` if
+it exceeds a limit."""
 
 Released = Callable[[int], None]
-"""The connection of that number is gone."""
+"""Called with the number of a connection that has closed."""
 
 Connect = Callable[[Connection], KafkaConnection]
-"""Make the protocol of a connection."""
+"""Creates the protocol of a connection."""
 
 
 class Listener:
@@ -65,7 +65,7 @@ class Listener:
         released: Released,
         connect: Connect,
     ) -> None:
-        """``tls`` is asked with each connection for how to encrypt it."""
+        """``tls`` returns the current TLS context for each new connection."""
         self.config = config
         self._tls = tls
         self._admit = admit
@@ -75,15 +75,15 @@ class Listener:
         self._connecting: set[asyncio.Task[None]] = set()
         self._retries: dict[socket.socket, asyncio.TimerHandle] = {}
         self.address = config.listen
-        """With the port that there is, once bound."""
+        """After :meth:`bind`, it has the actual port."""
 
     def __repr__(self) -> str:
         return f"<Listener {self.config.name} {self.address}>"
 
     async def bind(self) -> None:
-        """Take the address; clients cannot connect yet.
+        """Bind the address; clients cannot connect yet.
 
-        Raises :exc:`OSError` if it cannot be had, with the address as ``filename``.
+        Raises :exc:`OSError` if it cannot be bound, with the address as ``filename``.
         """
         host, port = self.config.listen
         try:
@@ -105,7 +105,7 @@ class Listener:
             self._accept_from(listening)
 
     def close(self) -> None:
-        """Accept nothing any more. Harmless if closed already."""
+        """Stop accepting connections. Harmless if closed already."""
         for listening in self._sockets:
             if listening in self._retries:
                 self._retries.pop(listening).cancel()
@@ -114,7 +114,7 @@ class Listener:
         self._sockets = []
 
     async def wait_closed(self) -> None:
-        """Give up connections that are not made yet, and wait for that."""
+        """Cancel the handshakes in progress, and wait until they have ended."""
         for task in self._connecting:
             task.cancel()
         if self._connecting:
@@ -130,7 +130,7 @@ class Listener:
                 accepted, peer = listening.accept()
             except (BlockingIOError, InterruptedError, ConnectionAbortedError):
                 return
-            except OSError as error:  # no more descriptors, no memory, trouble of the network
+            except OSError as error:  # out of descriptors or memory, or a network error
                 self._accept_later(listening, error)
                 return
             client = _address(peer)
@@ -143,7 +143,7 @@ class Listener:
             task.add_done_callback(self._connecting.discard)
 
     def _accept_later(self, listening: socket.socket, error: OSError) -> None:
-        """Leave connections to the kernel for a while."""
+        """Pause accepting; new connections wait in the kernel's backlog."""
         emit(ACCEPTING_FAILED, listener=self.config.name, reason=error.strerror)
         loop = asyncio.get_running_loop()
         loop.remove_reader(listening)
@@ -181,7 +181,7 @@ class Listener:
                 lambda: protocol, accepted, ssl=self._tls and self._tls(), **timeouts
             )
             made = protocol
-        except OSError as error:  # those of TLS and time-outs among them
+        except OSError as error:  # including TLS errors and timeouts
             if self._tls is not None:
                 reason = why_no_handshake(error)
                 emit(
@@ -199,6 +199,6 @@ class Listener:
 
 
 def _address(place: tuple[str | int, ...]) -> Address:
-    """Return a socket's address; an IPv4 one that came to an IPv6 socket as what it is."""
+    """Return a socket's address; an IPv4-mapped one as plain IPv4."""
     host, port = str(place[0]), int(place[1])
     return Address(host.removeprefix(_MAPPED).partition("%")[0], port)

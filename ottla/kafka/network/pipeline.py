@@ -62,7 +62,7 @@ disk. One second of a fast disk; by default, clients have five requests in fligh
 """
 
 _TURN_S: Final = 0.002
-"""A client that sends one request after another lets others have their turn this often."""
+"""A connection with many waiting requests yields to the others this often."""
 
 
 class Outlet(Protocol):
@@ -72,30 +72,30 @@ class Outlet(Protocol):
         """Send the parts of a response, one after another; then release its memory."""
 
     def may_begin(self) -> bool:
-        """Whether responses are taken; if not, :meth:`Pipeline.look_again` is called when so."""
+        """Whether the client reads its responses; if not, :meth:`Pipeline.resume` follows later."""
 
     def identified(self, principal: str) -> None:
-        """The client has proved who it is; :exc:`DisconnectError` if it may not stay."""
+        """Note the authenticated principal; raises :exc:`DisconnectError` if it is over quota."""
 
     def set_full(self, *, is_full: bool) -> None:
         """Pause reading because too many requests are waiting, or resume it."""
 
-    def answered(self, size: int) -> None:
-        """The ``size`` bytes of a request are not needed any more."""
+    def finished(self, size: int) -> None:
+        """Release the ``size`` bytes of a finished request."""
 
     def ended(self, error: BaseException, request: Request) -> None:
-        """Nothing is handled any more, because of what came of this request."""
+        """Close the connection, because ``request`` failed with ``error``."""
 
 
 class Pipeline:
-    """Of one connection."""
+    """Handles the requests of one connection in order."""
 
     def __init__(self, dispatch: Dispatch, connection: Connection, outlet: Outlet) -> None:
         self._dispatcher = Dispatcher(dispatch)
         self._connection = connection
         self._outlet = outlet
         self._context = copy_context()
-        """Of all requests of the connection, so that services know who sent them."""
+        """The context of all requests of the connection, which tells services the caller."""
         self._context.run(CALLER.set, Caller(connection.principal, connection.client.host))
         self._waiting: deque[Frame] = deque()
         self._waiting_bytes = 0
@@ -106,28 +106,28 @@ class Pipeline:
         """Whether the worker's request is a Produce."""
         self._line: deque[Request] = deque()
         self._line_bytes = 0
-        self._will_look_again = False
+        self._will_resume = False
         self._mute: asyncio.TimerHandle | None = None
         self._is_closing = False
         self._is_cancelled = False
-        self._last_words: tuple[OttlaError, Request] | None = None
-        """Why the connection is closed once everything before has been answered."""
+        self._closing_error: tuple[OttlaError, Request] | None = None
+        """The error that closes the connection after the earlier responses are sent."""
         self.requests_begun = 0
-        """Since the connection was opened."""
+        """The number of requests since the connection was opened."""
 
     @property
     def is_busy(self) -> bool:
-        """Whether a request waits or is under way."""
+        """Whether a request is waiting or in progress."""
         return self._worker is not None or bool(self._line) or bool(self._waiting)
 
     def add(self, frames: Sequence[Frame]) -> None:
-        """Handle these after those that came before."""
+        """Queue received requests, and begin as many as possible."""
         if self._is_closing:
             return
         self._waiting += frames
         for frame in frames:
             self._waiting_bytes += frame.size
-        if not self._will_look_again:
+        if not self._will_resume:
             self._context.run(self._begin_waiting)
         if self._waiting:
             self._check_full()
@@ -141,14 +141,14 @@ class Pipeline:
             self._is_full = is_full
             self._outlet.set_full(is_full=is_full)
 
-    def look_again(self) -> None:
+    def resume(self) -> None:
         """Begin the next request in the next turn of the event loop, if that is possible then."""
-        if self._waiting and not self._will_look_again:
-            self._will_look_again = True
+        if self._waiting and not self._will_resume:
+            self._will_resume = True
             self._loop.call_soon(self._begin_waiting, context=self._context)
 
     def close(self) -> None:
-        """Begin nothing more. What is under way goes on, and is answered."""
+        """Begin no more requests. Those in progress still get their responses."""
         self._is_closing = True
         self._waiting.clear()
         self._waiting_bytes = 0
@@ -166,32 +166,32 @@ class Pipeline:
         for request in self._line:
             request.abandon()
         self._line.clear()
-        self._last_words = None
+        self._closing_error = None
 
     def left(self) -> None:
-        """Stop everything but what the client, who has gone, still sent to be appended.
+        """Cancel everything except the Produce requests of a client that has disconnected.
 
-        Many send without asking for an acknowledgement and hang up at once; all that arrived
-        counts, as in Kafka.
+        A producer with ``acks=0`` may disconnect right after sending. All its records are appended,
+        as in Kafka.
         """
-        unheard = deque(frame for frame in self._waiting if frame.api_key == ApiKey.PRODUCE)
+        unserved = deque(frame for frame in self._waiting if frame.api_key == ApiKey.PRODUCE)
         appending = self._worker if self._worker_appends else None
         if appending is None:
             self.cancel()
-            self._append_unheard(unheard)
+            self._append_unserved(unserved)
             return
         self._worker = None
         self.cancel()
         self._worker = appending
 
-        def go_on(task: asyncio.Task[None]) -> None:
+        def append_rest(task: asyncio.Task[None]) -> None:
             if not task.cancelled() and task.exception() is None:
-                self._append_unheard(unheard)
+                self._append_unserved(unserved)
 
-        appending.add_done_callback(go_on)
+        appending.add_done_callback(append_rest)
 
-    def _append_unheard(self, frames: deque[Frame]) -> None:
-        """Append the first, then the others, without responses."""
+    def _append_unserved(self, frames: deque[Frame]) -> None:
+        """Handle Produce requests one after another, without responses."""
         if not frames:
             return
         frame = frames.popleft()
@@ -201,7 +201,7 @@ class Pipeline:
             outcome = self._dispatcher.begin(request, frame, self._connection)
             _discard(outcome if isinstance(outcome, Begun) else await outcome)
             request.finished()
-            self._append_unheard(frames)
+            self._append_unserved(frames)
 
         self._start_worker(request, append())
 
@@ -209,7 +209,7 @@ class Pipeline:
 
     def _begin_waiting(self) -> None:
         """Begin as many requests as may be begun now. Runs in the connection's context."""
-        self._will_look_again = False
+        self._will_resume = False
         turn_began_s = 0.0
         while (
             self._waiting
@@ -220,7 +220,7 @@ class Pipeline:
             and self._outlet.may_begin()
         ):
             if turn_began_s and time.perf_counter() - turn_began_s > _TURN_S:
-                self.look_again()
+                self.resume()
                 return
             frame = self._waiting.popleft()
             self._waiting_bytes -= frame.size
@@ -233,7 +233,7 @@ class Pipeline:
                 if self._connection.sasl is not None:
                     self._identify(self._connection.sasl.principal)
                 outcome = self._dispatcher.begin(request, frame, self._connection)
-            except Exception as error:  # noqa: BLE001 -- it costs this connection, and is logged
+            except Exception as error:  # noqa: BLE001 -- logged; only this connection closes
                 self._failed(request, error)
                 return
             if isinstance(outcome, Begun):
@@ -253,7 +253,7 @@ class Pipeline:
         request.abandon()
         if self._line and isinstance(error, OttlaError):
             self.close()
-            self._last_words = error, request
+            self._closing_error = error, request
         else:
             self._outlet.ended(error, request)
 
@@ -276,7 +276,7 @@ class Pipeline:
         else:
             self._send(request, response)
         self._worker = None
-        self.look_again()
+        self.resume()
 
     def _worker_ended(self, request: Request, task: asyncio.Task[None]) -> None:
         if task is self._worker:
@@ -313,31 +313,31 @@ class Pipeline:
             assert request.begun is not None
             try:
                 self._send(request, request.begun.build())
-            except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 -- as above
+            except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 -- logged too
                 request.abandon()
                 self._outlet.ended(error, request)
                 return
-        if self._last_words is not None and not line:
-            last_words, self._last_words = self._last_words, None
-            self._outlet.ended(*last_words)
+        if self._closing_error is not None and not line:
+            closing_error, self._closing_error = self._closing_error, None
+            self._outlet.ended(*closing_error)
         elif self._waiting:
-            self.look_again()
+            self.resume()
 
     def _send(self, request: Request, response: Message | None) -> None:
         if request.time_rate is not None:
-            response = request.held_back(response)
+            response = request.throttle(response)
         if isinstance(response, Throttled):
-            self._keep_quiet(response.mute_ms / 1000)
+            self._mute_for(response.mute_ms / 1000)
             request.throttled(response.mute_ms / 1000)
             response = response.response
         if response is None:
             request.finished()
         else:
-            self._outlet.send(request.answer(response), request.reservation)
-        self._outlet.answered(request.size)
+            self._outlet.send(request.encode(response), request.reservation)
+        self._outlet.finished(request.size)
 
-    def _keep_quiet(self, seconds: float) -> None:
-        """Mute the connection for so long, or until an earlier throttling ends."""
+    def _mute_for(self, seconds: float) -> None:
+        """Begin no request for ``seconds``, nor before an earlier throttle time ends."""
         until = self._loop.time() + seconds
         if self._mute is not None:
             until = max(until, self._mute.when())
@@ -346,7 +346,7 @@ class Pipeline:
 
     def _unmute(self) -> None:
         self._mute = None
-        self.look_again()
+        self.resume()
 
 
 def _discard(response: object) -> None:

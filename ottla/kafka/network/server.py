@@ -56,7 +56,7 @@ class _Admitted(NamedTuple):
 
 
 class KafkaServer:
-    """One for a broker."""
+    """Owns a broker's Kafka listeners and their connections."""
 
     def __init__(
         self,
@@ -103,7 +103,7 @@ class KafkaServer:
 
     @property
     def addresses(self) -> dict[str, Address]:
-        """Where it listens, by the name of the listener, once bound."""
+        """The bound address of each listener, by its name."""
         return {listener.config.name: listener.address for listener in self._listeners}
 
     @property
@@ -112,14 +112,14 @@ class KafkaServer:
         return tuple(map(self._registered, self._listeners))
 
     async def bind(self) -> None:
-        """Take all addresses; clients cannot connect yet.
+        """Bind all addresses; clients cannot connect yet.
 
-        Raises :exc:`OSError` if one cannot be had, with the address as ``filename``.
+        Raises :exc:`OSError` if one cannot be bound, with the address as ``filename``.
         """
         try:
             for listener in self._listeners:
                 await listener.bind()
-        except BaseException:  # a start that is given up, too
+        except BaseException:  # also if the start is cancelled
             self.close()
             raise
 
@@ -130,7 +130,7 @@ class KafkaServer:
         *,
         sasl: Sasl | None = None,
     ) -> None:
-        """Let clients in; ``sasl`` is for listeners where they prove who they are.
+        """Accept clients; ``sasl`` authenticates them on the listeners that require it.
 
         Raises :exc:`OSError` if another program has taken an address meanwhile.
         """
@@ -167,16 +167,16 @@ class KafkaServer:
     async def run(self) -> None:
         """Check the connections' timeouts, until cancelled."""
         loop = asyncio.get_running_loop()
-        looked = loop.time()
+        checked = loop.time()
         while True:
             await asyncio.sleep(KAFKA_SWEEP_INTERVAL_MS / 1000)
             now = loop.time()
-            elapsed_ms, looked = round((now - looked) * 1000), now
-            # If we were away for longer, that is not the fault of any client.
+            elapsed_ms, checked = round((now - checked) * 1000), now
+            # A pause of the broker does not count towards a client's timeout.
             await self.check_timeouts(min(elapsed_ms, 2 * KAFKA_SWEEP_INTERVAL_MS))
 
     async def check_timeouts(self, elapsed_ms: int) -> None:
-        """Close connections whose clients take too much time; so much has passed since last."""
+        """Close connections whose timeouts have expired; ``elapsed_ms`` is since the last check."""
         for index, connection in enumerate(list(self._connections.values()), start=1):
             connection.check_timeouts(elapsed_ms)
             if index % KAFKA_SWEEP_BATCH_MAX == 0:
@@ -198,7 +198,7 @@ class KafkaServer:
             listener.close()
 
     async def stop(self, *, grace_ms: int) -> None:
-        """Accept no more connections, let requests finish within the time given, and hang up."""
+        """Accept no more connections, let requests finish within ``grace_ms``, and disconnect."""
         self.close()
         for connection in list(self._connections.values()):
             connection.finish()
@@ -221,7 +221,7 @@ class KafkaServer:
         if (
             len(self._admitted) >= self._connections_max
             or self._by_host[host] >= self._limits.connections_per_ip_max
-            or self._comes_too_soon(host)
+            or self._exceeds_connection_rate(host)
         ):
             self._instruments.connection_refused(listener)
             return None
@@ -232,7 +232,7 @@ class KafkaServer:
         self._count(listener, 1)
         return number
 
-    def _comes_too_soon(self, host: str) -> bool:
+    def _exceeds_connection_rate(self, host: str) -> bool:
         """Whether an address opens connections faster than its quota allows; counts this one."""
         rate = None if self._quotas is None else self._quotas.connection_rate(host)
         if rate is None:
@@ -283,7 +283,7 @@ class KafkaServer:
 
 
 def _context(files: CertificateFiles, listener: KafkaListener) -> Current[ssl.SSLContext] | None:
-    """Return how a listener encrypts; ``None``: it does not."""
+    """Return a listener's TLS context, or ``None`` if it is plaintext."""
     if not listener.is_encrypted:
         return None
     tls = files.tls
@@ -294,7 +294,7 @@ def _context(files: CertificateFiles, listener: KafkaListener) -> Current[ssl.SS
         certificate=tls.certificate,
         key=tls.key,
         ca=tls.ca,
-        # With SASL a client proves who it is by other means, as in Kafka.
+        # With SASL a client needs no certificate, as in Kafka.
         client_certificate_required=tls.client_certificate_required and not listener.has_sasl,
     )
     return files.use(make)

@@ -45,7 +45,7 @@ class Receiving:
     def feed(self, content: bytes, *, at_most: int = KAFKA_RECEIVE_BYTES) -> bool:
         """Receive ``content``, so much at a time; ``False`` if it had to stop."""
         while content:
-            room = self.reader.room()
+            room = self.reader.next_buffer()
             count = min(len(room), len(content), at_most)
             room[:count] = content[:count]
             content = content[count:]
@@ -70,7 +70,7 @@ def test_requests_are_whole_however_their_bytes_come(at_most: int) -> None:
     assert receiving.feed(b"".join(sent), at_most=at_most)
 
     assert receiving.taken() == [one[4:] for one in sent]
-    assert not receiving.reader.is_within_a_request
+    assert not receiving.reader.has_partial_request
 
 
 def test_kind_and_version_are_known_with_each_request() -> None:
@@ -190,7 +190,7 @@ def test_bare_tokens_of_any_size_are_received_whole(at_most):
     for token in (b"", b"\x01", b"\0a\0b", bytes(range(256)) * 10):
         receiving.feed(len(token).to_bytes(4) + token, at_most=at_most)
         assert receiving.taken() == [token]
-        assert not receiving.reader.is_within_a_request
+        assert not receiving.reader.has_partial_request
 
 
 @pytest.mark.parametrize("content", [b"\0\1\0\1", b"\xff\xff\xff\xff", b"\0\0\0\1ab"])

@@ -1,0 +1,25 @@
+"""Errors in a request's list of partitions, which both the services and the protocols detect."""
+
+from __future__ import annotations
+
+from ottla.model.errors import InvalidRequestError, UnknownTopicIdError
+from ottla.model.ids import TopicPartition
+from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
+
+
+def check_partition_count(count: int) -> None:
+    """Raise :exc:`InvalidRequestError` if a request has too many partitions."""
+    if count > PARTITIONS_PER_REQUEST_MAX:
+        raise InvalidRequestError(
+            f"the request has {count} partitions; specify at most {PARTITIONS_PER_REQUEST_MAX}"
+        )
+
+
+def named_twice(partition: TopicPartition) -> InvalidRequestError:
+    """Return the error for a partition that a request lists more than once."""
+    return InvalidRequestError(f"the request has {partition} more than once; specify it once")
+
+
+def unknown_topic_id(topic_id: object) -> UnknownTopicIdError:
+    """Return the error for a topic id that is not in the metadata."""
+    return UnknownTopicIdError(f"no topic has the id {topic_id}; refresh the metadata")
