@@ -10,9 +10,12 @@ process: ``relay`` is that program, ``relay_process`` starts it, and ``frames`` 
 
 try:
     from kombu.transport import TRANSPORT_ALIASES
+
+    from ottla.celery._internal import worker_hooks as _worker_hooks
 except ModuleNotFoundError as error:
     raise ModuleNotFoundError(
         "ottla.celery needs Celery; install Ottla with the extra 'celery'", name=error.name
     ) from error
 
 TRANSPORT_ALIASES["ottla"] = "ottla.celery.transport:Transport"
+_worker_hooks.install()

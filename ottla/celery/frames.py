@@ -1,4 +1,7 @@
-"""The messages between a Celery worker and its relay: MessagePack, each preceded by its length."""
+"""The messages between a process and its relay: MessagePack, each preceded by its length.
+
+A field ``options`` has the result of ``Publisher.relay_options``, encoded if it is bytes.
+"""
 
 from __future__ import annotations
 
@@ -7,6 +10,9 @@ from collections.abc import Iterator
 from typing import Any, Final, Literal
 
 from msgspec import Struct, msgpack
+
+from ottla.celery._internal.names import Stream
+from ottla.celery._internal.requests import Request
 
 READ_BYTES: Final = 256 * 1024
 _LENGTH: Final = struct.Struct(">I")
@@ -31,7 +37,7 @@ class Cancel(_Frame, frozen=True):
 
 
 class Prefetch(_Frame, frozen=True):
-    """Hold at most this many unsettled tasks of each queue."""
+    """Hold at most this many unsettled tasks."""
 
     count: int
 
@@ -45,7 +51,7 @@ class Settle(_Frame, frozen=True):
 
 
 class Close(_Frame, frozen=True):
-    """Return all unsettled tasks, and exit."""
+    """Return all unsettled tasks, and close the socket."""
 
 
 class Task(_Frame, frozen=True):
@@ -71,7 +77,78 @@ class Failed(_Frame, frozen=True):
     is_transient: bool
 
 
-Frame = Consume | Cancel | Prefetch | Settle | Close | Task | Log | Failed
+class Lost(_Frame, frozen=True):
+    """A task has lost its lock, so another worker may get it. It must still be settled."""
+
+    tag: int
+
+
+class Get(_Frame, frozen=True):
+    """Ask for one task of a queue. The response is a :class:`Got`."""
+
+    options: bytes
+    queue: str
+
+
+class Got(_Frame, frozen=True):
+    """The task, or ``None`` if the queue is empty."""
+
+    task: Task | None
+
+
+class Subscribe(_Frame, frozen=True):
+    """Until a :class:`Cancel`, pass on a stream's messages whose keys match an expression."""
+
+    options: bytes
+    queue: str
+    stream: Stream
+    offset: int
+    pattern: str
+
+
+class Broadcast(_Frame, frozen=True):
+    """A message for a subscription. It is not acknowledged."""
+
+    queue: str
+    value: bytes
+
+
+class Listen(_Frame, frozen=True):
+    """Ask for one :class:`Notice` when a reply queue has a message."""
+
+    options: bytes
+    queue: str
+    stream: Stream
+    key: str
+
+
+class Notice(_Frame, frozen=True):
+    """A reply queue has a message, unless another channel takes it first."""
+
+    queue: str
+
+
+class Wake(_Frame, frozen=True):
+    """The relay sends it back, which wakes an event loop that watches the socket."""
+
+
+class Call(_Frame, frozen=True):
+    """Perform a request. The response is a :class:`Result`, except for a ``Post``."""
+
+    options: bytes
+    request: Request
+
+
+class Result(_Frame, frozen=True):
+    """A request's result, or the class name and the text of its error."""
+
+    value: Any = None
+    error: tuple[str, str] | None = None
+
+
+Frame = (Consume | Cancel | Prefetch | Settle | Close | Get | Subscribe | Listen | Wake | Call) | (
+    Task | Log | Failed | Lost | Got | Broadcast | Notice | Result
+)
 
 _ENCODER: Final = msgpack.Encoder()
 _DECODER: Final[msgpack.Decoder[Frame]] = msgpack.Decoder(Frame)

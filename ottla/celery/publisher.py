@@ -1,47 +1,44 @@
-"""Translates a kombu connection into client settings, and publishes tasks.
+"""Performs the requests of a process's channels, such as publishing a task.
 
-kombu pools many connections, so those with equal settings share one producer for the life of the
-process. It is idle between tasks, and therefore survives a fork (:mod:`ottla.client.forks`).
+kombu pools many connections, so those with equal settings share one publisher for the life of the
+process. It connects from the process itself, unless that is a worker, has a relay already, or
+cannot use gRPC: with gevent or eventlet, or after a fork beside a connected client.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
-from dataclasses import fields
-from datetime import UTC, datetime
+from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
 
+import msgspec
 from kombu import Connection
 from kombu.exceptions import ConnectionError as BrokerConnectionError
-from kombu.utils.json import dumps
-from kombu.utils.url import url_to_parts
+from kombu.exceptions import OperationalError
+from kombu.utils.compat import detect_environment
 
-from ottla.client.addresses import Address
-from ottla.client.blocking.producer import Producer
-from ottla.client.errors import BufferFullError, DeliveryTimeoutError
-from ottla.client.loop_thread import LoopThread
+from ottla.celery import frames
+from ottla.celery._internal import requests, worker_hooks
+from ottla.celery._internal.envelopes import to_queue
+from ottla.celery._internal.local import LocalClient
+from ottla.celery._internal.names import Layout
+from ottla.celery._internal.operations import UnconfirmedError, is_transient
+from ottla.celery._internal.options import DEFAULT_PORT as DEFAULT_PORT  # noqa: PLC0414
+from ottla.celery._internal.options import PUBLISH_TIMEOUT_MS as PUBLISH_TIMEOUT_MS  # noqa: PLC0414
+from ottla.celery._internal.options import layout_of, producer_options
+from ottla.celery.relay_process import RelayProcess
+from ottla.client import forks
+from ottla.client.errors import ClientClosedError
 from ottla.client.settings import (
     BOOTSTRAP_DEFAULT,
     ProducerSettings,
     connection_options,
     read_settings,
 )
-from ottla.client.worker.creation import ensure_queue
 from ottla.model.errors import InvalidConfigError, OttlaError
 
-DEFAULT_PORT: Final = int(BOOTSTRAP_DEFAULT.rpartition(":")[2])
-
-PUBLISH_TIMEOUT_MS: Final = 15_000
-"""Long enough for a leader election. Celery retries a failed publication three times."""
-
-_TLS_FILES: Final = {
-    "ca_certs": "ssl_ca_location",
-    "certfile": "ssl_certificate_location",
-    "keyfile": "ssl_key_location",
-}
-"""The keys of Celery's ``broker_use_ssl``."""
+_PLAIN: Final = str | int | float | list | tuple | Path | None
 
 _publishers: Final[dict[str, Publisher]] = {}
 
@@ -49,100 +46,110 @@ _publishers: Final[dict[str, Publisher]] = {}
 class Publisher:
     """Thread-safe. Transient failures are raised as kombu's ``ConnectionError``."""
 
-    def __init__(self, options: Mapping[str, Any]) -> None:
+    def __init__(self, options: Mapping[str, Any], layout: Layout | None = None) -> None:
         self.settings = read_settings(ProducerSettings, BOOTSTRAP_DEFAULT, options)
-        self._producer = Producer(**options)
-        self._known_queues: set[str] = set()
+        self.layout = layout or Layout()
+        self.is_reply_queue: dict[str, bool] = {}
+        """What is known about the queues with generated names."""
+        self._options = options
+        self._functions = [name for name, value in options.items() if not isinstance(value, _PLAIN)]
+        self._local = LocalClient(options, self.layout)
 
     @classmethod
     def of(cls, connection: Connection) -> Publisher:
         """Return the process's publisher for the connection's settings."""
-        options = _options(connection)
-        key = repr(sorted(options.items()))
-        return _publishers.get(key) or _publishers.setdefault(key, cls(options))
+        options, layout = producer_options(connection), layout_of(connection)
+        key = repr((sorted(options.items()), layout))
+        return _publishers.get(key) or _publishers.setdefault(key, cls(options, layout))
 
     def connect(self) -> None:
-        """Connect, unless the producer is connected already."""
-        with _as_connection_errors():
-            self._producer.start()
+        """Connect, or check that a broker still responds."""
+        self.perform(requests.Ping())
 
     def close(self) -> None:
-        """Disconnect."""
-        self._producer.stop()
+        """Disconnect until the next request."""
+        local, self._local = self._local, LocalClient(self._options, self.layout)
+        local.stop()
 
     def publish(self, queue: str, message: Mapping[str, Any]) -> None:
         """Return when the task is replicated. A task with a future ETA is scheduled."""
-        with _as_connection_errors():
-            if self.settings.allow_auto_create_topics and queue not in self._known_queues:
-                thread = LoopThread.acquire()
-                try:
-                    thread.call(ensure_queue(queue, self.settings))
-                finally:
-                    thread.release()
-                self._known_queues.add(queue)
-            self._producer.send_and_wait(queue, dumps(message), not_before=_future_eta(message))
+        self.perform(requests.Publish([to_queue(self.layout, queue, message)]))
+
+    def perform(self, request: requests.Request) -> Any:  # noqa: ANN401 -- depends on the request
+        """Return the result that the request's class describes."""
+        try:
+            if isinstance(request, requests.ReplyRequest) or self._needs_relay():
+                return self._perform_in_relay(request)
+            return self._local.perform(request)
+        except UnconfirmedError as error:
+            raise OperationalError(str(error)) from error  # which kombu does not retry
+        except OttlaError as error:
+            if is_transient(error):
+                raise BrokerConnectionError(str(error)) from error
+            raise
 
     def relay_options(self) -> dict[str, Any]:
-        """Return the connection settings as plain values, for another process."""
+        """Return the settings as plain values, for another process."""
         if callable(self.settings.token):
             raise InvalidConfigError(
-                "a Celery worker consumes in a child process, which cannot call the token "
-                "function; specify token_location instead"
+                "Celery consumes in a child process, which cannot call the token function; "
+                "specify token_location instead"
             )
         options = {
+            **{name: value for name, value in self._options.items() if name not in self._functions},
             **connection_options(self.settings),
             "bootstrap_servers": self.settings.bootstrap_servers,
+            "allow_auto_create_topics": self.settings.allow_auto_create_topics,
             "profile": "",  # it is applied already
+            "layout": msgspec.to_builtins(self.layout),
         }
         return {
             name: str(value) if isinstance(value, Path | str) else value
             for name, value in options.items()
         }
 
+    @cached_property
+    def encoded_options(self) -> bytes:
+        """:meth:`relay_options` as MessagePack."""
+        return msgspec.msgpack.encode(self.relay_options())
+
+    def _needs_relay(self) -> bool:
+        if (environment := detect_environment()) != "default":
+            if self._functions:
+                raise InvalidConfigError(
+                    f"with {environment}, Ottla connects from a child process, which cannot call "
+                    f"the transport option {self._functions[0]}; remove it, or use another pool"
+                )
+            return True
+        if self._functions:
+            return False
+        try:
+            forks.check_usable()
+        except ClientClosedError:
+            return True
+        return RelayProcess.is_shared() or worker_hooks.is_worker()
+
+    def _perform_in_relay(self, request: requests.Request) -> object:
+        call = frames.Call(self.encoded_options, request)
+        if isinstance(request, requests.Post):
+            RelayProcess.shared().send(call)
+            return None
+        result = RelayProcess.shared().call(call)
+        if result.error is None:
+            return result.value
+        name, text = result.error
+        kind = next((each for each in _kinds(OttlaError) if each.__name__ == name), OttlaError)
+        raise (kind if kind.__init__ is OttlaError.__init__ else OttlaError)(text)
+
 
 def close_publishers() -> None:
-    """Disconnect this process's publishers, which otherwise happens when the interpreter exits."""
-    while _publishers:
-        _publishers.popitem()[1].close()
+    """Disconnect this process, and end its relay. Otherwise that happens when it exits."""
+    for publisher in list(_publishers.values()):
+        publisher.close()
+    RelayProcess.close_shared()
 
 
-@contextmanager
-def _as_connection_errors() -> Iterator[None]:
-    try:
-        yield
-    except OttlaError as error:
-        if error.retriable or isinstance(error, DeliveryTimeoutError | BufferFullError):
-            raise BrokerConnectionError(str(error)) from error
-        raise
-
-
-def _future_eta(message: Mapping[str, Any]) -> datetime | None:
-    """An ETA that is not understood here stays in the task, and the worker waits for it."""
-    with suppress(KeyError, TypeError, ValueError):
-        eta = datetime.fromisoformat(message["headers"]["eta"])
-        if eta > datetime.now(UTC):
-            return eta
-    return None
-
-
-def _options(connection: Connection) -> dict[str, Any]:
-    """Return a producer's options. Transport options with other names are kombu's own."""
-    options: dict[str, Any] = {}
-    places = [url_to_parts(url)[1:3] for url in connection.alt]
-    places = places or [(connection.hostname, connection.port)]
-    if addresses := [str(Address(host, port or DEFAULT_PORT)) for host, port in places if host]:
-        options["bootstrap_servers"] = ",".join(addresses)
-    if connection.userid:
-        options |= {"username": connection.userid, "password": connection.password}
-    if connection.connect_timeout:
-        options["connect_timeout_ms"] = int(connection.connect_timeout * 1000)
-    if connection.ssl:
-        options["security_protocol"] = "SSL"
-        files = connection.ssl if isinstance(connection.ssl, Mapping) else {}
-        options |= {ours: files[theirs] for theirs, ours in _TLS_FILES.items() if theirs in files}
-    known = {field.name for field in fields(ProducerSettings)}
-    given = {name: value for name, value in connection.transport_options.items() if name in known}
-    if given.keys().isdisjoint(("request_timeout_ms", "delivery_timeout_ms")):
-        options["request_timeout_ms"] = PUBLISH_TIMEOUT_MS * 2 // 3
-        options["delivery_timeout_ms"] = PUBLISH_TIMEOUT_MS
-    return options | {"max_block_ms": PUBLISH_TIMEOUT_MS} | given
+def _kinds(base: type[OttlaError]) -> Iterator[type[OttlaError]]:
+    yield base
+    for each in base.__subclasses__():
+        yield from _kinds(each)

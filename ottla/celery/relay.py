@@ -1,65 +1,83 @@
-"""The child process that consumes for a Celery worker. Its standard input is a socket to it.
+"""The child process that connects to the brokers for a process that consumes, or that uses gevent.
 
-Celery forks whenever it replaces a pool process, and gRPC does not survive a fork while it is
-connected. So the share consumers run here, where nothing forks. They also keep renewing locks while
-the worker's own loop is blocked, as during a warm shutdown.
+Celery forks whenever it replaces a pool process, and gRPC survives neither a fork while it is
+connected nor gevent's patches. So the clients run here. They also keep renewing locks while the
+worker's own loop is blocked, as during a warm shutdown.
 
-The relay ignores signals, and ends with its worker. If the socket closes without a ``Close``, the
+The relay's standard input is a socket to its parent. Its argument is the descriptor of another, on
+which the parent passes further sockets: one for each consuming channel and each concurrent call.
+
+The relay ignores signals, and ends with its parent. If a socket closes without a ``Close``, the
 worker has died, and its tasks are released as failed attempts.
 """
 
 from __future__ import annotations
 
 import asyncio
-import itertools
 import logging
+import re
 import signal
 import socket
 import sys
 from contextlib import suppress
-from functools import partial
+from typing import Final, NamedTuple
+
+import msgspec
 
 from ottla.celery import frames
-from ottla.client.settings import BOOTSTRAP_DEFAULT, ConnectionSettings, read_settings
-from ottla.client.worker.consumer import ShareConsumer
-from ottla.client.worker.delivery import ACCEPTED, RETURNED, Delivery, Outcome, rejected, released
+from ottla.celery._internal import requests
+from ottla.celery._internal.envelopes import revoked_ids
+from ottla.celery._internal.intake import Intake
+from ottla.celery._internal.names import Layout
+from ottla.celery._internal.operations import Operations
+from ottla.celery._internal.options import warn_once
+from ottla.celery._internal.streams import Replies, follow
+from ottla.client.worker.delivery import ACCEPTED, RETURNED, rejected, released
 from ottla.model.errors import OttlaError
+
+_UNREAD_BYTES_MAX: Final = 32 * 1024 * 1024
+"""Broadcasts are dropped while a channel has not read this much, which is also Redis's limit."""
+
+
+class _Cluster(NamedTuple):
+    operations: Operations
+    replies: Replies
+
+
+_clusters: Final[dict[bytes, _Cluster]] = {}
 
 
 class Relay(logging.Handler):
-    """See above. As a logging handler, it passes the client's warnings to the worker."""
+    """Serves one socket. As a logging handler, it passes the client's warnings to a worker."""
 
     def __init__(self, writer: asyncio.StreamWriter) -> None:
         super().__init__(logging.WARNING)
         self._writer = writer
         self._loop = asyncio.get_running_loop()
-        self._consumers: dict[str, ShareConsumer] = {}
-        self._active: set[str] = set()
-        self._starting: list[asyncio.Task[None]] = []
+        self._intake: Intake | None = None
         self._prefetch = 0
-        self._tags = itertools.count(1)
-        self._unsettled: dict[int, Delivery] = {}
+        self._subscriptions: dict[str, asyncio.Task[None]] = {}
 
     async def run(self, reader: asyncio.StreamReader) -> None:
-        """Serve the worker until it closes the socket or dies."""
+        """Serve the socket until the parent closes it or dies."""
         outcome = released("the Celery worker died")
         assembler = frames.FrameReader()
         with suppress(ConnectionError):
             while outcome is not RETURNED and (piece := await reader.read(frames.READ_BYTES)):
                 assembler.feed(piece)
                 for frame in assembler.frames():
-                    if isinstance(frame, frames.Close):
+                    if isinstance(frame, frames.Call):
+                        await self._call(frame)
+                    elif isinstance(frame, frames.Close):
                         outcome = RETURNED
                     else:
                         self._handle(frame)
-        self._active.clear()
-        for task in self._starting:
+        logging.getLogger().removeHandler(self)
+        for task in self._subscriptions.values():
             task.cancel()
-        for tag in list(self._unsettled):
-            self._settle(tag, outcome)
-        self._set_capacities()
-        await asyncio.gather(*self._starting, return_exceptions=True)
-        await asyncio.gather(*(consumer.stop() for consumer in self._consumers.values()))
+        if self._intake is not None:
+            await self._intake.stop(outcome)
+        await asyncio.gather(*self._subscriptions.values(), return_exceptions=True)
 
     def emit(self, record: logging.LogRecord) -> None:
         """Send a log record; any thread may call this."""
@@ -67,87 +85,123 @@ class Relay(logging.Handler):
             line = frames.Log(record.levelno, self.format(record))
             self._loop.call_soon_threadsafe(self._send, line)
 
-    def _handle(self, frame: frames.Frame) -> None:
+    async def _call(self, call: frames.Call) -> None:
+        request = call.request
+        try:
+            operations, replies = _cluster(call.options)
+            if isinstance(request, requests.ReplyRequest):
+                result = frames.Result(await replies.perform(request))
+            else:
+                result = frames.Result(await operations.perform(request))
+        except OttlaError as error:
+            result = frames.Result(error=(type(error).__name__, str(error)))
+        if not isinstance(request, requests.Post):
+            self._send(result)
+
+    def _handle(self, frame: frames.Frame) -> None:  # noqa: C901
         match frame:
-            case frames.Settle(tag, outcome, reason):
+            case frames.Settle(tag, outcome, reason) if self._intake is not None:
                 fixed = {"accept": ACCEPTED, "return": RETURNED}.get(outcome)
-                self._settle(tag, fixed or (released if outcome == "release" else rejected)(reason))
-                return
-            case frames.Consume(queue):
-                self._active.add(queue)
-                if queue not in self._consumers:
-                    self._open(frame)
+                failed = released if outcome == "release" else rejected
+                self._intake.settle(tag, fixed or failed(reason))
+            case frames.Consume(queue, options, creates_queue):
+                options = options | {"allow_auto_create_topics": creates_queue}
+                self._intake_for(msgspec.msgpack.encode(options)).consume(queue)
+            case frames.Get(encoded, queue):
+                self._intake_for(encoded).get(queue)
             case frames.Cancel(queue):
-                self._active.discard(queue)
+                if queue in self._subscriptions:
+                    self._subscriptions.pop(queue).cancel()
+                if self._intake is not None:
+                    self._intake.cancel(queue)
             case frames.Prefetch(count):
                 self._prefetch = count
-        self._set_capacities()
+                if self._intake is not None:
+                    self._intake.set_prefetch(count)
+            case frames.Wake():
+                self._send(frame)
+            case frames.Subscribe():
+                self._subscribe(frame)
+            case frames.Listen(encoded, queue, stream, key):
+                notice = frames.Notice(queue)
+                _cluster(encoded).replies.listen(stream, key, lambda: self._send(notice))
 
-    def _open(self, frame: frames.Consume) -> None:
-        settings = read_settings(ConnectionSettings, BOOTSTRAP_DEFAULT, frame.options)
-        consumer = self._consumers[frame.queue] = ShareConsumer(
-            frame.queue,
-            frame.queue,
-            settings,
-            received=partial(self._received, frame.queue),
-            crashed=self._failed,
-            creates_queue=frame.creates_queue,
-        )
+    def _intake_for(self, options: bytes) -> Intake:
+        if self._intake is None:
+            self._intake = Intake(_cluster(options).operations, self._send)
+            self._intake.set_prefetch(self._prefetch)
+            logging.getLogger().addHandler(self)
+        return self._intake
 
-        async def start() -> None:
-            try:
-                await consumer.start()
-            except OttlaError as error:
-                self._failed(error)
+    def _subscribe(self, frame: frames.Subscribe) -> None:
+        operations, pattern = _cluster(frame.options).operations, re.compile(frame.pattern)
 
-        self._starting.append(asyncio.create_task(start()))
+        def received(key: str, value: bytes) -> None:
+            if not pattern.match(key):
+                return
+            if self._writer.transport.get_write_buffer_size() > _UNREAD_BYTES_MAX:
+                warn_once(f"messages for {frame.queue} are dropped, because they are not read")
+            else:
+                self._send(frames.Broadcast(frame.queue, value))
+                if frame.stream == "control":
+                    operations.revocations.deliver_now(revoked_ids(value))
 
-    def _set_capacities(self) -> None:
-        for queue, consumer in self._consumers.items():
-            consumer.set_capacity(self._prefetch if queue in self._active else 0)
-            consumer.send()
-
-    def _received(self, queue: str, deliveries: list[Delivery]) -> None:
-        consumer = self._consumers[queue]
-        capacity = self._prefetch if queue in self._active else 0
-        while deliveries and consumer.unsettled > capacity:
-            consumer.settle(deliveries.pop(), RETURNED)
-            consumer.send()
-        tasks = []
-        for delivery in deliveries:
-            tag = next(self._tags)
-            self._unsettled[tag] = delivery
-            tasks.append(frames.Task(tag, queue, delivery.record.value or b"", delivery.attempt))
-        self._send(*tasks)
-
-    def _settle(self, tag: int, outcome: Outcome) -> None:
-        if (delivery := self._unsettled.pop(tag, None)) is not None:
-            consumer = self._consumers[delivery.partition.topic]
-            if not consumer.settle(delivery, outcome) and outcome is not RETURNED:
-                text = f"a task of {delivery.partition} lost its lock, so it runs again"
-                self._send(frames.Log(logging.WARNING, text))
-            consumer.send()
-
-    def _failed(self, error: OttlaError) -> None:
-        self._send(frames.Failed(str(error), error.retriable))
+        if frame.queue not in self._subscriptions:
+            work = follow(operations, frame.stream, frame.offset, received)
+            self._subscriptions[frame.queue] = asyncio.create_task(work)
 
     def _send(self, *sent: frames.Frame) -> None:
         if sent and not self._writer.is_closing():
             self._writer.write(b"".join(map(frames.encode, sent)))
 
 
-async def _serve() -> None:
-    reader, writer = await asyncio.open_connection(sock=socket.socket(fileno=sys.stdin.fileno()))
-    relay = Relay(writer)
-    logging.getLogger().addHandler(relay)
-    await relay.run(reader)
+def _cluster(encoded: bytes) -> _Cluster:
+    if encoded not in _clusters:
+        options = msgspec.msgpack.decode(encoded)
+        layout = msgspec.convert(options.pop("layout", {}), Layout)
+        operations = Operations(options, layout)
+        _clusters[encoded] = _Cluster(operations, Replies(operations))
+    return _clusters[encoded]
+
+
+async def _serve_socket(descriptor: int) -> None:
+    reader, writer = await asyncio.open_connection(sock=socket.socket(fileno=descriptor))
+    try:
+        await Relay(writer).run(reader)
+    finally:
+        writer.transport.abort()
+
+
+async def _serve(new_links: socket.socket) -> None:
+    """A failed assertion ends the relay, so that its parent starts another."""
+    loop = asyncio.get_running_loop()
+
+    def accept() -> None:
+        marker, descriptors, _, _ = socket.recv_fds(new_links, 1, 1)
+        if not marker:
+            loop.remove_reader(new_links)
+        for descriptor in descriptors:
+            links.create_task(_serve_socket(descriptor))
+
+    try:
+        async with asyncio.TaskGroup() as links:
+            loop.add_reader(new_links, accept)
+            try:
+                await _serve_socket(sys.stdin.fileno())
+            finally:
+                loop.remove_reader(new_links)
+    finally:
+        for operations, replies in _clusters.values():
+            await replies.stop()
+            await operations.stop()
 
 
 def main() -> None:
     """Run the relay."""
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT):
         signal.signal(number, signal.SIG_IGN)  # systemd sends them to every process of a service
-    asyncio.run(_serve())
+    with socket.socket(fileno=int(sys.argv[1])) as new_links:
+        asyncio.run(_serve(new_links))
 
 
 if __name__ == "__main__":

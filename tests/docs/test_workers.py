@@ -34,8 +34,9 @@ def run(directory, program, **environment):
 
 @pytest.fixture
 def project(ottla_broker, tmp_path):
-    """The files of docs/frameworks.md, each under the name in its first line."""
-    for program in programs((DOCS / "frameworks.md").read_text(), ottla_broker):
+    """The files of two pages, each under the name in its first line."""
+    text = "".join((DOCS / page).read_text() for page in ("frameworks.md", "celery.md"))
+    for program in programs(text, ottla_broker):
         path = tmp_path / re.match(r"# ([\w/]+\.py)", program)[1]
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(program)
@@ -102,4 +103,11 @@ def test_celery(project):
     run(project, "import tasks; tasks.welcome.delay('ada@example.com')")
     with running(project, "-m", "celery", "-A", "tasks", "worker", "-c", "1") as worker:
         worker.wait_for(WELCOME)
+        assert worker.end() == 0
+
+
+def test_celery_chord_with_a_database(project):
+    pytest.importorskip("sqlalchemy")
+    with running(project, "-m", "celery", "-A", "reports", "worker", "-c", "1") as worker:
+        run(project, "import reports; assert reports.words_in(['a b', 'c']) == 3")
         assert worker.end() == 0

@@ -1,5 +1,6 @@
 """A Celery application whose tasks print what happens to them."""
 
+import json
 import os
 import signal
 import time
@@ -9,13 +10,14 @@ from celery import Celery
 
 import ottla.celery  # noqa: F401
 
-app = Celery("celery_app", broker=os.environ.get("BROKER"))
+app = Celery("celery_app", broker=os.environ.get("BROKER"), backend=os.environ.get("BACKEND"))
 app.conf.update(
     task_acks_late=True,
     task_reject_on_worker_lost=True,
     task_default_queue=os.environ.get("QUEUE", "celery"),
     worker_redirect_stdouts=False,
 )
+app.conf.update(json.loads(os.environ.get("SETTINGS", "{}")))
 
 
 def say(text):
@@ -25,6 +27,7 @@ def say(text):
 @app.task(name="echo")
 def echo(text):
     say(f"echo {text}")
+    return text
 
 
 @app.task(name="flaky", bind=True)

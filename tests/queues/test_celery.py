@@ -1,58 +1,28 @@
 """A real Celery worker runs every task at least once, whatever is forked or killed."""
 
+import json
 import os
 import signal
 import time
 from pathlib import Path
-from uuid import uuid4
 
 import pytest
 
 from ottla.client.blocking import Admin, Consumer, Producer
-from ottla.model.errors import InvalidRequestError
+from ottla.model.acls import Acl, Operation, PatternType, Permission, ResourceType
+from ottla.model.errors import TopicAuthorizationError
 from ottla.testing.broker_process import free_port
-from tests.queues.programs import dead_letters, running, wait_until
+from tests.integration.closed_broker import PASSWORD, closed_broker
+from tests.queues.celery_site import Site, relay_of
+from tests.queues.programs import dead_letters, wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(120)]
 
 
-class Site:
-    """An application in this process, and workers with the same broker and queue."""
-
-    def __init__(self, address, directory):
-        from celery import Celery  # noqa: PLC0415 -- not while `make test` collects
-
-        import ottla.celery  # noqa: F401, PLC0415
-
-        self.address, self.directory = address, directory
-        self.queue = f"celery-{uuid4().hex[:8]}"
-        self.app = Celery(broker=f"ottla://{address}", set_as_current=False)
-        self.app.conf.task_default_queue = self.queue
-        self.send = self.app.send_task
-
-    def create_queue(self, **configs):
-        with Admin(self.address) as admin:
-            settings = {f"share.{key.replace('_', '.')}": value for key, value in configs.items()}
-            admin.create_queue(self.queue, configs=settings)
-
-    def worker(self, *arguments):
-        return running(
-            self.directory,
-            *("-m", "celery", "-A", "celery_app", "worker", "-c", "1", "-l", "info", *arguments),
-            BROKER=f"ottla://{self.address}",
-            QUEUE=self.queue,
-            PYTHONPATH=str(Path(__file__).parent),
-        )
-
-
 @pytest.fixture
 def site(ottla_shared_broker, tmp_path):
-    from ottla.celery.publisher import close_publishers  # noqa: PLC0415
-
-    site = Site(ottla_shared_broker.grpc, tmp_path)
-    yield site
-    site.app.close()
-    close_publishers()
+    with Site(ottla_shared_broker.grpc, tmp_path) as site:
+        yield site
 
 
 @pytest.mark.parametrize(
@@ -124,28 +94,126 @@ def test_poisonous_unknown_and_foreign_tasks_become_dead_letters(site):
 
 @pytest.mark.skipif(not Path("/proc/self/task").exists(), reason="needs /proc")
 def test_worker_replaces_a_relay_that_died(site):
-    def relay():
-        pid = worker.process.pid
-        for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split():
-            if "ottla.celery.relay" in Path(f"/proc/{child}/cmdline").read_text():
-                return int(child)
-        return None
-
     with site.worker() as worker:
-        os.kill(wait_until(relay), signal.SIGKILL)
+        os.kill(relay_of(worker), signal.SIGKILL)
         site.send("echo", ["again"])
         worker.wait_for("echo again")
 
 
-def test_what_is_unsupported_raises_instead_of_losing_messages(site):
-    with pytest.raises(InvalidRequestError, match="remote control"):
-        site.app.control.revoke("some-id")
-    with pytest.raises(InvalidRequestError, match="cannot purge"):
-        site.app.control.purge()
-    with pytest.raises(InvalidRequestError, match="would be lost"):
-        site.send("echo", exchange="elsewhere", routing_key="nowhere")
-    with pytest.raises(InvalidRequestError, match="rpc://"):
-        type(site.app)(broker=site.app.conf.broker_url, backend="rpc://").send_task("echo")
+@pytest.mark.parametrize("pool", ["prefork", "threads", "solo", "gevent"])
+def test_every_pool_replies_to_commands_and_returns_rpc_results(site, pool):
+    if pool == "gevent":
+        pytest.importorskip("gevent")
+    site.app.conf.result_backend = "rpc://"
+    with site.worker("-P", pool, BACKEND="rpc://") as worker:
+        assert site.send("echo", ["first"]).get(timeout=30) == "first"
+        polled = site.send("echo", ["polled"])  # while the consumer of the first is idle
+        wait_until(polled.ready)
+        site.send("flaky")
+        worker.wait_for("echo after two retries")
+        (reply,) = wait_until(lambda: site.app.control.ping(timeout=5, limit=1))
+        assert worker.end() == 0
+
+    assert (polled.result, *reply.values()) == ("polled", {"ok": "pong"})
+    assert "Traceback" not in worker.output.read_text()
+
+
+def test_new_worker_learns_revocations_and_does_not_repeat_old_commands(site):
+    with site.worker("-n", "first") as first:
+        first.wait_for("ready.")
+        site.app.control.shutdown(destination=["celery@second"])
+        site.app.control.revoke("unwanted", reply=True, limit=1, timeout=30)
+        with site.worker("-n", "second") as second:
+            second.wait_for("ready.", 2)
+            asked = site.app.control.inspect(["celery@second"], timeout=30)
+
+            assert asked.revoked() == {"celery@second": ["unwanted"]}
+
+
+def test_revoked_task_leaves_the_schedule_and_tasks_with_equal_ids_do_not_replace_each_other(site):
+    revoked = site.send("echo", ["revoked"], countdown=86_400)
+    for _ in range(2):
+        site.send("echo", ["twin"], countdown=86_400, task_id="twin")
+    site.send("echo", ["now"])
+    with site.worker() as worker, Admin(site.address) as admin:
+        worker.wait_for("echo now")
+        site.app.control.revoke(revoked.id)
+        worker.wait_for("Discarding revoked task")
+
+        wait_until(lambda: admin.count_scheduled(site.queue) == 2)
+
+
+@pytest.mark.parametrize("pool", ["prefork", "threads", "solo"])
+def test_prefetched_task_that_lost_its_lock_is_left_to_another_worker(ottla_broker, tmp_path, pool):
+    with (
+        Site(ottla_broker.grpc, tmp_path) as site,
+        site.worker("-P", pool, "-n", "busy", SETTINGS='{"task_acks_late": false}') as busy,
+    ):
+        site.create_queue()
+        site.send("hold")
+        busy.wait_for("holding")
+        site.send("echo", ["prefetched"])
+        with Admin(site.address) as admin:
+            wait_until(lambda: not admin.describe_queue(site.queue).waiting)
+        ottla_broker.kill()
+        os.kill(relay := relay_of(busy), signal.SIGSTOP)  # so that it cannot regain the lock
+        ottla_broker.start()
+        with site.worker("-n", "idle", "-c", "2") as idle:
+            idle.wait_for("echo prefetched")
+            os.kill(relay, signal.SIGCONT)
+            busy.wait_for("lost its lock") if pool != "solo" else time.sleep(3)
+            (tmp_path / "finish").touch()
+            site.app.control.ping(["celery@busy"], timeout=30)
+            assert (busy.end(), idle.end()) == (0, 0)
+
+    assert busy.output.read_text().count("echo prefetched") == 1
+
+
+def test_running_task_regains_its_lock_after_a_crash_of_the_broker(ottla_broker, tmp_path):
+    with Site(ottla_broker.grpc, tmp_path) as site, site.worker("-c", "2") as worker:
+        site.send("hold")
+        worker.wait_for("holding")
+        ottla_broker.kill()
+        ottla_broker.start()
+        with Admin(site.address) as admin:
+            wait_until(lambda: admin.describe_queue(site.queue).locked)
+            (tmp_path / "finish").touch()
+            wait_until(lambda: not admin.describe_queue(site.queue).unfinished)
+        assert worker.end() == 0
+
+    assert worker.output.read_text().count("holding") == 1
+
+
+def test_worker_with_only_the_permissions_for_its_queue_runs_tasks_and_warns(tmp_path):
+    def allow(kind, operation):
+        rule = Acl(
+            kind, site.queue, PatternType.LITERAL, "User:bob", "*", operation, Permission.ALLOW
+        )
+        admin.create_acls([rule])
+
+    with (
+        closed_broker(tmp_path) as broker,
+        Admin(**broker.options(username="ann", password=PASSWORD)) as admin,
+        Site("", tmp_path) as site,
+    ):
+        options = broker.options(username="bob", password=PASSWORD)
+        site.app.conf.broker_transport_options = options
+        admin.set_password("bob", PASSWORD)
+        admin.create_queue(site.queue)
+        allow(ResourceType.TOPIC, Operation.READ)
+        allow(ResourceType.TOPIC, Operation.WRITE)
+        allow(ResourceType.GROUP, Operation.READ)
+        allow(ResourceType.GROUP, Operation.DESCRIBE_CONFIGS)
+        settings = json.dumps({"broker_transport_options": options}, default=str)
+        with site.worker("-E", SETTINGS=settings) as worker:
+            site.send("echo", ["without its priority"], priority=9)
+            worker.wait_for("echo without its priority")
+            worker.wait_for("runs without remote control")
+            with pytest.raises(TopicAuthorizationError):
+                site.app.control.shutdown()
+            assert worker.end() == 0
+
+    assert "Traceback" not in worker.output.read_text()
 
 
 def test_unreachable_broker_is_celerys_operational_error_and_any_listed_broker_will_do(site):

@@ -56,3 +56,62 @@ def test_token_function_is_rejected_for_consuming():
 
     with pytest.raises(InvalidConfigError, match="token_location"):
         Publisher.of(connection).relay_options()
+
+
+def test_login_and_virtual_host_survive_a_switch_to_the_next_url():
+    connection = Connection("ottla://ann:secret@a/staging;ottla://b")
+    before = Publisher.of(connection)
+    connection.maybe_switch_next()
+
+    assert Publisher.of(connection) is before
+    assert (before.settings.username, before.layout.prefix) == ("ann", "staging--")
+
+
+def test_pooled_connection_without_a_host_does_not_override_the_profile():
+    assert Connection("ottla://").clone().hostname is None
+
+
+def test_options_of_redis_are_translated(tmp_path):
+    connection = Connection(
+        "ottla://a/0",
+        ssl={"ssl_ca_certs": tmp_path / "ca.pem"},
+        transport_options={
+            "client_name": "shop",
+            "socket_timeout": 6,
+            "socket_connect_timeout": 2,
+            "priority_steps": list(range(100)),
+        },
+    )
+    settings, layout = Publisher.of(connection).settings, Publisher.of(connection).layout
+
+    assert (settings.client_id, settings.ssl_ca_location) == ("shop", tmp_path / "ca.pem")
+    assert (settings.delivery_timeout_ms, settings.connect_timeout_ms) == (6000, 2000)
+    assert (layout.prefix, layout.steps) == ("", tuple(range(10)))
+
+
+@pytest.mark.parametrize(
+    ("name", "arguments"),
+    [
+        ("visibility_timeout", {"transport_options": {"visibility_timeout": 60}}),
+        ("clientid", {"transport_options": {"clientid": "shop"}}),
+        ("ssl_cert_reqs", {"ssl": {"ssl_cert_reqs": "none"}}),
+    ],
+)
+def test_option_without_effect_is_reported_once(name, arguments, caplog):
+    for _ in range(2):
+        Publisher.of(Connection("ottla://a", **arguments))
+
+    assert caplog.text.count(f"{name} has no effect") == 1
+
+
+@pytest.mark.parametrize(
+    ("url", "options", "problem"),
+    [
+        ("ottla://a/one;ottla://b/two", {}, "different virtual hosts"),
+        ("ottla://a", {"priority_steps": ["high"]}, "priority_steps is"),
+        ("ottla://a", {"queue_order_strategy": "random"}, "queue_order_strategy is"),
+    ],
+)
+def test_invalid_options_are_rejected(url, options, problem):
+    with pytest.raises(InvalidConfigError, match=problem):
+        Publisher.of(Connection(url, transport_options=options))

@@ -1,0 +1,10 @@
+"""The parts of the transport that are not a public interface.
+
+| runs in                      | modules                                                  |
+| ---------------------------- | -------------------------------------------------------- |
+| the application              | ``options``, ``routing``, ``local``, ``worker_hooks``    |
+| the application or its relay | ``operations``, ``topics``, ``bindings``, ``revocations`` |
+| the relay                    | ``intake`` for queues, ``streams`` for transient messages |
+
+``names``, ``envelopes`` and ``requests`` are their vocabulary.
+"""

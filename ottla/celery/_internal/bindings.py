@@ -1,0 +1,82 @@
+"""The bindings of a virtual host, in a compacted topic.
+
+A record's key is the JSON list of exchange, routing key and queue. Its value is the exchange's
+type. Writers never read. Readers compare the end offset each time, so a
+binding applies to every message that is published after its declaration has returned.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from typing import Final
+
+import msgspec
+
+from ottla.celery._internal.requests import Bind
+from ottla.celery._internal.topics import Topics
+from ottla.client.consumer.consumer import Consumer
+from ottla.client.producer.producer import Producer
+from ottla.client.settings import ProducerSettings, connection_options
+from ottla.model.errors import RequestTimedOutError
+
+_POLL_MS: Final = 100
+_KEY: Final = msgspec.json.Decoder(tuple[str, str, str])
+
+
+class Bindings:
+    """See above. It belongs to the running event loop."""
+
+    def __init__(self, topics: Topics, settings: ProducerSettings) -> None:
+        self._topics = topics
+        self._settings = settings
+        self._types: dict[tuple[str, str, str], str] = {}
+        self._position = 0
+        self._reading = asyncio.Lock()
+
+    async def write(self, producer: Producer, binding: Bind) -> None:
+        """Store or remove a binding."""
+        topic, partition = await self._topics.shared("bindings")
+        key = msgspec.json.encode([binding.exchange, binding.routing_key, binding.queue])
+        await producer.send_and_wait(topic, binding.exchange_type, key=key, partition=partition)
+
+    async def read(self, exchange: str | None) -> list[tuple[str, str, str, str]]:
+        """Return the current bindings of an exchange, or of all."""
+        end_offset = await self._topics.end_of("bindings")
+        if end_offset != self._position:
+            try:
+                async with asyncio.timeout(self._settings.max_block_ms / 1000), self._reading:
+                    await self._catch_up()
+            except TimeoutError:
+                raise RequestTimedOutError(
+                    f"the bindings could not be read within {self._settings.max_block_ms} ms; "
+                    "check that the brokers are available"
+                ) from None
+        types = self._types.items()
+        return [(*key, kind) for key, kind in types if exchange in {None, key[0]}]
+
+    async def _catch_up(self) -> None:
+        end_offset = await self._topics.end_of("bindings")
+        if end_offset < self._position:  # the topic was deleted and created again
+            self._types, self._position = {}, 0
+        if end_offset == self._position:
+            return
+        partition = await self._topics.shared("bindings")
+        async with Consumer(
+            bootstrap_servers=self._settings.bootstrap_servers,
+            auto_offset_reset="earliest",
+            allow_auto_create_topics=False,
+            **connection_options(self._settings),
+        ) as consumer:
+            # From the start, because compaction may have removed tombstones since the last time.
+            consumer.assign([partition])
+            types: dict[tuple[str, str, str], str] = {}
+            while (position := await consumer.position(partition)) < end_offset:
+                for record in (await consumer.getmany(timeout_ms=_POLL_MS)).get(partition, ()):
+                    with suppress(msgspec.DecodeError, UnicodeDecodeError):  # not a binding
+                        key = _KEY.decode(record.key or b"")
+                        if record.value is None:
+                            types.pop(key, None)
+                        else:
+                            types[key] = record.value.decode()
+        self._types, self._position = types, position

@@ -1,0 +1,156 @@
+"""Finds and creates the topics of one layout, and counts the messages of its queues."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Iterable
+from contextlib import suppress
+from typing import Final, Literal
+
+from ottla.celery._internal.names import Layout, Stream
+from ottla.celery._internal.options import warn_once
+from ottla.client.admin.admin import Admin
+from ottla.client.admin.logs import describe_existing
+from ottla.client.admin.share_groups import QueuePartition, describe_delivery
+from ottla.client.admin.values import NewTopic
+from ottla.client.offset_lookup import LATEST
+from ottla.client.settings import ProducerSettings
+from ottla.client.worker.creation import ensure_queue
+from ottla.model.errors import (
+    ClusterAuthorizationError,
+    GroupAuthorizationError,
+    InvalidTopicError,
+    LeaderNotAvailableError,
+    OttlaError,
+    TopicAlreadyExistsError,
+    TopicAuthorizationError,
+    UnknownTopicOrPartitionError,
+)
+from ottla.model.ids import TopicPartition
+
+_log = logging.getLogger("ottla.celery")
+
+DENIED: Final = (ClusterAuthorizationError, GroupAuthorizationError, TopicAuthorizationError)
+
+_STREAM_CONFIGS: Final = {
+    "retention.ms": "600000",  # readers start at the end, so this only has to bridge an outage
+    "segment.ms": "600000",
+    "max.message.bytes": str(16 * 1024 * 1024),  # results, and replies that list tasks
+}
+_BINDINGS_CONFIGS: Final = {"cleanup.policy": "compact", "segment.bytes": str(1024 * 1024)}
+
+
+class MissingTopicError(OttlaError):
+    """A topic does not exist, and the settings forbid creating it."""
+
+
+class Topics:
+    """See above. It belongs to the running event loop."""
+
+    def __init__(self, admin: Admin, settings: ProducerSettings, layout: Layout) -> None:
+        self._admin = admin
+        self._settings = settings
+        self._layout = layout
+        self._of_queue: dict[tuple[str, int], str] = {}
+        self._shared: set[str] = set()
+        self._creating = asyncio.Lock()
+
+    async def of_queue(self, queue: str, step: int = 0) -> str:
+        """Return the topic of a priority step, after creating its queue if that is allowed."""
+        if (queue, step) not in self._of_queue:
+            first = await self.of_queue(queue) if step else None
+            async with self._creating:
+                if (queue, step) not in self._of_queue:
+                    self._of_queue[queue, step] = await self._find(queue, step, first)
+        return self._of_queue[queue, step]
+
+    async def existing(self, queue: str, steps: Iterable[int] | None = None) -> dict[int, str]:
+        """Return the topics of those priority steps that exist, and that the user may describe."""
+        steps = self._layout.steps if steps is None else steps
+        wanted = [(step, name) for step in steps for name in self._layout.topics(queue, step)]
+        found = await describe_existing(self._admin, [name for _, name in wanted])
+        names = {topic.name for topic in found}
+        return {step: name for step, name in reversed(wanted) if name in names}
+
+    async def partitions(self, topics: Iterable[str]) -> list[QueuePartition]:
+        """Return the delivery state of queues; raise unless it is complete."""
+        described = (describe_delivery(self._admin, topic, [topic]) for topic in topics)
+        found = [each for some in await asyncio.gather(*described) for each in some]
+        for each in found:
+            if each.error:
+                raise LeaderNotAvailableError(
+                    f"the messages in {each.topic_partition} cannot be counted: {each.error}"
+                )
+        return found
+
+    async def shared(self, purpose: Stream | Literal["bindings"]) -> TopicPartition:
+        """Return the partition of a shared topic, after creating it if that is allowed."""
+        name = self._layout.shared_topic(purpose)
+        if name not in self._shared:
+            try:
+                await self._admin.describe_topics([name])
+            except UnknownTopicOrPartitionError as error:
+                if not self._settings.allow_auto_create_topics:
+                    raise MissingTopicError(
+                        f"topic {name} does not exist, and allow_auto_create_topics is False; "
+                        "create it with one partition"
+                    ) from error
+                configs = _BINDINGS_CONFIGS if purpose == "bindings" else _STREAM_CONFIGS
+                with suppress(TopicAlreadyExistsError):
+                    await self._admin.create_topics([NewTopic(name, 1, configs=configs)])
+            self._shared.add(name)
+        return TopicPartition(name, 0)
+
+    async def end_of(self, purpose: Stream | Literal["bindings"]) -> int:
+        """Return the end offset of a shared topic."""
+        partition = await self.shared(purpose)
+        try:
+            return (await self._admin.list_offsets({partition: LATEST}))[partition].offset
+        except UnknownTopicOrPartitionError:
+            self._shared.discard(partition.topic)  # it was deleted; a retry creates it again
+            raise
+
+    async def _find(self, queue: str, step: int, first: str | None) -> str:
+        """``first`` is the topic of step 0, which takes the tasks of a step that has no queue."""
+        found = (await self.existing(queue, [step])).get(step)
+        names = [found] if found else self._layout.topics(queue, step)
+        reason = "allow_auto_create_topics is False"
+        if self._settings.allow_auto_create_topics:
+            try:
+                name = await self._create(names)
+            except DENIED as error:
+                if first is None:
+                    raise
+                reason = str(error)
+            else:
+                if not found and not step and self._layout.prefix:
+                    await self._report_plain_queue(queue, name)
+                return name
+        if found or first is None:
+            return names[0]
+        warn_once(
+            f"tasks of queue {queue} are sent without their priority, because queue {names[0]} "
+            f"cannot be created ({reason}); ask an administrator to create it"
+        )
+        return first
+
+    async def _create(self, names: list[str]) -> str:
+        for name in names[:-1]:
+            with suppress(InvalidTopicError):  # it collides with another topic
+                await ensure_queue(name, self._settings)
+                return name
+        await ensure_queue(names[-1], self._settings)
+        return names[-1]
+
+    async def _report_plain_queue(self, queue: str, topic: str) -> None:
+        """Version 0.3.0 ignored virtual hosts, so the application's earlier tasks may be there."""
+        with suppress(OttlaError):
+            partitions = await self.partitions(Layout().topics(queue)[:1])
+            if count := sum(each.waiting + each.retrying for each in partitions):
+                _log.warning(
+                    "queue %s was created, and queue %s has %d tasks; if this application sent "
+                    "them with Ottla 0.3.0, run a worker without the URL's path and "
+                    "global_keyprefix until they are finished",
+                    *(topic, queue, count),
+                )

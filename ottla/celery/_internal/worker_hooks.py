@@ -1,0 +1,88 @@
+"""Everything that the transport needs from Celery itself, beyond kombu's interface.
+
+Celery has no public way to withdraw a task that it has received, so that part uses two private
+attributes of its requests. The tests run it with every pool.
+"""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections.abc import Callable
+from functools import partial
+from typing import Any, Final
+
+from celery import signals
+from celery._state import _get_active_apps
+
+_worker_pids: Final[set[int]] = set()
+
+
+class _WithdrawnError(Exception):
+    """Ends a job of the thread pool before its task starts."""
+
+
+def install() -> None:
+    """Connect to the signals of Celery's workers."""
+    signals.worker_init.connect(_worker_starts)
+    signals.task_received.connect(_task_received)
+
+
+def is_worker() -> bool:
+    """Return whether this is the main process of a worker."""
+    return os.getpid() in _worker_pids
+
+
+def is_event_exchange(name: str) -> bool:
+    """Return whether Celery's events go through an exchange."""
+    apps = (app for app in list(_get_active_apps()) if app.configured)
+    return name == "celeryev" or any(name == app.conf.event_exchange for app in apps)
+
+
+def _worker_starts(**_: Any) -> None:
+    """Workers exchange revocations at startup, and gossip, only on the transports in two lists."""
+    from celery.worker.consumer import Gossip, Mingle  # noqa: PLC0415 -- only workers load these
+
+    _worker_pids.add(os.getpid())
+    for step in (Gossip, Mingle):
+        step.compatible_transports = {*step.compatible_transports, "ottla"}
+
+
+def _task_received(sender: Any, request: Any, **_: Any) -> None:
+    allow_withdrawal = getattr(request.message.channel, "allow_withdrawal", None)
+    if allow_withdrawal is None:
+        return  # another transport
+    if type(sender.pool).__module__ == "celery.concurrency.thread":
+        take = _guard_start(request)
+    else:
+        take = partial(_is_waiting_for_pool, request)
+    allow_withdrawal(request.message.delivery_tag, partial(_withdraw, request, take))
+
+
+def _is_waiting_for_pool(request: Any) -> bool:
+    return request._apply_result is None and not request.time_start  # noqa: SLF001
+
+
+def _guard_start(request: Any) -> Callable[[], bool]:
+    """The thread pool queues tasks itself. Either the start or a withdrawal gets the lock."""
+    first, on_accepted = threading.Lock(), request.on_accepted
+
+    def start(*arguments: Any) -> None:
+        del request.on_accepted  # a reference cycle
+        if not first.acquire(blocking=False):
+            raise _WithdrawnError
+        on_accepted(*arguments)
+
+    request.on_accepted = start
+    return partial(first.acquire, blocking=False)
+
+
+def _withdraw(request: Any, take: Callable[[], bool]) -> bool:
+    """Keep a task from starting, without a trace in events or results; return whether in time."""
+    from celery.worker import state  # noqa: PLC0415
+
+    if not take():
+        return False
+    request._already_revoked = True  # noqa: SLF001
+    state.task_ready(request)
+    return True

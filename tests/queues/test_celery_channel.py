@@ -1,0 +1,253 @@
+"""kombu's channel interface routes, orders, counts and settles messages on a real broker."""
+
+import os
+from contextlib import ExitStack, suppress
+from uuid import uuid4
+
+import pytest
+from kombu import Connection, Exchange, Queue
+from kombu.common import Broadcast
+from kombu.exceptions import ChannelError, OperationalError
+
+from ottla.celery.publisher import close_publishers
+from ottla.client.blocking import Admin, Consumer
+from ottla.model.errors import InvalidRequestError
+from tests.queues.programs import wait_until
+
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(120)]
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _no_publisher_is_left():
+    yield
+    close_publishers()
+
+
+@pytest.fixture
+def connect(ottla_shared_broker):
+    """Each connection knows only its own declarations, like one in another process."""
+    url = f"ottla://{ottla_shared_broker.grpc}/{uuid4().hex[:8]}"
+    with ExitStack() as stack:
+        yield lambda **options: stack.enter_context(Connection(url, transport_options=options))
+
+
+def send(connection, queue, *bodies, **options):
+    for body in bodies:
+        connection.Producer().publish(body, routing_key=queue, **options)
+
+
+def size(connection, queue):
+    return connection.default_channel.queue_declare(queue, passive=True).message_count
+
+
+def get_all(connection, queue):
+    channel = connection.default_channel
+    return [each.payload for each in iter(lambda: channel.basic_get(queue, no_ack=True), None)]
+
+
+def receive(connection, queues, count, prefetch_count=1):
+    bodies = []
+    callbacks = [lambda body, message: (bodies.append(body), message.ack())]
+    with connection.Consumer(queues, callbacks=callbacks, prefetch_count=prefetch_count):
+        for _ in range(count):
+            connection.drain_events(timeout=30)
+    return bodies
+
+
+def test_key_prefixes_separate_queues(connect):
+    send(connect(global_keyprefix="a:"), "jobs", "for a")
+
+    assert get_all(connect(global_keyprefix="b:"), "jobs") == []
+    assert get_all(connect(global_keyprefix="a:"), "jobs") == ["for a"]
+
+
+def test_names_that_collide_as_topics_are_separate_queues(connect):
+    for name in ("a.b", "a_b"):
+        send(connect(), name, name)
+    close_publishers()
+
+    assert [get_all(connect(), name) for name in ("a_b", "a.b")] == [["a_b"], ["a.b"]]
+
+
+def test_bindings_and_their_removal_apply_to_other_connections(connect):
+    sender, exchange = connect(), Exchange("news", "topic")
+    Queue("all", exchange, "#")(connect()).declare()
+    send(sender, "sport.chess", 1, exchange="news")
+    Queue("sport", exchange, "sport.*")(connect()).declare()
+    send(sender, "sport.chess", 2, exchange="news")
+    Queue("all", exchange, "#")(connect()).queue_unbind()
+    send(sender, "sport.chess", 3, exchange="news")
+
+    assert (get_all(sender, "all"), get_all(sender, "sport")) == ([1, 2], [2, 3])
+    assert sender.manager.get_bindings() == [
+        {"destination": "sport", "source": "news", "routing_key": "sport.*"}
+    ]
+
+
+def test_unroutable_task_raises_unless_there_is_a_queue_for_it(connect):
+    task = {"exchange": "elsewhere", "headers": {"task": "echo"}}
+    with pytest.raises(InvalidRequestError, match="would be lost"):
+        send(connect(), "nowhere", 1, **task)
+    with pytest.warns(UserWarning, match="could not be delivered"):
+        send(connect(deadletter_queue="strays"), "nowhere", 2, **task)
+
+    assert get_all(connect(), "strays") == [2]
+
+
+def test_broadcast_reaches_every_consumer_but_no_later_one(connect):
+    Broadcast("alarm")(connect()).declare()
+    send(connect(), "", "old", exchange="alarm")
+    connections, bodies = [connect(), connect()], []
+    for each in connections:
+        each.Consumer(
+            [Broadcast("alarm")], on_message=lambda it: bodies.append(it.payload)
+        ).consume()
+    send(connect(), "", "new", exchange="alarm")
+    for each in connections:
+        each.drain_events(timeout=30)
+
+    assert bodies == ["new", "new"]
+
+
+@pytest.mark.parametrize("prefetch_count", [1, 4])
+def test_backlog_is_delivered_by_priority_step(connect, prefetch_count):
+    for priority in (9, 4, 0, 7):
+        send(connect(), "jobs", *[priority] * 5, priority=priority)
+
+    assert receive(connect(), [Queue("jobs")], 20, prefetch_count) == sorted([9, 4, 0, 7] * 5)
+
+
+def test_consumer_finds_a_priority_that_is_first_used_later(connect):
+    connection, bodies = connect(), []
+    send(connection, "jobs", "first")
+    with connection.Consumer([Queue("jobs")], on_message=lambda it: bodies.append(it.payload)):
+        connection.drain_events(timeout=30)
+        send(connection, "jobs", "later", priority=6)
+        connection.drain_events(timeout=30)
+
+    assert bodies == ["first", "later"]
+
+
+@pytest.mark.parametrize(("order", "expected"), [("priority", "bbbaaa"), ("sorted", "aaabbb")])
+def test_queue_order_strategy_drains_one_queue_first(connect, order, expected):
+    for name in "ab":
+        send(connect(), name, *name * 3)
+
+    assert receive(connect(queue_order_strategy=order), [Queue("b"), Queue("a")], 6) == [*expected]
+
+
+def test_prefetch_count_applies_to_all_queues_together(connect):
+    connection, held = connect(), []
+    for name in "ab":
+        send(connection, name, 1, 2, 3)
+    with connection.Consumer([Queue("a"), Queue("b")], on_message=held.append, prefetch_count=2):
+        with suppress(TimeoutError):
+            while True:
+                connection.drain_events(timeout=0.5 if len(held) > 1 else 30)
+        wait_until(lambda: size(connection, "a") + size(connection, "b") == 4)
+
+    assert len(held) == 2
+
+
+def test_size_and_purge_cover_all_priorities(connect):
+    connection = connect()
+    send(connection, "jobs", 1, 2)
+    send(connection, "jobs", 3, priority=9)
+    send(connection, "jobs", 4, headers={"eta": "2999-01-01T00:00:00+00:00"})
+
+    assert tuple(connection.default_channel.queue_declare("jobs")) == ("jobs", 3, 0)
+    assert connection.default_channel.queue_purge("jobs") == 4
+    assert size(connection, "jobs") == 0
+
+
+def test_passive_declaration_of_a_missing_queue_raises(connect):
+    with pytest.raises(ChannelError, match="NOT_FOUND"):
+        size(connect(), "missing")
+
+
+def test_deleted_queue_loses_its_messages_and_bindings(connect):
+    Queue("jobs", Exchange("work"), "key")(connect()).declare()
+    send(connect(), "key", 1, exchange="work")
+    channel = connect().default_channel
+
+    assert channel.queue_delete("jobs", if_empty=True) is None
+    assert channel.queue_delete("jobs") == 1
+    assert channel.list_bindings() == []
+
+
+def test_recover_returns_what_a_multiple_acknowledgement_left(connect):
+    connection = connect()
+    send(connection, "jobs", 1, 2, 3)
+    _, second, _ = (connection.default_channel.basic_get("jobs") for _ in range(3))
+    second.ack(multiple=True)
+    connection.default_channel.basic_recover(requeue=True)
+
+    assert wait_until(lambda: get_all(connection, "jobs")) == [3]
+
+
+def test_reply_queue_is_not_a_topic_and_takes_a_requeued_message_back(connect, ottla_shared_broker):
+    name = str(uuid4())
+    Queue(name, auto_delete=True)(connect()).declare()
+    send(connect(), name, 1, 2)
+    wait_until(lambda: connect().default_channel.basic_get(name)).requeue()
+
+    assert receive(connect(), [Queue(name, auto_delete=True)], 2) == [1, 2]
+    with Admin(ottla_shared_broker.grpc) as admin:
+        assert not any(name in topic for topic in admin.list_topics())
+
+
+def test_durable_queue_may_be_named_like_a_reply_queue(connect):
+    name = str(uuid4())
+    Queue(name)(connect()).declare()
+    send(connect(client_id="another process"), name, "kept")
+    close_publishers()
+
+    assert get_all(connect(), name) == ["kept"]
+
+
+def test_batch_is_sent_when_it_ends(connect):
+    producer = connect().Producer()
+    if not hasattr(producer, "batch"):
+        pytest.skip("needs kombu 5.7")
+    with producer.batch():
+        for body in range(3):
+            producer.publish(body, routing_key="jobs")
+        assert get_all(connect(), "jobs") == []
+
+    assert get_all(connect(), "jobs") == [0, 1, 2]
+
+
+@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
+def test_child_publishes_although_it_was_forked_beside_a_consumer(connect, ottla_shared_broker):
+    close_publishers()
+    send(connect(), "jobs", "parent")
+    with Consumer(ottla_shared_broker.topic(), bootstrap_servers=ottla_shared_broker.grpc):
+        if not (pid := os.fork()):
+            try:
+                send(connect(), "jobs", "child")
+            finally:
+                os._exit(0)
+        os.waitpid(pid, 0)
+
+    assert get_all(connect(), "jobs") == ["parent", "child"]
+
+
+def test_unconfirmed_message_raises_and_is_not_sent_again(ottla_broker):
+    url = f"ottla://{ottla_broker.grpc}"
+    with Connection(url, transport_options={"socket_timeout": 3}) as connection:
+        send(connection, "jobs", "first")
+        ottla_broker.pause()
+        resuming = {"errback": lambda *_: ottla_broker.resume()}
+        with pytest.raises(OperationalError, match="may be stored"):
+            send(connection, "jobs", "second", retry=True, retry_policy=resuming)
+        ottla_broker.resume()
+
+        assert get_all(connection, "jobs").count("second") <= 1
+
+
+def test_health_check_fails_once_the_broker_is_dead(ottla_broker):
+    with Connection(f"ottla://{ottla_broker.grpc}", connect_timeout=1) as connection:
+        connection.ensure_connection(max_retries=3)
+        ottla_broker.kill()
+        with connection.clone() as new, pytest.raises(OperationalError):
+            new.ensure_connection(max_retries=0)
