@@ -1,36 +1,75 @@
-"""Decides when Python runs a full garbage collection.
+"""Keeps the pauses of Python's garbage collector short, however many objects a broker has.
 
-By default it does so when the objects that survived two young collections reach a quarter of the
-old ones, even if they have since been freed. The objects of a request for thousands of partitions
-live just that long. So a broker with many partitions would pause every few requests, for tenths of
-a second, and find nothing. Here a full collection runs when there really *are* a quarter more
-objects.
+A full collection stops the process while it visits every object: 0.25 s with 5,000 partitions.
+Nearly all of these live for days, and nearly everything else is freed by reference counting. So the
+oldest generation is collected whenever it reaches a fixed size, and its survivors are *frozen*,
+which exempts them from further collections.
+
+A frozen object is still freed with its last reference, unless it is part of a cycle. Only a full
+collection finds those. It runs when the process has half again as many allocations as expected:
+those after the previous one, adjusted for the replicas that were added or removed since.
 """
 
 from __future__ import annotations
 
+import asyncio
 import gc
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Final
 
-_GROWTH: Final = 1.25
+OLD_OBJECTS_MAX: Final = 10_000
+"""Collecting that many takes a few milliseconds."""
+
+BLOCKS_PER_REPLICA: Final = 200
+"""Roughly the allocations of a replica in use."""
+
+_GROWTH: Final = 1.5
+_CHECK_INTERVAL_S: Final = 1.0
 _OLDEST: Final = 2
 _NEVER: Final = 2**31 - 1
 
 
-def collect_all_only_after_growth() -> None:
-    """Apply that to this process, from now on. Small collections stay as they are."""
-    youngest, middle, oldest = gc.get_threshold()
-    # Always 0 with an allocator that does not count; then Python's own rule holds.
-    blocks_max = _GROWTH * sys.getallocatedblocks()
+def freeze_survivors() -> None:
+    """Apply that to this process, from now on. It must also run :func:`collect_after_growth`."""
+    if not sys.getallocatedblocks():
+        return  # this allocator does not count, so growth would go unnoticed
+    youngest, middle, _ = gc.get_threshold()
 
     def collected(phase: str, info: Mapping[str, int]) -> None:
-        nonlocal blocks_max
-        if phase == "stop" and info["generation"]:
-            blocks = sys.getallocatedblocks()
-            if info["generation"] == _OLDEST:
-                blocks_max = _GROWTH * blocks
-            gc.set_threshold(youngest, middle, oldest if blocks >= blocks_max else _NEVER)
+        if phase != "stop" or not info["generation"]:
+            return
+        old = len(gc.get_objects(_OLDEST))
+        # A few survivors stay unfrozen, so a small broker never needs a full collection.
+        if info["generation"] == _OLDEST and old >= OLD_OBJECTS_MAX // 2:
+            gc.freeze()
+            old = 0
+        gc.set_threshold(youngest, middle, 0 if old >= OLD_OBJECTS_MAX else _NEVER)
 
     gc.callbacks.append(collected)
+
+
+class FullCollections:
+    """Frees the cycles among frozen objects."""
+
+    def __init__(self, replicas: int) -> None:
+        self._replicas = replicas
+        self._blocks = sys.getallocatedblocks()
+
+    def collect_if_due(self, replicas: int) -> None:
+        """Run a full collection if there are far more allocations than ``replicas`` explain."""
+        expected = self._blocks + (replicas - self._replicas) * BLOCKS_PER_REPLICA
+        if sys.getallocatedblocks() > _GROWTH * expected:
+            gc.unfreeze()
+            gc.collect()
+            # Python postpones a collection in proportion to the survivors of the previous one.
+            gc.collect()
+            self._replicas, self._blocks = replicas, sys.getallocatedblocks()
+
+
+async def collect_after_growth(replicas: Callable[[], int]) -> None:
+    """Run full collections until cancelled. Start it when the broker has started."""
+    collections = FullCollections(replicas())
+    while True:
+        await asyncio.sleep(_CHECK_INTERVAL_S)
+        collections.collect_if_due(replicas())

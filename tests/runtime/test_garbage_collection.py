@@ -1,49 +1,96 @@
-"""All objects are gone through when there are more of them, and not for what comes and goes."""
+"""A collection visits few objects, however many there are, and garbage does not accumulate."""
 
 import subprocess
 import sys
 
 import pytest
 
+from ottla.runtime.garbage_collection import OLD_OBJECTS_MAX
+
+pytestmark = pytest.mark.skipif(
+    (3, 14) <= sys.version_info < (3, 14, 5), reason="this Python collects incrementally"
+)
+
 BEGIN = """
 import gc, sys
-from ottla.runtime.garbage_collection import collect_all_only_after_growth
+from ottla.runtime.garbage_collection import BLOCKS_PER_REPLICA, FullCollections, freeze_survivors
 
-partitions = [[] for _ in range(300_000)]
-gc.collect()
-collect_all_only_after_growth()
-"""
+class Cycle:
+    __slots__ = ("itself",)
 
-REQUESTS = """
-before = gc.get_stats()[2]["collections"]
-for _ in range(50):
-    request = [[] for _ in range(30_000)]
-    del request
-print(gc.get_stats()[2]["collections"] - before)
-"""
-
-CONNECTIONS = """
-class Connection:
     def __init__(self):
         self.itself = self
 
-most = 0
-for _ in range(100):
-    open_ones = [Connection() for _ in range(30_000)]
-    most = max(most, sys.getallocatedblocks())
-print(most)
+def cycles(count):
+    return [Cycle() for _ in range(count)]
+
+def count_visited(phase, info):
+    if phase == "start" and info["generation"] == 2:
+        visited.append(len(gc.get_objects()))
+
+visited, replicas = [], []
+gc.collect()
+freeze_survivors()
+gc.collect()
+full = FullCollections(0)
+gc.callbacks.append(count_visited)
+
+def add_replicas(count):
+    for _ in range(count // 100):
+        replicas.extend(cycles(BLOCKS_PER_REPLICA) for _ in range(100))
+        full.collect_if_due(len(replicas))
 """
+
+# The young generations hold about 24,000 objects, and a collection may start one cycle late.
+VISITED_MAX = OLD_OBJECTS_MAX + 50_000
 
 
 def printed(program):
-    return int(subprocess.check_output([sys.executable, "-c", BEGIN + program], timeout=50))
+    return float(subprocess.check_output([sys.executable, "-c", BEGIN + program], timeout=50))
 
 
-@pytest.mark.skipif(sys.version_info >= (3, 14), reason="may collect a part at a time instead")
-def test_large_requests_that_leave_nothing_cause_no_full_collection():
-    assert printed(REQUESTS) == 0
+def test_new_replicas_and_large_requests_cause_no_long_collection():
+    program = """
+add_replicas(1_500)
+for _ in range(10):
+    request = [[] for _ in range(30_000)]
+    full.collect_if_due(len(replicas))
+print(max(visited))
+"""
+    assert printed(program) < VISITED_MAX
 
 
-@pytest.mark.slow
-def test_garbage_that_has_grown_old_does_not_pile_up():
-    assert printed(CONNECTIONS) < 1_500_000  # 3 million objects were made
+def test_collections_are_short_again_after_a_full_one():
+    program = """
+groups = cycles(600_000)
+full.collect_if_due(0)
+assert max(visited) > 600_000
+visited.clear()
+add_replicas(1_000)
+print(max(visited))
+"""
+    assert printed(program) < VISITED_MAX
+
+
+def test_removed_replicas_are_freed():
+    program = """
+before = sys.getallocatedblocks()
+add_replicas(1_000)
+replicas.clear()
+full.collect_if_due(0)
+print(sys.getallocatedblocks() / before)
+"""
+    assert printed(program) < 1.1
+
+
+def test_frozen_garbage_does_not_accumulate():
+    program = """
+add_replicas(1_000)
+before, most = sys.getallocatedblocks(), 0
+for _ in range(40):
+    connections = cycles(30_000)
+    most = max(most, sys.getallocatedblocks())
+    full.collect_if_due(len(replicas))
+print(most / before)
+"""
+    assert printed(program) < 2  # without full collections, about 5

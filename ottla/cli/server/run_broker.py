@@ -31,7 +31,7 @@ from ottla.cli.server.ports import Endpoint, check_port
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig, TlsConfig
 from ottla.model.errors import DiskStalledError, OttlaError
-from ottla.runtime.garbage_collection import collect_all_only_after_growth
+from ottla.runtime.garbage_collection import collect_after_growth, freeze_survivors
 from ottla.runtime.logging import Event, Format, Severity, configure, emit
 from ottla.runtime.memory import keep_freed_memory
 from ottla.runtime.posix import raise_open_files_limit
@@ -68,7 +68,7 @@ def serve(
         severity=Severity[config.diagnostics.level.upper()],
     )
     keep_freed_memory()
-    collect_all_only_after_growth()
+    freeze_survivors()
     raise_open_files_limit()
     for one in config.listeners.grpc_listeners:
         check_port(Endpoint("gRPC", one.listen, by_flags=by_flags, listener=one.name))
@@ -190,6 +190,7 @@ class _Serving:
         broker = Broker(self._config, pages=lambda: console_of(self._config, broker))
         if not await self._start(broker):
             return
+        collecting = asyncio.ensure_future(collect_after_growth(lambda: broker.replica_count))
         try:
             if self._administrator is not None:
                 await asyncio.to_thread(
@@ -202,6 +203,7 @@ class _Serving:
             self._announce(broker.addresses, broker.certificate_defect)
             await self._wait(broker)
         finally:
+            collecting.cancel()
             await broker.stop(hand_over=not self._all_stop)
 
     async def _start(self, broker: Broker) -> bool:
