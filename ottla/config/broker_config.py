@@ -31,6 +31,8 @@ from ottla.config.inter_broker_settings import (
 from ottla.config.listeners import (
     AUTO,
     PLAINTEXT,
+    REPLICATION,
+    REPLICATION_LISTEN,
     SECURITY_PROTOCOLS,
     SSL,
     GrpcListener,
@@ -246,6 +248,19 @@ class BrokerConfig(Struct, frozen=True, kw_only=True):
                 names.update(one.name for one in found)
         return tuple(one for one in listeners.grpc_listeners if one.name in names)
 
+    @property
+    def relays_between_brokers(self) -> bool:
+        """Whether calls from other brokers would pass through the TLS relay."""
+        return self.tls.login_suffices and self.listeners.is_encrypted_between_brokers
+
+    @property
+    def served_grpc_listeners(self) -> tuple[GrpcListener, ...]:
+        """The configured gRPC listeners, then that for replication if it bypasses a relay."""
+        configured, listen = self.listeners.grpc_listeners, self.listeners.replication
+        if listen is None or not self.relays_between_brokers:
+            return configured
+        return (*configured, GrpcListener(name=REPLICATION, listen=listen, is_encrypted=True))
+
     def checks_certificates(self, listener: GrpcListener) -> bool:
         """Return whether ``listener`` serves calls between brokers only with a certificate."""
         return listener.is_encrypted and self.tls.client_certificate_required
@@ -362,6 +377,7 @@ def _listeners(reader: _Reader) -> ListenerConfig:
         grpc_listeners=grpc_listeners(reader.text),
         inter_broker=between_brokers[0],
         inter_broker_others=between_brokers[1:],
+        replication=reader.address(REPLICATION_LISTEN),
         http=http,
         kafka=_kafka_listeners(reader),
         http_requires_tls=reader.flag("http.tls.required"),
@@ -560,14 +576,13 @@ def _listener_contradictions(config: BrokerConfig, reader: _Reader) -> Iterator[
     listeners, protocols = config.listeners.kafka, _protocols(reader)
     taken = {listener.listen: "grpc.listen" for listener in config.listeners.grpc_listeners}
     taken[config.listeners.http] = "http.listen"
-    if (registry := config.registry.listen) is not None and registry.port:
-        if registry in taken:
-            yield Problem(
-                REGISTRY_LISTEN,
-                f"{REGISTRY_LISTEN} and {taken[registry]} cannot both be '{registry}': give one of "
-                "them another port",
-            )
-        taken[registry] = REGISTRY_LISTEN
+    for key, listen in (
+        (REGISTRY_LISTEN, config.registry.listen),
+        (REPLICATION_LISTEN, config.listeners.replication),
+    ):
+        if listen and listen.port and (other := taken.setdefault(listen, key)) != key:
+            sentence = f"{key} and {other} cannot both be '{listen}': give one of them another port"
+            yield Problem(key, sentence)
     for listener in listeners:
         if listener.name not in protocols:
             yield Problem(

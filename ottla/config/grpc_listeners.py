@@ -9,12 +9,14 @@ from ottla.config.addresses import Address
 from ottla.config.listeners import (
     AUTO,
     PLAINTEXT,
+    REPLICATION_LISTEN,
     SSL,
     GrpcListener,
     ListenerConfig,
     parse_grpc_listeners,
     parse_protocol_map,
 )
+from ottla.model.limits import BROKER_LISTENERS_MAX
 
 Text = Callable[[str], str]
 """Returns the text of a setting."""
@@ -76,6 +78,12 @@ def grpc_contradictions(listeners: ListenerConfig, text: Text) -> Iterator[Probl
                 f"grpc.inter.broker.listener has '{name}', which is not a listener in grpc.listen "
                 f"({', '.join(filter(None, names)) or 'whose address has no name'})",
             )
+    if listeners.replication is not None and len(names) == BROKER_LISTENERS_MAX:
+        yield Problem(
+            REPLICATION_LISTEN,
+            f"{REPLICATION_LISTEN} counts as a gRPC listener, and grpc.listen already has the "
+            f"maximum of {BROKER_LISTENERS_MAX}: remove one of them",
+        )
     yield from _grpc_protocol_contradictions(listeners, text)
     taken = [listener.listen for listener in listeners.grpc_listeners if listener.listen.port]
     if listeners.http in taken:

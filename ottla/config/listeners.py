@@ -31,6 +31,11 @@ SECURITY_PROTOCOLS: Final = (PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL)
 AUTO: Final = "AUTO"
 """By the TLS settings: SSL with a certificate, PLAINTEXT without one."""
 
+REPLICATION_LISTEN: Final = "grpc.replication.listen"
+REPLICATION: Final = "replication"
+"""The name under which a broker registers ``grpc.replication.listen``. Configured listeners have
+names in upper case, and brokers before 0.4.0 ignore this one."""
+
 EVERY_ADDRESS: Final = "0.0.0.0"  # noqa: S104 -- what no host means, as in Kafka
 
 _NAME = re.compile(rf"[A-Z0-9_.-]{{1,{BROKER_LISTENER_NAME_CHARACTERS_MAX}}}\Z")
@@ -92,6 +97,8 @@ class ListenerConfig(Struct, frozen=True, kw_only=True):
     """By which gRPC listener this broker finds others; empty: by their first."""
     inter_broker_others: tuple[str, ...] = ()
     """Further listeners that serve calls between brokers, while brokers move to another one."""
+    replication: Address | None = None
+    """Where followers bypass the TLS relay, if there is one."""
     kafka: tuple[KafkaListener, ...] = ()
     """In the order of the setting; the first one is shown to users."""
     http_requires_tls: bool = False

@@ -204,6 +204,15 @@ _OWN_ROWS: Final = (
         "serves on both and connects through NEW.",
     ),
     BrokerSetting(
+        key="grpc.replication.listen",
+        section=Section.LISTENERS,
+        kind=HostPort(optional=True),
+        default="",
+        documentation="With `ssl.client.auth=unless-login`: a further address, which requires a "
+        "certificate and [makes replication cheaper](networking.md#the-replication-port). "
+        "Followers connect to this port on the broker's usual host. Otherwise it is not opened.",
+    ),
+    BrokerSetting(
         key="http.listen",
         section=Section.LISTENERS,
         kind=HostPort(),

@@ -352,3 +352,11 @@ def test_no_secret_is_made_where_none_is_missing(cluster: Cluster, settings: lis
     cluster.plan(3, settings)
 
     assert not list(cluster.directory.iterdir())
+
+
+@pytest.mark.parametrize(("client_auth", "ports"), [("unless-login", 3), ("required", 0)])
+def test_brokers_behind_a_tls_relay_get_replication_ports(tmp_path, client_auth, ports):
+    plan = Cluster(tmp_path).plan(3, [f"ssl.client.auth={client_auth}"], certificates=tmp_path)
+
+    listen = {broker.settings.get("grpc.replication.listen") for broker in plan.brokers}
+    assert len(listen - {None}) == ports

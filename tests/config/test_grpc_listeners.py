@@ -6,6 +6,7 @@ import pytest
 
 from ottla.config.addresses import Address
 from ottla.config.listeners import GrpcListener
+from ottla.model.limits import BROKER_LISTENERS_MAX
 from tests.config.test_listeners import configured, problem
 
 TWO = "LAN://0.0.0.0:7092,NET://0.0.0.0:7192"
@@ -56,6 +57,14 @@ def test_address_without_a_name_is_reported_to_clients_of_the_first() -> None:
         ({"grpc.listen": "A://a:1,B://a:1"}, "give each its own port"),
         ({"grpc.listen": TWO, "http.listen": "0.0.0.0:7192"}, "give one of them another port"),
         ({"grpc.listen": TWO, "listeners": "PLAINTEXT://0.0.0.0:7192"}, "cannot both have"),
+        ({"grpc.listen": TWO, "grpc.replication.listen": "0.0.0.0:7192"}, "cannot both be"),
+        (
+            {
+                "grpc.listen": ",".join(f"L{n}://:0" for n in range(BROKER_LISTENERS_MAX)),
+                "grpc.replication.listen": "0.0.0.0:0",
+            },
+            "counts as a gRPC listener",
+        ),
         ({"grpc.listen": "A://a:1,A://b:1"}, "it takes host:port"),
     ],
 )

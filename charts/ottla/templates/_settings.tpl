@@ -53,6 +53,7 @@ ssl.key.location: /etc/ottla/tls/broker-${BROKER_ID}-key.pem
 {{- end }}
 {{- if .Values.access.enabled }}
 authorizer.enable: "true"
+grpc.replication.listen: 0.0.0.0:7292
 {{- end }}
 schema.registry.listen: {{ .Values.schemaRegistry.enabled | ternary "0.0.0.0:8081" "off" | quote }}
 {{- end }}

@@ -24,7 +24,7 @@ from ottla.cli.server.ports import Endpoint, check_port, free_ports, port_flag
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
 from ottla.config.inter_broker_settings import REQUIRED, SECRET_LOCATION
-from ottla.config.listeners import GrpcListener, KafkaListener, write_listeners
+from ottla.config.listeners import REPLICATION_LISTEN, GrpcListener, KafkaListener, write_listeners
 from ottla.config.registry_settings import REGISTRY_ADVERTISED, REGISTRY_LISTEN
 from ottla.config.sources import Found
 from ottla.model.ids import BrokerId
@@ -140,6 +140,7 @@ def plan_cluster(wanted: Wanted) -> ClusterPlan:
     http = rows.row(Endpoint("HTTP", first, count))
     registry = chosen_registry(common, host=host, port=wanted.registry_port)
     registries = [] if registry is None else rows.row(Endpoint("schema registry", registry, count))
+    replication = _replication_row(rows, common, grpc[0].host)
     # Where broker 0 keeps its data, the others do beside it.
     directories = broker_directories(common.storage.log_dir.parent, count)
     voters = local_voters(directories, is_count_specified=wanted.is_count_specified)
@@ -165,6 +166,7 @@ def plan_cluster(wanted: Wanted) -> ClusterPlan:
                     "node.id": str(node_id),
                     "log.dir": str(directories[node_id]),
                     "grpc.listen": str(grpc[node_id]),
+                    **({REPLICATION_LISTEN: str(replication[node_id])} if replication else {}),
                     "http.listen": str(http[node_id]),
                     **({REGISTRY_LISTEN: str(registries[node_id])} if registries else {}),
                     "listeners": write_listeners(
@@ -267,7 +269,7 @@ class _Rows:
     """Rows of ports, one port for each broker, none of them twice."""
 
     def __init__(self, count: int) -> None:
-        self._count = count
+        self.count = count
         self._taken: dict[int, str] = {}
 
     def row(self, endpoint: Endpoint) -> list[Address]:
@@ -280,21 +282,29 @@ class _Rows:
         return row
 
     def _any(self, first: Address) -> list[Address]:
-        free = free_ports(first.host, self._count + len(self._taken))
+        free = free_ports(first.host, self.count + len(self._taken))
         unused = (port for port in free if port not in self._taken)
-        return [first._replace(port=port) for port in islice(unused, self._count)]
+        return [first._replace(port=port) for port in islice(unused, self.count)]
 
     def _from(self, first: Address, what: str) -> list[Address]:
-        row = [first._replace(port=first.port + index) for index in range(self._count)]
+        row = [first._replace(port=first.port + index) for index in range(self.count)]
         for address in row:
             if address.port in self._taken:
                 other = self._taken[address.port]
                 raise CommandError(
                     f"port {address.port} would be used for both {other} and {what}, because "
-                    f"each needs {self._count} consecutive ports; choose {port_flag(other)} "
+                    f"each needs {self.count} consecutive ports; choose {port_flag(other)} "
                     f"and {port_flag(what)} further apart"
                 )
         return row
+
+
+def _replication_row(rows: _Rows, common: BrokerConfig, host: str) -> list[Address]:
+    """Return where followers bypass the TLS relay: at free ports, unless one is configured."""
+    if not common.relays_between_brokers:
+        return []
+    first = common.listeners.replication or Address(host, 0)
+    return rows.row(Endpoint("gRPC replication", first, rows.count, by_flags=False))
 
 
 def _shared(common: BrokerConfig) -> dict[str, str]:

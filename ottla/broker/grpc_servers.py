@@ -1,0 +1,38 @@
+"""Creates the server of each gRPC listener, with its kind of TLS and its services."""
+
+from __future__ import annotations
+
+import socket
+
+from ottla.broker.wiring import BrokerParts, between_brokers
+from ottla.cluster.api.services import Services
+from ottla.config.broker_config import BrokerConfig
+from ottla.config.listeners import REPLICATION, GrpcListener
+from ottla.grpc_api.calls import Calls
+from ottla.grpc_api.listeners import GrpcListeners
+from ottla.grpc_api.server import GrpcServer
+from ottla.grpc_api.tls_relay import TlsRelay
+
+
+def grpc_servers(
+    config: BrokerConfig, parts: BrokerParts, served: Services, calls: Calls
+) -> GrpcListeners:
+    """Return the servers, not yet started."""
+    files, clock = parts.control.surroundings.certificates, parts.control.surroundings.clock
+    relayed = files.with_optional_client("h2") if files.tls.login_suffices else None
+
+    def server(listener: GrpcListener) -> GrpcServer:
+        is_replication = listener.name == REPLICATION
+        serves_brokers = is_replication or listener in config.broker_listeners
+        tls = relayed if listener.is_encrypted and not is_replication else None
+        return GrpcServer(
+            served,
+            clock,
+            calls,
+            credentials=files.of_grpc_server() if listener.is_encrypted and not tls else None,
+            relay=TlsRelay(tls) if tls else None,
+            between_brokers=between_brokers(parts) if serves_brokers else (),
+            listener=listener.name,
+        )
+
+    return GrpcListeners(config.served_grpc_listeners, server, machine=socket.gethostname())
