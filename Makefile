@@ -173,7 +173,7 @@ mutants: $(MUTANTS)  ## do the tests notice small mistakes? SEED=1 COUNT=100 PAC
 bench: $(READY)      ## append, fetch and end-to-end figures, with the machine's limits beside them
 	@$(PY) -m benchmarks.run
 
-bench-peers: $(BENCH) ## beside Apache Kafka and NATS JetStream; ONLY=ordinary,curve,wide,queues,bulk ROUNDS=3 SYSTEMS=ottla,kafka QUICK=1 DOCS=1
+bench-peers: $(BENCH) ## beside Apache Kafka and NATS JetStream; ONLY=ordinary,secured,curve,wide,queues,bulk ROUNDS=3 SYSTEMS=ottla,kafka QUICK=1 DOCS=1
 	@$(PY) -m benchmarks.peers $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
 	  $(if $(SYSTEMS),--systems $(SYSTEMS)) $(if $(WARM),--warm $(WARM)) $(if $(SCALE),--scale $(SCALE)) \
 	  $(if $(QUICK),--quick) $(if $(DOCS),--docs)

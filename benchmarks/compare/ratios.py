@@ -22,6 +22,7 @@ _TITLES: Final = {
     "brokers us": "brokers' CPU per record, µs",
     "client us": "clients' CPU per record, µs",
     "ms/MB": "brokers' CPU, ms/MB",
+    "client ms/MB": "clients' CPU, ms/MB",
     "MB": "memory of a broker, MB",
 }
 _OMITTED: Final = {"compilers ms/MB", "MB/s", "min"}

@@ -16,6 +16,7 @@ from typing import Final
 from benchmarks.load.tool import BenchmarkError
 from benchmarks.systems.ottla_brokers import Ottla
 from compat.installation import ROOT
+from ottla.config.listeners import REPLICATION_LISTEN
 
 _COMMITS: Final = ROOT / "build" / "bench-compare"
 """Unpacked commits stay here, with their bytecode."""
@@ -38,7 +39,11 @@ def ottla_of(name: str, source: str, python: str | None, directory: Path) -> typ
     compile_all = ("-m", "compileall", "-q", "-j0", f"{links}/ottla/")
     _output(*command, *compile_all, failure=f"{source} does not compile")
     version = f"{source} ({found.decode().strip()})"
-    return type(name, (Ottla,), {"name": name, "version": version, "python": command})
+    settings = (links / "ottla" / "config" / "settings.py").read_text()
+    attributes = {"name": name, "version": version, "python": command}
+    return type(
+        name, (Ottla,), attributes | {"has_replication_port": REPLICATION_LISTEN in settings}
+    )
 
 
 def _package(source: str) -> Path:

@@ -2,6 +2,7 @@
 
 make bench-peers                        # everything
 make bench-peers ONLY=ordinary          # many clients with default settings; also curve, wide, bulk
+make bench-peers ONLY=secured           # three of those works with TLS, SCRAM and access rules
 make bench-peers ONLY=queues            # workers, scheduled records, Celery beside Redis
 make bench-peers ONLY=lone,commit       # single works of it
 make bench-peers ONLY=secure ROUNDS=5   # some scenarios again; the results of the others stay
@@ -12,8 +13,8 @@ make bench-peers QUICK=1                # whether it works, with Ottla; the figu
 
 The status is 1 if a measurement or an installation failed, whatever the figures are. Otherwise it
 is 77 if a system or a load is not available here; the rest is measured. DOCS=1 writes the parts
-(ordinary, curve, wide, queues, bulk) that ONLY touches, each only if all its rounds were measured
-at one commit, in an unmodified checkout.
+(ordinary, secured, curve, wide, queues, bulk) that ONLY touches, each only if all its rounds were
+measured at one commit, in an unmodified checkout.
 """
 
 from __future__ import annotations
@@ -46,6 +47,7 @@ MANUAL: Final = ROOT / "docs" / "benchmarks.md"
 
 _PART_OF: Final = {
     **dict.fromkeys(ordinary.WORKS, page.ORDINARY),
+    **dict.fromkeys(ordinary.SECURED_WORKS, page.SECURED),
     "curve": page.CURVE,
     "wide": page.WIDE,
     "queues": page.QUEUES,

@@ -32,6 +32,10 @@ WIDE_PARTITIONS: Final = 5_000
 
 _JAVA_RECORDS: Final = 150_000
 _WARM_UP: Final[Flags] = {"clients": 16, "consumers": 1, "seconds": 4}
+_LOGIN: Final = {"ssl.ca.location": "ca", "sasl.username": "user", "sasl.password": "password"}
+"""The flags of the franz-go load, by librdkafka's settings."""
+_SECURED_LEAD_IN_S: Final = 2.0
+"""A client connects to a broker, and logs in, when it first has a record for it."""
 _FIRST_WARM_UP_PART: Final = 1.5
 _WORK_WARM_UP_PART: Final = 0.2
 
@@ -42,20 +46,23 @@ def franz_go(bench: Bench, flags: Flags) -> Run:
 
     def run(system: System, load: Load) -> Figures:
         target = _target(load) | {"partitions": load.partitions}
-        return _run_windowed(bench, system, [program], target | dict(flags))
+        login = {_LOGIN[key]: value for key, value in load.settings.items() if key in _LOGIN}
+        if login:
+            target["lead-in"] = _SECURED_LEAD_IN_S
+        return _run_windowed(bench, system, [program], target | login | dict(flags))
 
     return run
 
 
 @contextmanager
 def warm_topics(
-    bench: Bench, partitions: int, warm_up: Run, *, brokers: int = 3
+    bench: Bench, partitions: int, warm_up: Run, *, brokers: int = 3, **options: str
 ) -> Iterator[Mapping[System, Load]]:
     """Give a topic on each system, after a warm-up on it. Rounds keep it, and so its leaders."""
     loads = {}
     with ExitStack() as topics:
         first_warm_up = franz_go(bench, _WARM_UP)
-        for system in bench.systems(brokers, of=KafkaProtocolSystem):
+        for system in bench.systems(brokers, of=KafkaProtocolSystem, **options):
             with bench.attempt(system.name):
                 if bench.warm_up_max_s and system not in bench.warmed:
                     with system.topic(PARTITIONS) as load:
@@ -78,11 +85,17 @@ def wide(bench: Bench) -> None:
 
 
 def _applications(
-    partitions: int, flags: Flags, bench: Bench, *, warm_clients: int = 0, brokers: int = 3
+    partitions: int,
+    flags: Flags,
+    bench: Bench,
+    *,
+    warm_clients: int = 0,
+    brokers: int = 3,
+    **options: str,
 ) -> None:
     """A JVM compiles by the count of calls, so a lone client warms it up too slowly."""
     warm_up = franz_go(bench, {**flags, "clients": warm_clients} if warm_clients else flags)
-    with warm_topics(bench, partitions, warm_up, brokers=brokers) as loads:
+    with warm_topics(bench, partitions, warm_up, brokers=brokers, **options) as loads:
         _rounds(bench, loads, franz_go(bench, flags))
 
 
@@ -152,3 +165,8 @@ WORKS: Final[Mapping[str, Callable[[Bench], None]]] = {
     "commit": partial(_applications, 3, {"action": "commit", "seconds": 2}, warm_clients=16),
 }
 """By the name of the scenario."""
+SECURED_WORKS: Final[Mapping[str, Callable[[Bench], None]]] = {
+    f"secured-{name}": partial(WORKS[name], security="SASL_SSL")
+    for name in ("waiting", "lone", "many")
+}
+"""The same with TLS on every connection, SCRAM and access rules."""

@@ -22,6 +22,7 @@ _LATENCY: Final = ("p50", "p99", "brokers us")
 _THROUGHPUT: Final = ("records/s", *_LATENCY)
 _PACED: Final = ("records/s", "p50", "p99", "end-to-end p50", "end-to-end p99", "brokers us")
 _PYTHON: Final = (*_THROUGHPUT, "client us")
+_MANY: Final = "50 clients, 2,000 records/s in all, linger 5 ms, 48 partitions, 2 consumers"
 _RATIO_GOALS: Final = {
     ("lone", "p50"): 1.5,
     ("waiting", "records/s"): 1.1,
@@ -60,11 +61,7 @@ def _by_rate(figure: str) -> Iterator[Row]:
 ORDINARY: Final[Sections] = {
     **_section("1 client, one record at a time", "lone", _LATENCY),
     **_section("64 such clients", "waiting", _THROUGHPUT),
-    **_section(
-        "50 clients, 2,000 records/s in all, linger 5 ms, 48 partitions, 2 consumers",
-        "many",
-        _PACED,
-    ),
+    **_section(_MANY, "many", _PACED),
     **_section(
         "4 clients, 20,000 records/s of 1 KB, linger 1 ms, 100 partitions, 1 consumer",
         "busy",
@@ -88,6 +85,11 @@ ORDINARY: Final[Sections] = {
         "transaction",
     ),
     **_section("A group member commits one offset", "commit", _LATENCY, "commit"),
+}
+SECURED: Final[Sections] = {
+    **_section("1 client, one record at a time", "secured-lone", _LATENCY),
+    **_section("64 such clients", "secured-waiting", _THROUGHPUT),
+    **_section(_MANY, "secured-many", _PACED),
 }
 CURVE: Final[Sections] = {
     "Overload": (

@@ -16,6 +16,7 @@ from benchmarks.peers.bench import DISTURBED_SHARE
 from benchmarks.peers.curve import BUFFERED_RECORDS
 from benchmarks.peers.results import Round
 from benchmarks.peers.table import SECTIONS, Sections, table
+from benchmarks.systems.kafka_protocol import RULES
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -56,6 +57,17 @@ random keys, and the topic has 12 partitions. Latency at a fixed rate counts fro
 due. Transactional clients may refresh metadata every 10 ms, so that a retry does not wait for
 seconds. The brokers' CPU time is of all three, without the JVM's compilers. The name in parentheses
 selects one work with `ONLY=`.
+""",
+)
+SECURED: Final = Part(
+    heading="Ordinary traffic on a secured cluster",
+    command="make bench-peers ONLY=secured",
+    sections=ordinary_rows.SECURED,
+    method=f"""\
+Three workloads of [ordinary traffic](#ordinary-traffic), with both systems secured alike. Clients
+connect with TLS and log in with SCRAM-SHA-256 as an ordinary user, whom {RULES:,} access rules
+restrict. Replication and the controllers use mutual TLS. Handshakes and logins precede the
+measurement. Ottla syncs before it acknowledges; Apache Kafka, by default, does not.
 """,
 )
 CURVE: Final = Part(
@@ -108,7 +120,7 @@ The machine's limit is a program that takes turns with them and does only what n
 out: it receives a batch, passes it on by plain TCP, writes and syncs it, and reads with `sendfile`.
 """,
 )
-PARTS: Final = (ORDINARY, CURVE, WIDE, QUEUES, BULK)
+PARTS: Final = (ORDINARY, SECURED, CURVE, WIDE, QUEUES, BULK)
 """In the order of the page."""
 
 _MARKS: Final = f"""\

@@ -19,6 +19,7 @@ from benchmarks.peers import (
 
 SCENARIOS: Final = {
     **ordinary.WORKS,
+    **ordinary.SECURED_WORKS,
     "curve": curve.measure,
     "wide": ordinary.wide,
     "queues": queues.measure,
@@ -32,6 +33,7 @@ SCENARIOS: Final = {
 }
 GROUPS: Final = {
     "ordinary": list(ordinary.WORKS),
+    "secured": list(ordinary.SECURED_WORKS),
     "bulk": ["secure", "authorization", "one", "three", "latency", "failover", "start"],
 }
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import shutil
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Final
@@ -17,6 +17,7 @@ from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
 from benchmarks.systems.system import HOST, PATIENCE_S
 from compat.installation import COMPONENTS, KAFKA_VERSION, ensure
 from compat.system_packages import need_programs
+from ottla.testing.broker_process import free_port
 
 _JAVA: Final = ("java", "-cp", f"{COMPONENTS['java-clients'].directory}/jars/*")
 _SERVER: Final = (
@@ -90,7 +91,25 @@ class ApacheKafka(KafkaProtocolSystem):
                 "ssl.keystore.type": "PEM",
                 "ssl.keystore.location": self._key_and_certificate(broker),
             }
+        if self.security == "SASL_SSL":
+            settings |= self._mutual_tls_between_brokers(settings)
         return settings
+
+    def _mutual_tls_between_brokers(self, settings: Mapping[str, object]) -> dict[str, object]:
+        listener = f"BROKERS://{HOST}:{free_port()}"
+        principals = "".join(f";User:broker-{each}" for each in range(self.size))
+        return {
+            "listeners": f"{settings['listeners']},{listener}",
+            "advertised.listeners": f"{settings['advertised.listeners']},{listener}",
+            "inter.broker.listener.name": "BROKERS",
+            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL,"
+            "BROKERS:SSL,CONTROLLER:SSL",
+            "ssl.client.auth": "required",  # it does not apply to listeners with SASL
+            "ssl.truststore.type": "PEM",
+            "ssl.truststore.location": self.home / "ca.pem",
+            "ssl.principal.mapping.rules": "RULE:^.*CN=([^,]+).*$/$1/",
+            "super.users": f"{settings['super.users']}{principals}",
+        }
 
     def _properties(self, broker: int) -> Path:
         return self.home / f"server-{broker}.properties"

@@ -7,6 +7,7 @@ from importlib import metadata
 
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
 from benchmarks.systems.system import HOST
+from ottla.config.listeners import REPLICATION_LISTEN
 from ottla.security.broker_secret import create_secret_file
 
 
@@ -16,6 +17,8 @@ class Ottla(KafkaProtocolSystem):
     name = "Ottla"
     version = metadata.version("ottla")
     syncs = True
+    has_replication_port = True
+    """Whether this version has the setting."""
 
     def _command(self, broker: int) -> Sequence[str]:
         return [*self.python, "-m", "ottla", *self._arguments(broker)]
@@ -27,13 +30,15 @@ class Ottla(KafkaProtocolSystem):
         }
         if self.security:
             settings["authorizer.enable"] = "true"
+        if self.security == "SASL_PLAINTEXT":
             settings["inter.broker.secret.location"] = self.home / "broker-secret"
             create_secret_file(self.home / "broker-secret")
-        if self.security == "SASL_SSL":
+        if self.security == "SASL_SSL":  # gRPC, and so replication, then has mutual TLS
             settings["ssl.ca.location"] = self.home / "ca.pem"
             settings["ssl.certificate.location"] = self._key_and_certificate(broker)
             settings["ssl.key.location"] = self._key_and_certificate(broker)
-            settings["ssl.client.auth"] = "none"
+            if self.has_replication_port:
+                settings[REPLICATION_LISTEN] = f"{HOST}:0"
         flags = (f"--set={key}={value}" for key, value in settings.items())
         return ["broker", "--json", "--data", str(self.home / "data"), *flags]
 

@@ -6,12 +6,13 @@ import pytest
 
 from benchmarks.load.tool import BenchmarkError
 from benchmarks.peers.curve import summarize
-from benchmarks.peers.ordinary import WORKS
+from benchmarks.peers.ordinary import SECURED_WORKS, WORKS
 from benchmarks.peers.page import (
     BULK,
     CURVE,
     ORDINARY,
     PARTS,
+    SECURED,
     WIDE,
     report,
     why_not_publishable,
@@ -107,7 +108,7 @@ def test_page_with_broken_markers_is_refused(page):
         with_report(page, BULK, "new\n")
 
 
-@pytest.mark.parametrize("order", list(permutations(PARTS[:3])))
+@pytest.mark.parametrize("order", list(permutations([ORDINARY, CURVE, WIDE])))
 def test_ordinary_traffic_goes_before_all_other_sections(order):
     page = "# Title\n\nintroduction\n\n## Other\n"
     for part in (BULK, *order):
@@ -123,10 +124,12 @@ def test_new_figures_of_one_part_leave_the_other_parts():
     assert with_report(page, ORDINARY, "fresh\n") == page.replace("stale", "fresh")
 
 
-def test_every_ordinary_work_is_in_the_ordinary_part_alone():
-    rounds = [produced(1, work=work) for work in WORKS]
+@pytest.mark.parametrize(("works", "own"), [(WORKS, ORDINARY), (SECURED_WORKS, SECURED)])
+def test_every_ordinary_work_is_in_its_own_part_alone(works, own):
+    rounds = [produced(1, work=work) for work in works]
 
-    assert [part.select(rounds) for part in PARTS] == [rounds, [], [], [], []]
+    assert own.select(rounds) == rounds
+    assert [part for part in PARTS if part.select(rounds)] == [own]
 
 
 def test_summary_of_the_curve_shows_a_collapse_under_overload():
