@@ -84,15 +84,14 @@ def _attempt(sender: type, result: base.TaskResult, job: Job) -> None:
     try:
         _update(result, _return_value=task.call(*context, *result.args, **result.kwargs))
     except BaseException as error:
-        if _is_postponed(job):
-            _finish(sender, result, base.TaskResultStatus.READY)
-        else:
+        if not _is_postponed(job):
             path = f"{type(error).__module__}.{type(error).__qualname__}"
             traceback = "".join(format_exception(error))
             result.errors.append(base.TaskError(exception_class_path=path, traceback=traceback))
             _finish(sender, result, base.TaskResultStatus.FAILED)  # receivers log the exception
-        raise
-    _finish(sender, result, base.TaskResultStatus.SUCCESSFUL)
+            raise
+    status = base.TaskResultStatus.READY if _is_postponed(job) else base.TaskResultStatus.SUCCESSFUL
+    _finish(sender, result, status)
 
 
 def _is_postponed(job: Job) -> bool:
