@@ -35,9 +35,11 @@ from ottla.model.ids import Offset
 from ottla.model.jobs import DeliveryState, JobRange
 from ottla.model.share_delivery import (
     CAUSE_CHARACTERS_MAX,
+    TRACEBACK_SEPARATOR,
     Acknowledgement,
     AcknowledgeType,
     AcquiredRange,
+    traceback_that_fits,
 )
 from ottla.model.share_state import RecordState, ShareState, StoredRange
 
@@ -305,16 +307,16 @@ class DeliveryMachine:
         elif kind == _RETURN:
             self._give_back(span)
         elif kind == _REJECT:
-            self._archive(span, outcome.reason or "rejected by the consumer")
+            self._archive(span, _cause(outcome) or "rejected by the consumer")
         elif span.delivery_count >= self.settings.delivery_count_limit:
-            self._archive(span, outcome.reason or "released at the limit of delivery attempts")
+            self._archive(span, _cause(outcome) or "released at the limit of delivery attempts")
         else:
             wait_ms = outcome.retry_after_ms
             if wait_ms is None:
                 doubled_ms = self.settings.retry_backoff_ms << (span.delivery_count - 1)
                 wait_ms = min(doubled_ms, self.settings.retry_backoff_max_ms)
             span.is_suspect, span.deadline_ms = False, now_ms + wait_ms
-            span.cause = outcome.reason[:CAUSE_CHARACTERS_MAX]
+            span.cause = _cause(outcome)
             self._spans.place(span, RETRYING if wait_ms else READY)
             self._changed.append((span.first, span.end))
 
@@ -375,7 +377,7 @@ class DeliveryMachine:
         if not self.settings.dead_letter_topic:
             self._finish(span)
             return
-        span.cause = cause[:CAUSE_CHARACTERS_MAX]
+        span.cause = cause
         self._spans.place(span, ARCHIVING)
         self._changed.append((span.first, span.end))
 
@@ -399,7 +401,7 @@ class DeliveryMachine:
                 span.holder.name if span.holder else "",
                 span.acquired_ms + wall_ahead_ms if phase is LOCKED else 0,
                 span.deadline_ms + wall_ahead_ms if phase is RETRYING else 0,
-                span.cause,
+                span.cause.replace(TRACEBACK_SEPARATOR, "\n"),
             )
             for span in islice((span for span in spans if span.phase is phase), limit)
         ]
@@ -512,6 +514,12 @@ def _stored(span: Span, first: int, end: int, wall_ahead_ms: int) -> StoredRange
         span.deadline_ms + wall_ahead_ms if span.phase is RETRYING else 0,
         span.cause if span.phase is ARCHIVING else _summary(span.cause),
     )
+
+
+def _cause(outcome: Acknowledgement) -> str:
+    reason = outcome.reason[:CAUSE_CHARACTERS_MAX]
+    traceback = traceback_that_fits(reason, outcome.traceback) if reason else ""
+    return reason + TRACEBACK_SEPARATOR + traceback if traceback else reason
 
 
 def _summary(error: str) -> str:

@@ -289,6 +289,7 @@ def _acknowledgement(message: pb.Acknowledgement) -> Acknowledgement:
         kind,
         message.retry_after_ms if message.HasField("retry_after_ms") else None,
         message.reason,
+        message.traceback,
     )
 
 

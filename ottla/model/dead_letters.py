@@ -23,6 +23,8 @@ OFFSET: Final = HEADER_PREFIX + "offset"
 GROUP: Final = HEADER_PREFIX + "group"
 DELIVERY_COUNT: Final = HEADER_PREFIX + "delivery.count"
 MESSAGE: Final = HEADER_PREFIX + "message"
+TRACEBACK: Final = HEADER_PREFIX + "traceback"
+"""Not in KIP-1191, and only present if the worker sent one."""
 
 
 def own_headers(headers: Iterable[tuple[str, bytes | None]]) -> list[tuple[str, bytes | None]]:

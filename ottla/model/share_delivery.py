@@ -15,6 +15,12 @@ that waits for longer; schedule a new record instead.
 CAUSE_CHARACTERS_MAX: Final = 1_000
 """The cause of a dead letter is truncated to this length, because it is stored with the state."""
 
+FAILURE_BYTES_MAX: Final = 2_500
+"""A traceback fills a cause up to this size, at which all unwritten dead letters are stored."""
+
+TRACEBACK_SEPARATOR: Final = "\n\x1e"
+"""Between a cause and its traceback, which the state keeps as one text."""
+
 
 class AcknowledgeType(IntEnum):
     """The outcome of a delivery; see ``share_groups.proto``. Kafka has all but ``RETURN``."""
@@ -38,6 +44,7 @@ class Acknowledgement(Struct, frozen=True, gc=False):
     """With ``RELEASE``: replaces the group's back-off."""
     reason: str = ""
     """With ``RELEASE`` and ``REJECT``: the cause that a dead letter states."""
+    traceback: str = ""
 
 
 class AcquiredRange(Struct, frozen=True, gc=False):
@@ -46,3 +53,14 @@ class AcquiredRange(Struct, frozen=True, gc=False):
     first_offset: int
     end_offset: int
     delivery_count: int
+
+
+def traceback_that_fits(reason: str, traceback: str) -> str:
+    """Return as many of a traceback's last lines as may be kept with ``reason``."""
+    room = FAILURE_BYTES_MAX - len(reason.encode()) - len(TRACEBACK_SEPARATOR)
+    encoded = traceback.encode(errors="backslashreplace")
+    if len(encoded) <= room:
+        return encoded.decode()
+    omission = b"...\n"
+    kept = encoded[len(encoded) + len(omission) - room :].partition(b"\n")[2]
+    return (omission + kept).decode() if kept else ""

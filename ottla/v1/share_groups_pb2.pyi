@@ -47,7 +47,7 @@ class SharePartition(_message.Message):
     def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ...) -> None: ...
 
 class Acknowledgement(_message.Message):
-    __slots__ = ("first_offset", "end_offset", "type", "retry_after_ms", "reason")
+    __slots__ = ("first_offset", "end_offset", "type", "retry_after_ms", "reason", "traceback")
     class Type(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         GAP: _ClassVar[Acknowledgement.Type]
@@ -67,12 +67,14 @@ class Acknowledgement(_message.Message):
     TYPE_FIELD_NUMBER: _ClassVar[int]
     RETRY_AFTER_MS_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
+    TRACEBACK_FIELD_NUMBER: _ClassVar[int]
     first_offset: int
     end_offset: int
     type: Acknowledgement.Type
     retry_after_ms: int
     reason: str
-    def __init__(self, first_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., type: _Optional[_Union[Acknowledgement.Type, str]] = ..., retry_after_ms: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
+    traceback: str
+    def __init__(self, first_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., type: _Optional[_Union[Acknowledgement.Type, str]] = ..., retry_after_ms: _Optional[int] = ..., reason: _Optional[str] = ..., traceback: _Optional[str] = ...) -> None: ...
 
 class PartitionAcknowledgements(_message.Message):
     __slots__ = ("topic", "partition", "ranges")

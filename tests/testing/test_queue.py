@@ -19,7 +19,9 @@ def test_failing_job_becomes_a_dead_letter_after_three_attempts(ottla_queue):
 
     assert sorted(calls) == [0, 0, 0, 1, 2]
     assert (letter.value, letter.attempts) == (b"0", 3)
-    assert "ZeroDivisionError" in letter.cause
+    assert letter.cause == "ZeroDivisionError: division by zero"
+    assert letter.error.startswith(f"{letter.cause}\nTraceback")
+    assert "return 1 / number" in letter.traceback
 
 
 async def test_async_function_runs_from_a_coroutine(ottla_queue):

@@ -91,6 +91,13 @@ class DeadLetter:
     """The original record's own headers."""
     is_resendable: bool = True
     """False if it names no topic, or if a consumer wrote it instead of a broker."""
+    traceback: str = ""
+    """The end of the last attempt's traceback, if its worker sent one."""
+
+    @property
+    def error(self) -> str:
+        """The cause, and the traceback on the following lines."""
+        return f"{self.cause}\n{self.traceback}" if self.traceback else self.cause
 
     @property
     def has_record(self) -> bool:
@@ -339,6 +346,7 @@ def _letter(partition: int, record: Record, stated: Mapping[str, str]) -> DeadLe
         id=str(Span(partition, record.offset, record.offset + 1)),
         timestamp_ms=record.timestamp_ms,
         cause=stated.get(names.MESSAGE, ""),
+        traceback=stated.get(names.TRACEBACK, ""),
         attempts=number(names.DELIVERY_COUNT),
         topic=stated.get(names.TOPIC, ""),
         partition=number(names.PARTITION),

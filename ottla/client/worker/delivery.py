@@ -7,10 +7,8 @@ from typing import Final, NamedTuple
 
 from ottla.client.consumer.record import ConsumerRecord
 from ottla.model.ids import TopicPartition
+from ottla.model.share_delivery import CAUSE_CHARACTERS_MAX, traceback_that_fits
 from ottla.v1.share_groups_pb2 import Acknowledgement
-
-REASON_CHARACTERS_MAX: Final = 1_000
-"""Brokers keep no more of a dead letter's cause."""
 
 
 @dataclass(slots=True, eq=False)
@@ -36,6 +34,11 @@ class Outcome(NamedTuple):
     type: Acknowledgement.Type
     reason: str = ""
     retry_after_ms: int | None = None
+    traceback: str = ""
+
+    def with_traceback(self, traceback: str) -> Outcome:
+        """Return this failure with as much of a traceback as brokers keep."""
+        return self._replace(traceback=traceback_that_fits(self.reason, traceback))
 
 
 ACCEPTED: Final = Outcome(Acknowledgement.ACCEPT)
@@ -56,4 +59,4 @@ def rejected(reason: str) -> Outcome:
 
 def _printable(reason: str) -> str:
     """Protobuf rejects lone surrogates, which file names can put into an exception's message."""
-    return reason[:REASON_CHARACTERS_MAX].encode(errors="backslashreplace").decode()
+    return reason[:CAUSE_CHARACTERS_MAX].encode(errors="backslashreplace").decode()

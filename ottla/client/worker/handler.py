@@ -29,7 +29,7 @@ from ottla.client.serialization import deserializer_for
 from ottla.client.settings import WorkerSettings
 from ottla.client.tracing import client_spans
 from ottla.client.worker.delivery import ACCEPTED, RETURNED, Delivery, Outcome, rejected, released
-from ottla.client.worker.job import Job, chosen_outcome
+from ottla.client.worker.job import Job, JobEnded, chosen_outcome
 from ottla.model.errors import InvalidConfigError, OttlaError
 from ottla.record.builder import Headers
 from ottla.schemas.codec.framing import SchemaId
@@ -39,6 +39,9 @@ JobFunction = Callable[[Any], object] | Callable[[Any, Job], object]
 
 SCHEMA_WAIT_S: Final = 2.0
 """How long a job waits for its schema. Then it is returned, so another worker can take it."""
+
+_PART_CHARACTERS_MAX: Final = 500
+"""Of each frame and each message in a traceback."""
 
 _POSITIONAL: Final = (inspect.Parameter.POSITIONAL_ONLY, inspect.Parameter.POSITIONAL_OR_KEYWORD)
 _UNTRACED: Final = nullcontext()
@@ -148,7 +151,7 @@ class Handler:
             except Exception as error:  # noqa: BLE001 -- the application's deserializer
                 reason = f"the value cannot be decoded: {_describe(error)}"
                 _log.warning("%s becomes a dead letter: %s", name_of(delivery), reason)
-                return rejected(reason)
+                return rejected(reason).with_traceback(_traceback(error))
         return [value, Job(delivery)] if self._takes_job else [value]
 
     def _span(self, delivery: Delivery) -> AbstractContextManager[None]:
@@ -162,7 +165,8 @@ def name_of(delivery: Delivery) -> str:
 
 def _outcome(delivery: Delivery, arguments: list[Any], error: BaseException | None) -> Outcome:
     if len(arguments) > 1 and (chosen := chosen_outcome(arguments[1])) is not None:
-        return chosen
+        handled = error.__context__ if isinstance(error, JobEnded) else None
+        return chosen if handled is None else chosen.with_traceback(_traceback(handled))
     if error is None:
         return ACCEPTED
     _log.warning(
@@ -172,12 +176,27 @@ def _outcome(delivery: Delivery, arguments: list[Any], error: BaseException | No
         delivery.attempts_max,
         exc_info=error,
     )
-    return released(_describe(error))
+    return released(_describe(error)).with_traceback(_traceback(error))
 
 
 def _describe(error: BaseException) -> str:
-    """Return the last lines of the traceback, which survive a ``__str__`` that raises."""
-    return "".join(traceback.format_exception_only(error)).strip()
+    """Return the error's class and message, then its notes. Its ``__str__`` may raise."""
+    parts = traceback.format_exception_only(error)
+    if isinstance(error, SyntaxError):  # Its indented position would come first.
+        parts.sort(key=lambda part: part.startswith(" "))
+    return "".join(parts).strip()
+
+
+def _traceback(error: BaseException) -> str:
+    frames = error.__traceback__
+    while frames is not None and frames.tb_frame.f_globals is globals():
+        frames = frames.tb_next
+    parts = traceback.format_exception(type(error), error, frames)
+    # A long message must not displace the frames before it.
+    return "".join(
+        part if len(part) <= _PART_CHARACTERS_MAX else part[:_PART_CHARACTERS_MAX] + "...\n"
+        for part in parts
+    ).rstrip()
 
 
 def _check_finished(result: object) -> None:

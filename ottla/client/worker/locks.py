@@ -88,6 +88,7 @@ class Locks:
                     end_offset=end_offset,
                     type=outcome.type,
                     reason=outcome.reason,
+                    traceback=outcome.traceback,
                     retry_after_ms=outcome.retry_after_ms,
                 )
         self._unsent.clear()

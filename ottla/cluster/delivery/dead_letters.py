@@ -32,7 +32,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicId, TopicPartition
 from ottla.model.limits import KIB
-from ottla.model.share_delivery import AcquiredRange
+from ottla.model.share_delivery import TRACEBACK_SEPARATOR, AcquiredRange
 from ottla.record.batch import split_batches
 from ottla.record.builder import BatchBuilder, size_upper_bound
 from ottla.record.records import HEADERS_PER_RECORD_MAX, Record, iterate_records
@@ -201,6 +201,9 @@ class DeadLetterWriter:
                 topic_id=target.topic_id,
             )
         except RefusedError as error:
+            if len(letters) == 1 and letters[0].headers[-1][0] == dead_letters.TRACEBACK:
+                smaller = letters[0]._replace(headers=letters[0].headers[:-1])
+                return await self._append(machine, target, [smaller])
             if len(letters) == 1:
                 return RefusedError(
                     f"topic {target.topic_partition.topic!r} rejects the dead letter for offset "
@@ -261,23 +264,25 @@ class DeadLetterWriter:
     ) -> _Letter:
         topic, partition = self._hosted.topic_partition
         note = " (the original record was deleted, or cannot be decoded)" if is_lost else ""
+        cause, _, traceback = dead.cause.partition(TRACEBACK_SEPARATOR)
         facts = {
             dead_letters.TOPIC: topic,
             dead_letters.PARTITION: partition,
             dead_letters.OFFSET: offset,
             dead_letters.GROUP: self._group.group_id,
             dead_letters.DELIVERY_COUNT: dead.delivery_count,
-            dead_letters.MESSAGE: dead.cause + note,
+            dead_letters.MESSAGE: cause + note,
         }
         own: list[tuple[str, bytes | None]] = [
             (name, str(value).encode(errors="replace")) for name, value in facts.items()
         ]
+        optional = [(dead_letters.TRACEBACK, traceback.encode())] if traceback else []
         if original is None:
-            return _Letter(offset, None, None, own)
+            return _Letter(offset, None, None, [*own, *optional])
         # A dead letter that was sent again, and failed again, has headers of the same names.
         kept = dead_letters.own_headers(original.headers)
-        headers = [*kept[: HEADERS_PER_RECORD_MAX - len(own)], *own]
-        return _Letter(offset, original.key, original.value, headers)
+        headers = [*kept[: HEADERS_PER_RECORD_MAX - len(own)], *own, *optional]
+        return _Letter(offset, original.key, original.value, headers[:HEADERS_PER_RECORD_MAX])
 
 
 def _decoded(batches: Sequence[Buffer], offsets: range) -> dict[int, Record]:

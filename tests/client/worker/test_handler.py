@@ -105,7 +105,50 @@ def bad_file_name(_):
 def test_outcome(function, outcome, caplog):
     caplog.set_level("ERROR")  # xdist cannot report a captured log that has a lone surrogate
 
-    assert handler(function).run(delivery()) == outcome
+    assert handler(function).run(delivery()).with_traceback("") == outcome
+
+
+def divide(_):
+    return 1 / 0
+
+
+def rejecting(value, job):
+    try:
+        divide(value)
+    except ZeroDivisionError:
+        job.reject("nothing to share")
+
+
+@pytest.mark.parametrize("function", [divide, rejecting])
+def test_failure_has_the_traceback_of_the_application(function):
+    lines = handler(function).run(delivery()).traceback.splitlines()
+
+    assert lines[0] == "Traceback (most recent call last):"
+    assert lines[1].endswith(f"in {function.__name__}")
+    assert lines[-1] == "ZeroDivisionError: division by zero"
+
+
+def test_long_traceback_keeps_its_innermost_frame_despite_a_long_message():
+    def innermost():
+        raise ValueError("x" * 10_000)
+
+    def even(depth):
+        return odd(depth - 1) if depth else innermost()
+
+    def odd(depth):
+        return even(depth - 1)
+
+    outcome = handler(lambda _: even(100)).run(delivery())
+
+    assert outcome.traceback.startswith("...\n")
+    assert "in innermost" in outcome.traceback
+    assert len(outcome.reason + outcome.traceback) <= 2_500
+
+
+def test_reason_of_a_syntax_error_starts_with_its_class():
+    outcome = handler(lambda _: compile("1 +", "rule", "eval")).run(delivery())
+
+    assert outcome.reason.startswith("SyntaxError: invalid syntax\n")
 
 
 def test_coroutine_that_nothing_awaits_is_not_taken_for_success():

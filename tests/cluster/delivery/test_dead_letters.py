@@ -18,12 +18,13 @@ SETTINGS = {
 }
 
 
-async def reject(sharing, batches, **settings):
+async def reject(sharing, batches, traceback="", **settings):
     await sharing.configure(**{**SETTINGS, **settings})
     end_offset = (await sharing.send(batches)).end_offset
     member = sharing.member()
     await member.take(1_000)
-    assert await member.acknowledge(0, end_offset, AcknowledgeType.REJECT, reason="bad") is None
+    failure = {"reason": "bad", "traceback": traceback}
+    assert await member.acknowledge(0, end_offset, AcknowledgeType.REJECT, **failure) is None
     member.session.close()
 
 
@@ -51,6 +52,15 @@ async def test_a_dead_letter_identifies_its_record_and_copies_it_if_wanted(shari
         ("__dlq.errors.delivery.count", b"1"),
         ("__dlq.errors.message", b"bad"),
     ]
+
+
+async def test_a_traceback_has_its_own_header_unless_the_letter_is_then_too_large(sharing):
+    await sharing.create_topic("dlq.jobs", max_message_bytes="2000", **ENABLED)
+    await reject(sharing, batch(b"small", bytes(1_500)), traceback="frame\n" * 100)
+    small, large = (dict(each.headers) for each in await written(sharing))
+    assert small[dead_letters.MESSAGE] == large[dead_letters.MESSAGE] == b"bad"
+    assert small[dead_letters.TRACEBACK] == b"frame\n" * 100
+    assert dead_letters.TRACEBACK not in large
 
 
 async def test_many_dead_letters_are_written_once_and_in_order(sharing):
