@@ -3,9 +3,9 @@
 Events are noted on the broker, so their order is exact and no response is lost.
 
 =========================  =====================================================================
-``FinishedStaysFinished``  a record whose acceptance or rejection was confirmed is not delivered
-                           again, except by a deposed leader
-``HeldOnce``               a leader never delivers a record that another session holds
+``FinishedStaysFinished``  a record whose acceptance, rejection or cancellation was confirmed is
+                           not delivered again, except by a deposed leader
+``HeldOnce``               a leader never delivers or cancels a record that a session holds
 ``AttemptsAreLimited``     no delivery count exceeds the group's limit
 ``RetryIsNotEarly``        a leader keeps to the wait that a worker requested
 ``JobsAreCommitted``       workers get committed records only, and exactly those that they acquired
@@ -13,12 +13,12 @@ Events are noted on the broker, so their order is exact and no response is lost.
                            attempts, and was never confirmed as accepted
 =========================  =====================================================================
 
-A record that ends neither accepted nor as a dead letter violates ``Recovers``.
+A record that ends neither accepted, cancelled nor as a dead letter violates ``Recovers``.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
@@ -59,8 +59,11 @@ class Job:
     retry: Moment = Moment(0, -1)  # noqa: RUF009
     """The end of its requested wait, at the earliest."""
     accepts: int = 0
-    """Acceptances that the broker did not reject; each may have taken effect."""
+    """Acceptances and cancellations that the broker did not reject; each may have taken effect."""
     may_be_dead: bool = False
+    may_be_early: bool = False
+    """Whether an operator has asked to end its back-off."""
+    purged: Moment | None = None
     finished: Moment | None = None
     outcome: AcknowledgeType | None = None
     """The confirmed acknowledgement that finished it."""
@@ -85,7 +88,7 @@ class Jobs:
         """Note that the session ``to`` has acquired a record."""
         job, now_ms = self._jobs.setdefault(job_id, Job()), self._world.now_ms
         self._world.counts["deliveries"] += 1
-        finished = job.finished
+        finished = job.finished or (job.purged if value is not None else None)
         if (
             finished
             and finished.at_ms < asked.at_ms
@@ -93,17 +96,14 @@ class Jobs:
         ):
             what = f"{job_id} was confirmed at {finished}, and is delivered again for {asked}"
             raise Violation("FinishedStaysFinished", what)
-        if (
-            job.holder is not None
-            and job.held.leader_epoch == asked.leader_epoch >= 0
-            and now_ms < job.held.at_ms + self._lock_ms / CLOCK_RATE_MAX
-        ):
+        if self._is_held(job, asked):
             raise Violation("HeldOnce", f"{job_id} goes to {to}; {job.holder} has it: {job.held}")
         if not 1 <= attempt <= self._attempts_max:
             raise Violation("AttemptsAreLimited", f"{job_id} is delivered as attempt {attempt}")
         if (
             job.retry.leader_epoch == asked.leader_epoch >= 0
             and now_ms < job.retry.at_ms
+            and not job.may_be_early
             and not self._world.counts["clock jumps"]
         ):
             raise Violation("RetryIsNotEarly", f"{job_id} was to wait until {job.retry}")
@@ -113,6 +113,41 @@ class Jobs:
         job.may_be_dead |= attempt == self._attempts_max
         if asked.leader_epoch >= job.held.leader_epoch:
             job.holder, job.held = to, asked
+
+    def _is_held(self, job: Job, asked: Moment) -> bool:
+        return (
+            job.holder is not None
+            and job.held.leader_epoch == asked.leader_epoch >= 0
+            and self._world.now_ms < job.held.at_ms + self._lock_ms / CLOCK_RATE_MAX
+        )
+
+    def advancing(self, job_id: JobId) -> None:
+        """Note that an operator asks to end the back-off of a record."""
+        self._jobs.setdefault(job_id, Job()).may_be_early = True
+
+    def cancelling(self, job_id: JobId) -> None:
+        """Note that an operator sends a cancellation, whose result may never come."""
+        self._jobs.setdefault(job_id, Job()).accepts += 1
+
+    def cancelled(self, job_id: JobId, *, asked: Moment, took_effect: bool) -> None:
+        """Note the confirmed result of a cancellation."""
+        job = self._jobs[job_id]
+        if not took_effect:
+            job.accepts -= 1
+            return
+        if self._is_held(job, asked):
+            raise Violation("HeldOnce", f"{job_id} is cancelled; {job.holder} has it: {job.held}")
+        self._world.counts["cancelled jobs"] += 1
+        self.confirmed(job_id, AcknowledgeType.ACCEPT, asked=asked, retry_after_ms=None)
+
+    def purged(self, job_ids: Iterable[JobId], *, asked: Moment) -> None:
+        """Note the records that a confirmed purge has not left unfinished.
+
+        A delivered one may instead have an acceptance that is not stored yet.
+        """
+        for job in (self._jobs.setdefault(job_id, Job()) for job_id in job_ids):
+            if not job.accepts and not job.may_be_dead:
+                job.purged = job.purged or Moment(self._world.now_ms, asked.leader_epoch)
 
     def acknowledging(self, job_id: JobId, kind: AcknowledgeType, *, by: object) -> None:
         """Note that a session sends an acknowledgement, whose result may never come."""
@@ -157,7 +192,9 @@ class Jobs:
             if job is not None and job.outcome is AcknowledgeType.REJECT:
                 is_done = job_id in dead
             else:
-                is_done = job_id in dead or (job is not None and (job.accepts > 0 or may_wait))
+                is_done = job_id in dead or (
+                    job is not None and (job.accepts > 0 or (may_wait and job.held.at_ms > 0))
+                )
             if not is_done:
                 yield job_id
 

@@ -19,6 +19,7 @@ from ottla.simulation import planted_in_voters as voters
 from ottla.simulation.backlogs import BacklogWorkload
 from ottla.simulation.backups import BackupWorkload
 from ottla.simulation.changers import Changer, Eraser, Mover, Relay
+from ottla.simulation.job_operators import OperatedQueueWorkload
 from ottla.simulation.machine import Machinery
 from ottla.simulation.planted_in_coordinators import (
     AppendsRetries,
@@ -43,8 +44,10 @@ from ottla.simulation.planted_in_journal import (
 )
 from ottla.simulation.planted_in_publishing import AppendsOlderRepeats
 from ottla.simulation.planted_in_queues import (
+    CancelsInMemory,
     DropsDeadLetters,
     EndsLocksEarly,
+    PurgesLockedRecords,
     StartsAfterLockedRecords,
     StoresOnlyTheStart,
     guard_only_loaded_state,
@@ -121,6 +124,7 @@ _QUEUES: Final = replace(
     pause_max_ms=(40, 100),
     duration_ms=(5_000, 5_000),
 )
+_OPERATORS: Final = replace(_QUEUES, services=((1.0, OperatedQueueWorkload),))
 _BACKLOGS: Final = replace(
     _SMALL,
     services=((1.0, BacklogWorkload),),
@@ -525,6 +529,18 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         profile=replace(_QUEUES, machinery=Machinery(delivery=StartsAfterLockedRecords)),
         found_by=frozenset({"Recovers"}),
         seeds_max=20,
+    ),
+    "cancelled-returns": PlantedFault(
+        what="a leader confirms the cancellation of a job without storing it",
+        profile=replace(_OPERATORS, machinery=Machinery(delivery=CancelsInMemory)),
+        found_by=frozenset({"FinishedStaysFinished"}),
+        seeds_max=40,
+    ),
+    "purged-while-running": PlantedFault(
+        what="a purge also finishes the jobs that workers hold",
+        profile=replace(_OPERATORS, machinery=Machinery(delivery=PurgesLockedRecords)),
+        found_by=frozenset({"HeldOnce", "Recovers"}),
+        seeds_max=40,
     ),
     "held-twice": PlantedFault(
         what="a record is delivered again while its lock lasts",

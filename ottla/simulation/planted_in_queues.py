@@ -36,6 +36,26 @@ class StartsAfterLockedRecords(DeliveryMachine):
         ]
 
 
+class CancelsInMemory(DeliveryMachine):
+    """Confirms a cancellation without storing it."""
+
+    def cancel(self, offsets: Sequence[int]) -> int:
+        changed = list(self._changed)
+        count = super().cancel(offsets)
+        self._changed = changed
+        return count
+
+
+class PurgesLockedRecords(DeliveryMachine):
+    """Also finishes the records that workers hold, and does not count them."""
+
+    def skip(self, first: int, end: int) -> int:
+        for span in self._spans.overlapping(first, end):
+            if span.holder is not None:
+                self._finish(self._spans.detach(span, first, end))
+        return super().skip(first, end)
+
+
 class EndsLocksEarly(DeliveryMachine):
     """Lets a lock expire after a third of its duration."""
 

@@ -6,7 +6,7 @@ and aborted transactions. :mod:`ottla.simulation.jobs` has the invariants.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import Final
 
 from ottla.controller.requests import AlterGroupConfigs, ConfigChanges
@@ -96,9 +96,13 @@ class QueueWorkload:
             if ledger.is_compacted:
                 offsets = [Offset(record.offset) for record in ledger.table.values.values()]
             records = [JobId(partition, offset) for offset in offsets]
-            for job in self.jobs.unfinished(records, dead):
+            for job in self._unaccounted(list(self.jobs.unfinished(records, dead))):
                 return f"{job} is neither accepted nor a dead letter"
         return None
+
+    def _unaccounted(self, unfinished: Collection[JobId]) -> Collection[JobId]:
+        """Return those unfinished records of one partition that nothing else explains."""
+        return unfinished
 
     def check(self, values: Mapping[TopicPartition, Mapping[Offset, bytes]]) -> None:
         """Compare what was delivered, and the dead letters, with the logs."""

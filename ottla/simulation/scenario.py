@@ -45,6 +45,7 @@ from ottla.simulation.invariants import (
     WRITE_CACHING_KEY,
     Invariants,
 )
+from ottla.simulation.job_operators import OperatedScheduleWorkload, queue_with_or_without_operator
 from ottla.simulation.machine import ClusterSettings, Machinery
 from ottla.simulation.moves import MoveWorkload
 from ottla.simulation.nemesis import WEIGHTS, Nemesis
@@ -52,7 +53,6 @@ from ottla.simulation.network import Network
 from ottla.simulation.node import BrokerMachine
 from ottla.simulation.people import Operator
 from ottla.simulation.publishers import PublishWorkload
-from ottla.simulation.queue_workload import QueueWorkload
 from ottla.simulation.recovery import (
     Reader,
     check_everything,
@@ -569,8 +569,9 @@ QUEUES: Final = replace(
     poll_max_ms=(500, 1_000),
     duration_ms=(4_000, 8_000),
     services=(
-        (1.0, QueueWorkload),
+        (1.0, queue_with_or_without_operator),
         (1 / 2, ScheduleWorkload),
+        (1 / 4, OperatedScheduleWorkload),
         (1 / 4, PublishWorkload),
         (1 / 4, SubscribeWorkload),
         (1 / 2, BacklogWorkload),

@@ -45,7 +45,7 @@ _LOG: Final = TopicPartition(SCHEDULED_RECORDS, 0)
 
 
 @dataclass(slots=True)
-class _Version:
+class Version:
     """One scheduled record; its value is unique."""
 
     schedule_id: bytes
@@ -58,15 +58,17 @@ class _Version:
 class _SchedulingClient(Client):
     """An idempotent producer with one batch in flight, which it retries until it is accepted."""
 
-    def __init__(self, world: World, site: Site) -> None:
+    def __init__(self, world: World, site: Site, target: str, *, replaces: bool) -> None:
         super().__init__(world, site.network, next(site.numbers), site.brokers)
-        self.versions: list[_Version] = []
-        self.latest: dict[bytes, _Version] = {}
+        self._target = target
+        self._replaces = replaces
+        self.versions: list[Version] = []
+        self.latest: dict[bytes, Version] = {}
         self.accepted_count = 0
         """How many of :attr:`versions` were acknowledged."""
         self.sending = True
         self.batch: bytes | None = None
-        self._superseded: list[_Version] = []
+        self._superseded: list[Version] = []
         self._sequence = 0
         self._pause_max_ms = world.between(60, 300)
 
@@ -90,9 +92,9 @@ class _SchedulingClient(Client):
     def _add_request(self, builder: BatchBuilder) -> None:
         world, wall_ms = self.world, self.clock.wall_ms()
         value = b"%d:%d" % (self.number, len(self.versions))
-        headers = [(schedule_headers.TOPIC, TARGET.encode())]
+        headers = [(schedule_headers.TOPIC, self._target.encode())]
         schedule_id = value
-        if self.latest and world.chance(1 / 2):
+        if self._replaces and self.latest and world.chance(1 / 2):
             # Often the one that is being delivered, so that the request races with its tombstone.
             pending = list(self.latest.values())
             nearest = min(pending, key=lambda each: abs(each.due_ms - wall_ms))
@@ -103,7 +105,7 @@ class _SchedulingClient(Client):
                 builder.append(key=schedule_id, value=None, headers=headers, timestamp_ms=wall_ms)
                 return
         due_ms = wall_ms + world.between(0, world.random.choice((300, DELAY_MAX_MS)))
-        self.latest[schedule_id] = version = _Version(schedule_id, value, due_ms)
+        self.latest[schedule_id] = version = Version(schedule_id, value, due_ms)
         self.versions.append(version)
         headers.append((schedule_headers.NOT_BEFORE, b"%d" % due_ms))
         if world.chance(1 / 2):
@@ -151,16 +153,27 @@ class _SchedulingClient(Client):
 class ScheduleWorkload:
     """See :class:`~ottla.simulation.service_workload.ServiceWorkload`."""
 
+    target = TARGET
+    replaces = True
+    """Whether its clients also replace and cancel their records."""
+
     def __init__(self, plan: Plan) -> None:
         self._plan = plan
-        self.topics: Sequence[NewTopic] = [plan.new_topic(TARGET, {})]
+        self.topics: Sequence[NewTopic] = [plan.new_topic(self.target, {})]
         self.requests: Sequence[Request] = ()
         self._clients: list[_SchedulingClient] = []
 
     def start(self, site: Site) -> None:
-        self._clients = [_SchedulingClient(self._plan.world, site) for _ in range(2)]
+        self._clients = [
+            _SchedulingClient(site.world, site, self.target, replaces=self.replaces)
+            for _ in range(2)
+        ]
         for client in self._clients:
             client.start()
+
+    def versions(self) -> dict[bytes, Version]:
+        """Return all records that clients have sent, by value."""
+        return {each.value: each for client in self._clients for each in client.versions}
 
     def accepted(self) -> set[bytes]:
         """Return the acknowledged values that no client has asked to replace or cancel."""
@@ -194,7 +207,7 @@ class ScheduleWorkload:
         return "no broker has loaded the scheduled records"
 
     def check(self, values: Mapping[TopicPartition, Mapping[Offset, bytes]]) -> None:
-        versions = {each.value: each for client in self._clients for each in client.versions}
+        versions = self.versions()
         partitions = partitions_of(self.topics)
         delivered = {value for each in partitions for value in values[each].values()}
         for partition in partitions:
@@ -205,18 +218,22 @@ class ScheduleWorkload:
                     key = record.key
                     if key and partition_for_key(key, len(partitions)) != partition.partition:
                         raise Violation("ScheduledKeepsPartition", f"{key!r} is in {partition}")
-        for client in self._clients:
-            for version in client.latest.values():
-                if version.value not in delivered:
-                    raise Violation("ScheduledIsDelivered", f"{version} was not delivered")
+        latest = (each for client in self._clients for each in client.latest.values())
+        self._check_undelivered(
+            {each.value: each for each in latest if each.value not in delivered}
+        )
         self._plan.world.counts["scheduled records"] += len(delivered)
+
+    def _check_undelivered(self, versions: Mapping[bytes, Version]) -> None:
+        for version in versions.values():
+            raise Violation("ScheduledIsDelivered", f"{version} was not delivered")
 
     def close(self) -> None:
         for client in self._clients:
             client.die()
 
 
-def _check_delivery(record: Record, version: _Version) -> None:
+def _check_delivery(record: Record, version: Version) -> None:
     if record.timestamp_ms < version.due_ms:
         raise Violation("ScheduledIsNotEarly", f"{version} was delivered at {record.timestamp_ms}")
     if version.is_withdrawn:

@@ -5,9 +5,11 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from dataclasses import replace
 
 import pytest
 
+from ottla.simulation.job_operators import OperatedQueueWorkload, OperatedScheduleWorkload
 from ottla.simulation.scenario import (
     COMPACTION,
     MOVES,
@@ -65,6 +67,16 @@ def test_no_promise_of_share_groups_is_broken():
 
     assert [outcome.violation for outcome in outcomes] == [None] * 3
     assert sum(outcome.counts["dead letters"] for outcome in outcomes)
+
+
+@pytest.mark.slow
+def test_every_job_is_accounted_for_beside_operators():
+    services = ((1.0, OperatedQueueWorkload), (1.0, OperatedScheduleWorkload))
+
+    outcome = run_seed(1, replace(QUEUES, services=services))
+
+    assert outcome.violation is None
+    assert all(outcome.counts[f"{each} jobs"] for each in ("cancelled", "advanced", "purged"))
 
 
 @pytest.mark.slow
