@@ -31,6 +31,7 @@ from ottla.console.group_resets import ask_to_reset, reset_group
 from ottla.console.group_rows import STATUSES
 from ottla.console.groups import group_page, groups_page, topic_groups_page
 from ottla.console.guard import FORM_TYPE, HEADERS, Transport, is_form, why_refused
+from ottla.console.jobs import change_jobs, job_page, jobs_page
 from ottla.console.overview import overview_page
 from ottla.console.pace import PAUSE_HEADER, page_pause_ms
 from ottla.console.page import Page, address, sentence_of
@@ -98,6 +99,9 @@ PAGES: Final[Sequence[View]] = (
     View("/groups/{group:path}", group_page),
     View("/queues", queues_page),
     View("/queues/{queue:path}", queue_page),
+    View("/jobs", jobs_page),
+    View("/jobs", change_jobs, changes=True),
+    View("/job", job_page),
     View("/dead-letters", resolve_letters, changes=True),
     View("/subjects", subjects_page),
     View("/subjects/{subject:path}", subject_page),

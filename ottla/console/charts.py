@@ -1,4 +1,4 @@
-"""Line charts of the last hour: the points of each line and the labels of both axes."""
+"""Line charts, by default of the last hour: the points of each line and the labels of both axes."""
 
 from __future__ import annotations
 
@@ -35,10 +35,13 @@ class Chart(NamedTuple):
     """Evenly spaced, from the left."""
 
 
-def chart(series: Mapping[str, Series], label: Callable[[int], str]) -> Chart:
-    """Lay out series on common axes; ``label`` formats a value."""
-    points = [point for each in series.values() for point in each if point[0] <= HISTORY_MS]
-    window_ms = _window_ms(max((age_ms for age_ms, _ in points), default=0))
+def chart(
+    series: Mapping[str, Series], label: Callable[[int], str], *, window_ms: int = 0
+) -> Chart:
+    """Lay out series on common axes; ``label`` formats a value. By default the window fits them."""
+    oldest_ms = window_ms or HISTORY_MS
+    points = [point for each in series.values() for point in each if point[0] <= oldest_ms]
+    window_ms = window_ms or _window_ms(max((age_ms for age_ms, _ in points), default=0))
     step = _round_step(max((value for _, value in points), default=0))
 
     def line(each: Series) -> str:
@@ -48,11 +51,15 @@ def chart(series: Mapping[str, Series], label: Callable[[int], str]) -> Chart:
             for age_ms, value in shown * (2 if len(shown) == 1 else 1)  # one point is not drawn
         )
 
+    unit, unit_ms = ("h", 3_600_000) if window_ms > HISTORY_MS else ("min", 60_000)
     ticks = range(INTERVALS, -1, -1)
     return Chart(
         {name: line(each) for name, each in series.items()},
         [label(step * tick) for tick in ticks],
-        [f"-{window_ms * tick // INTERVALS // 60_000} min" if tick else "now" for tick in ticks],
+        [
+            f"-{window_ms * tick // INTERVALS // unit_ms} {unit}" if tick else "now"
+            for tick in ticks
+        ],
     )
 
 

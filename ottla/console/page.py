@@ -105,6 +105,7 @@ class Page:
         fields: Mapping[str, str],
         back: str,
         name: str = "",
+        leave: str = "Cancel",
         is_dangerous: bool = False,
         status: int = 200,
     ) -> Response:
@@ -118,6 +119,7 @@ class Page:
             fields=fields,
             back=back,
             name=name,
+            leave=leave,
             is_dangerous=is_dangerous or bool(name),
         )
 

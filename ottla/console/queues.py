@@ -1,22 +1,32 @@
-"""Pages of queues: the list, one queue with its dead letters, and resending or discarding those."""
+"""Pages of queues: the list, the overview of one, and resending or discarding dead letters."""
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
-from typing import Final
+from contextlib import suppress
+from typing import Final, NamedTuple
 
 from starlette.responses import Response
 
-from ottla.client.admin.dead_letters import DeadLetter
+from ottla.client.admin.job_lists import JobDescription
+from ottla.client.admin.jobs import JobCounts
 from ottla.client.admin.offset_sets import OffsetSet
 from ottla.client.admin.queue_readers import resend_warnings
 from ottla.client.admin.queue_state import QueueDescription, describe_queues
-from ottla.console.page import Page, address, sentence_of
+from ottla.console.charts import Chart, chart
+from ottla.console.page import Page, address, now_ms, sentence_of
+from ottla.console.text import number
+from ottla.delivery.history import MINUTE_MS
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.wording import counted
 
 ROWS: Final = 50
 PARTITIONS_SHOWN: Final = 500
+LETTERS_SHOWN: Final = 5
+
+HISTORY_TIMEOUT_S: Final = 1.0
+"""A broker that hangs delays the page by this much, which then has no chart."""
 
 RESENT_MAX: Final = 2_000
 """Per click. The console shares its broker's event loop, and this work touches single records."""
@@ -52,28 +62,54 @@ async def _queue_page(page: Page, name: str) -> Response:
     admin = await page.admin()
     queue = await admin.describe_queue(name)
     pending = OffsetSet.parse(queue.dead_letter_ids or ())
-    skip = page.asked_number("skip", 0, most=max(0, pending.count - 1))
-    letters: Sequence[DeadLetter] = ()
-    why_none = queue.dead_letter_error
+    jobs: Sequence[JobDescription] = ()
+    why_none, is_day = queue.dead_letter_error, page.asked("chart") == "day"
     if pending:
         try:
-            letters = await admin.dead_letters(name, pending.part(skip, ROWS).texts(), limit=ROWS)
+            jobs = (await admin.list_jobs(name, "dead", limit=LETTERS_SHOWN)).jobs
         except OttlaError as error:
             why_none = str(error)
+    history = None
+    with suppress(OttlaError, TimeoutError):
+        async with asyncio.timeout(HISTORY_TIMEOUT_S):
+            history = history_of(await admin.job_history(name), now_ms(), is_day=is_day)
     return await page.render(
         "queue.html",
         queue=queue,
         condition=_status(queue),
         partitions=queue.partitions[:PARTITIONS_SHOWN],
-        letters=letters,
-        decoded=await (await page.decoding()).decode_list(letters),
+        history=history,
+        is_day=is_day,
+        jobs=jobs,
+        decoded=await (await page.decoding()).decode_list(jobs),
         why_none=why_none,
         resent=pending.part(0, RESENT_MAX),
         pending=pending,
-        skip=skip,
-        pages=page.pages(("queues", name), {}, skip=skip, rows=ROWS, count=pending.count),
         done=page.asked("done"),
     )
+
+
+class History(NamedTuple):
+    """The attempts of the last hour or day."""
+
+    chart: Chart
+    finished: int
+    failed: int
+
+
+def history_of(minutes: Sequence[JobCounts], wall_ms: int, *, is_day: bool) -> History:
+    """Sum the counts per step, counting back from the current minute."""
+    step_ms, steps = (15 * MINUTE_MS, 96) if is_day else (MINUTE_MS, 60)
+    finished, failed = [0] * (steps + 1), [0] * (steps + 1)
+    for each in minutes:
+        if (step := max(0, wall_ms - each.start_ms) // step_ms) <= steps:
+            finished[step] += each.finished
+            failed[step] += each.failed
+    series = {
+        name: [(step * step_ms, counts[step]) for step in range(steps, -1, -1)]
+        for name, counts in (("in", finished), ("failed", failed))
+    }
+    return History(chart(series, number, window_ms=steps * step_ms), sum(finished), sum(failed))
 
 
 async def resolve_letters(page: Page) -> Response:
@@ -86,6 +122,8 @@ async def resolve_letters(page: Page) -> Response:
     if action == "resend" and ids.count > RESENT_MAX:
         raise InvalidRequestError(f"the console resends at most {RESENT_MAX:,} letters at a time")
     letters = counted(ids.count, "dead letter")
+    back = ("jobs",) if form.get("state") else ("queues", name)
+    asked = {"queue": name, "state": "dead", "find": form.get("find", "")} if len(back) == 1 else {}
     if not form.get("confirmed"):
         says = [f"This permanently discards {letters} of queue {name}"]
         if action == "resend":
@@ -96,7 +134,7 @@ async def resolve_letters(page: Page) -> Response:
                 [sentence_of(each) for each in says],
                 action="/dead-letters",
                 fields={**form, "confirmed": "1"},
-                back=address("queues", name),
+                back=address(*back, **asked),
                 is_dangerous=True,
                 status=409,
             )
@@ -110,7 +148,7 @@ async def resolve_letters(page: Page) -> Response:
             f"{text} Kept {len(done.skipped):,} that could not be resent. Dead letter {letter_id}: "
             f"{reason}"
         )
-    return page.go_to("queues", name, done=text)
+    return page.go_to(*back, **asked, done=text)
 
 
 def _status(queue: QueueDescription | OttlaError) -> tuple[str, str, str]:

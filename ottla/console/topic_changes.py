@@ -14,6 +14,7 @@ from starlette.responses import Response
 from ottla.client.admin.consequences import of_altering
 from ottla.client.admin.emptying import plan_emptying
 from ottla.client.admin.logs import records_of_topics
+from ottla.client.admin.queue_state import scheduled_count
 from ottla.client.admin.sizes import with_sizes
 from ottla.client.admin.values import NewTopic
 from ottla.console.cluster_view import topic_row
@@ -138,12 +139,18 @@ async def ask_to_delete(page: Page) -> Response:
     (topic,) = await with_sizes(admin, await admin.describe_topics([name]))
     row = topic_row(topic, (await records_of_topics(admin, [topic]))[name])
     records = "all its records" if row.records is None else f"its {row.records.text()}"
+    scheduled = await scheduled_count(admin, name)
     return await page.ask(
         f"Delete {name}",
         [
             (
                 f"This permanently deletes the topic {name}, its settings and {records} "
                 f"({as_size(row.amount.bytes)})."
+            ),
+            *(
+                [f"Its {counted(scheduled, 'scheduled record')} will be dropped."]
+                if scheduled
+                else ()
             ),
             "Applications that read or write it will get errors.",
             "Disk space is freed after file.delete.delay.ms (one minute by default).",

@@ -84,6 +84,12 @@ CONSOLE_ROWS = [
     row("POST /reset-group", "read group and read topic", group=GROUP, offsets=f"{TOPIC}:0:0"),
     row("GET /queues", "describe group or describe cluster", shows=f"/queues/{SHARE_GROUP}"),
     row("GET /queues/{queue:path}", "describe group"),
+    row("GET /jobs", "describe group and read topic", shows=SECRET, queue=SHARE_GROUP,
+        state="waiting"),
+    row("GET /job", "describe group and read topic", shows=SECRET, queue=SHARE_GROUP,
+        id=f"{TOPIC}:0:0"),
+    row("POST /jobs", "read group and read topic", shows="Ended the wait", queue=SHARE_GROUP,
+        action="run-now", ids=f"{TOPIC}:0:0"),
     # This group has no dead letters; tests/advice/test_queues.py has the rights on their topics.
     row("POST /dead-letters", "describe group and describe_configs group",
         queue=SHARE_GROUP, ids="0", action="discard", confirmed="1"),

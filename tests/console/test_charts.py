@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from itertools import count
 
+from ottla.client import JobCounts
 from ottla.console.charts import chart, rates
+from ottla.console.queues import history_of
 from ottla.metrics.history import HISTORY_MS, LAG_SERIES_MAX, TRAFFIC_INTERVAL_MS, History
 from ottla.metrics.samples import GroupLagSample
 
@@ -42,3 +44,14 @@ def test_history_sums_partitions_and_leaves_out_groups_beyond_its_bound():
 
     assert history.lags_of("0") == [(0, {"web": 6})]
     assert history.lags_of(str(LAG_SERIES_MAX)) == []
+
+
+def test_the_history_of_a_queue_has_zeros_for_idle_minutes_and_only_its_window():
+    minutes = [JobCounts(0, 7, 1), JobCounts(100 * 60_000, 4, 0), JobCounts(102 * 60_000, 0, 2)]
+
+    hour = history_of(minutes, 102 * 60_000 + 5, is_day=False)
+    day = history_of(minutes, 102 * 60_000 + 5, is_day=True)
+
+    assert hour.chart.lines["in"].split()[-3:] == ["580.0,0.0", "590.0,100.0", "600.0,100.0"]
+    assert (hour.finished, hour.failed, day.finished, day.failed) == (4, 2, 11, 3)
+    assert day.chart.x_labels[0] == "-24 h"

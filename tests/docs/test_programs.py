@@ -25,7 +25,13 @@ def programs(page: str) -> Iterator[tuple[str, str]]:
         yield page, program
 
 
-PAGES = ("docs/delivery.md", "docs/kafka.md", "docs/python-client.md", "docs/schemas.md")
+PAGES = (
+    "docs/delivery.md",
+    "docs/jobs.md",
+    "docs/kafka.md",
+    "docs/python-client.md",
+    "docs/schemas.md",
+)
 SHOWN = [each for page in PAGES for each in programs(page)]
 
 

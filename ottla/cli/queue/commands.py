@@ -234,6 +234,7 @@ def discard(
     help="List at most this many.",
 )
 @click.option("--after", "cursor", metavar="CURSOR", help="Continue an earlier list.")
+@schema_registry_option
 @json_option
 @connection_options
 def jobs(
@@ -243,39 +244,64 @@ def jobs(
     search: str,
     limit: int,
     cursor: str | None,
+    schema_registry: str | None,
     as_json: bool,
     connection: Connection,
 ) -> None:
     """List jobs with their worker, last error or due time.
 
-    Tasks of Celery show their name and arguments. The table shortens long errors and values; --json
-    has up to 64 KiB of each.
+    Tasks of Celery and Django show their name and arguments. The table shortens errors and values;
+    --json has all of them. Running jobs include those that a worker has prefetched.
     """
     from ottla.cli.queue import jobs as work  # noqa: PLC0415 -- brings gRPC along
 
-    work.list_(connection, name, state, cursor=cursor, limit=limit, search=search, as_json=as_json)
+    wanted = work.Wanted(state, cursor, limit, search)
+    work.list_(connection, name, wanted, as_json=as_json, registry_url=schema_registry)
+
+
+@queue.command
+@click.argument("name")
+@click.argument("job_id", metavar="ID")
+@schema_registry_option
+@json_option
+@connection_options
+def job(
+    name: str, job_id: str, *, schema_registry: str | None, as_json: bool, connection: Connection
+) -> None:
+    """Show one job, with its value and the traceback of its last error."""
+    from ottla.cli.queue import jobs as work  # noqa: PLC0415 -- brings gRPC along
+
+    work.show(connection, name, job_id, as_json=as_json, registry_url=schema_registry)
 
 
 @queue.command
 @click.argument("name")
 @click.argument("ids", metavar="ID...", nargs=-1, required=True)
+@json_option
 @connection_options
-def cancel(name: str, ids: Sequence[str], *, connection: Connection) -> None:
-    """Cancel waiting, retrying or scheduled jobs."""
+def cancel(name: str, ids: Sequence[str], *, as_json: bool, connection: Connection) -> None:
+    """Cancel waiting, retrying or scheduled jobs.
+
+    The exit status is 1 if any of them is already due, running or finished.
+    """
     from ottla.cli.queue import jobs as work  # noqa: PLC0415 -- brings gRPC along
 
-    work.change(connection, name, ids, cancels=True)
+    work.change(connection, name, ids, cancels=True, as_json=as_json)
 
 
 @queue.command
 @click.argument("name")
 @click.argument("ids", metavar="ID...", nargs=-1, required=True)
+@json_option
 @connection_options
-def run_now(name: str, ids: Sequence[str], *, connection: Connection) -> None:
-    """Deliver retrying or scheduled jobs without further delay."""
+def run_now(name: str, ids: Sequence[str], *, as_json: bool, connection: Connection) -> None:
+    """Deliver retrying or scheduled jobs without further delay.
+
+    The exit status is 1 if any of them is in another state.
+    """
     from ottla.cli.queue import jobs as work  # noqa: PLC0415 -- brings gRPC along
 
-    work.change(connection, name, ids, cancels=False)
+    work.change(connection, name, ids, cancels=False, as_json=as_json)
 
 
 @queue.command

@@ -4,87 +4,146 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
-from dataclasses import asdict
 from typing import Final
+
+from msgspec import Struct
 
 from ottla.cli.admin_call import with_admin
 from ottla.cli.confirmation import confirm
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
-from ottla.cli.output import print_json, print_table, say
-from ottla.cli.queue.letters import CELL_CHARACTERS_MAX, cell_of
-from ottla.cli.records.record_json import encode_fields
+from ottla.cli.output import print_facts, print_json, print_table, printable, say
+from ottla.cli.queue.letters import CELL_CHARACTERS_MAX, as_document, cell_of
+from ottla.cli.records.decoding import Decoding
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.job_lists import JobDescription, JobPage, JobState
+from ottla.client.admin.queue_state import purge_summary
+from ottla.client.schemas.decoder import NOT_DECODED, DecodedRecord, has_frames
 from ottla.model.wording import counted, duration
 
 _COLUMNS: Final = {
     "waiting": ("id", "age", "attempts", "job"),
-    "running": ("id", "worker", "for", "attempts", "job"),
+    "running": ("id", "worker", "running for", "attempts", "job"),
     "retrying": ("id", "due in", "attempts", "error", "job"),
     "scheduled": ("id", "due in", "job"),
     "dead": ("id", "age", "attempts", "error", "job"),
 }
 
 
+class Wanted(Struct, frozen=True):
+    """The jobs to list."""
+
+    state: JobState
+    cursor: str | None
+    limit: int
+    search: str
+
+
 def list_(
-    connection: Connection,
-    name: str,
-    state: JobState,
-    *,
-    cursor: str | None,
-    limit: int,
-    search: str,
-    as_json: bool,
+    connection: Connection, name: str, wanted: Wanted, *, as_json: bool, registry_url: str | None
 ) -> None:
-    """List jobs. A search continues until it has enough of them, or has examined all."""
+    """List jobs."""
 
-    async def call(admin: Admin) -> JobPage:
-        found: list[JobDescription] = []
-        after = cursor
-        while True:
-            page = await admin.list_jobs(
-                name, state, cursor=after, limit=limit - len(found), search=search
-            )
-            found += page.jobs
-            if (after := page.next_cursor) is None or len(found) >= limit:
-                return JobPage(found, after)
+    async def call(admin: Admin) -> tuple[JobPage, list[DecodedRecord]]:
+        page = await _find(admin, name, wanted)
+        return page, await _decoded(connection, registry_url, page.jobs)
 
-    page = with_admin(connection, call)
+    page, decoded = with_admin(connection, call)
     if as_json:
-        jobs = [_as_document(each) for each in page.jobs]
+        jobs = list(map(as_document, page.jobs, decoded))
         print_json({"jobs": jobs, "next_cursor": page.next_cursor})
         return
     if page.jobs:
-        columns = _COLUMNS[state]
-        print_table(columns, [[row[each] for each in columns] for row in map(_cells, page.jobs)])
+        columns, rows = _COLUMNS[wanted.state], map(_cells, page.jobs, decoded)
+        print_table(columns, [[row[each] for each in columns] for row in rows])
+    elif wanted.search or wanted.cursor:
+        say(f"queue {name} has no such {wanted.state} jobs")
     else:
-        say(f"queue {name} has no {'such ' if search or cursor else ''}{state} jobs")
+        say(f"queue {name} has no {wanted.state} jobs{_others(connection, name)}")
     if page.next_cursor is not None:
         say(f"for more, add --after {page.next_cursor}")
 
 
-def change(connection: Connection, name: str, ids: Sequence[str], *, cancels: bool) -> None:
+async def _find(admin: Admin, name: str, wanted: Wanted) -> JobPage:
+    """Follow the cursors until there are enough jobs, or all are examined."""
+    found: list[JobDescription] = []
+    cursor = wanted.cursor
+    while True:
+        page = await admin.list_jobs(
+            name, wanted.state, cursor=cursor, limit=wanted.limit - len(found), search=wanted.search
+        )
+        found += page.jobs
+        if (cursor := page.next_cursor) is None or len(found) >= wanted.limit:
+            return JobPage(found, cursor)
+
+
+async def _decoded(
+    connection: Connection, registry_url: str | None, jobs: Sequence[JobDescription]
+) -> list[DecodedRecord]:
+    if not has_frames(jobs):
+        return [NOT_DECODED] * len(jobs)
+    return await Decoding(connection, registry_url).decode_list(jobs, lambda job: f"job {job.id}")
+
+
+def _others(connection: Connection, name: str) -> str:
+    queue = with_admin(connection, lambda admin: admin.describe_queue(name))
+    counts = queue.waiting, queue.locked, queue.retrying, queue.scheduled, queue.dead
+    others = [f"{count:,} {state}" for state, count in zip(_COLUMNS, counts, strict=True) if count]
+    return f"; select the others with --state: {', '.join(others)}" if others else ""
+
+
+def show(
+    connection: Connection, name: str, job_id: str, *, as_json: bool, registry_url: str | None
+) -> None:
+    """Print one job."""
+
+    async def call(admin: Admin) -> tuple[JobDescription, DecodedRecord]:
+        if (job := await admin.describe_job(name, job_id)) is None:
+            raise CommandError(
+                f"queue {name} has no job {job_id}; it may have finished, or have a new id "
+                "because it became due or dead"
+            )
+        return job, (await _decoded(connection, registry_url, [job]))[0]
+
+    job, decoded = with_admin(connection, call)
+    if as_json:
+        print_json(as_document(job, decoded))
+        return
+    cells = _cells(job, decoded)
+    facts = {"id": job.id, "state": job.state}
+    facts |= {
+        each: str(cells[each]) for each in _COLUMNS[job.state] if each not in {"error", "job"}
+    }
+    if job.call is not None:
+        facts |= {"task": f"{job.call.name}({job.call.arguments})", "task id": job.call.task_id}
+    facts["value"] = _value(job, decoded).decode(errors="replace")
+    print_facts({key: printable(text) for key, text in facts.items()})
+    if job.error:
+        print("", *map(printable, job.error.split("\n")), sep="\n")
+
+
+def change(
+    connection: Connection, name: str, ids: Sequence[str], *, cancels: bool, as_json: bool
+) -> None:
     """Cancel jobs or run them now; fail if any of them was not in a state for that."""
     selected = list(dict.fromkeys(ids))
     method = Admin.cancel_jobs if cancels else Admin.run_jobs_now
     count = with_admin(connection, lambda admin: method(admin, name, selected))
-    print(f"{'cancelled' if cancels else 'released'} {counted(count, 'job')} of queue {name}")
+    if as_json:
+        print_json({"queue": name, "changed": count, "unchanged": len(selected) - count})
+    else:
+        verb = "cancelled" if cancels else "ended the wait of"
+        print(f"{verb} {counted(count, 'job')} of queue {name}")
     if count < len(selected):
         states = "waiting, retrying or scheduled" if cancels else "retrying or scheduled"
         raise CommandError(
-            f"{counted(len(selected) - count, 'job')} did not change; only {states} jobs can"
+            f"{counted(len(selected) - count, 'job')} did not change; specify {states} jobs"
         )
 
 
 def purge(connection: Connection, name: str, *, yes: bool, as_json: bool) -> None:
     """Show what would be lost, ask, and purge a queue."""
-    queue = with_admin(connection, lambda admin: admin.describe_queue(name))
-    scheduled = "an unknown number of" if queue.scheduled is None else f"{queue.scheduled:,}"
-    say(
-        f"queue {name} has {queue.waiting:,} waiting, {queue.retrying:,} retrying and {scheduled} "
-        "scheduled jobs; running and dead jobs are kept"
-    )
+    say(purge_summary(with_admin(connection, lambda admin: admin.describe_queue(name))))
     confirm(f"Purge queue {name}?", yes=yes)
     count = with_admin(connection, lambda admin: admin.purge_queue(name))
     if as_json:
@@ -93,31 +152,28 @@ def purge(connection: Connection, name: str, *, yes: bool, as_json: bool) -> Non
         print(f"purged {counted(count, 'job')} of queue {name}")
 
 
-def _cells(job: JobDescription) -> dict[str, object]:
+def _value(job: JobDescription, decoded: DecodedRecord) -> bytes:
+    return (decoded.value and decoded.value.json) or job.value or b"-"
+
+
+def _cells(job: JobDescription, decoded: DecodedRecord) -> dict[str, object]:
     now_ms = time.time() * 1000
-    age = _seconds(now_ms - (job.since_ms or now_ms))
+    age = _seconds(now_ms - job.since_ms) if job.since_ms and job.since_ms > 0 else "-"
     if job.call is None:
-        text = (job.value or b"-")[: 4 * CELL_CHARACTERS_MAX + 1].decode(errors="replace")
+        text = _value(job, decoded)[: 4 * CELL_CHARACTERS_MAX + 1].decode(errors="replace")
     else:
         text = f"{job.call.name}({job.call.arguments})"
     return {
         "id": job.id,
         "age": age,
-        "for": age,
+        "running for": age,
         "due in": _seconds((job.due_ms or now_ms) - now_ms),
         "attempts": job.attempts,
         "worker": cell_of(job.worker),
-        "error": cell_of(job.error or "-"),
+        "error": cell_of(job.error.partition("\n")[0] or "-"),
         "job": cell_of(text),
     }
 
 
 def _seconds(span_ms: float) -> str:
     return duration(1000 * max(0, int(span_ms / 1000)))
-
-
-def _as_document(job: JobDescription) -> dict[str, object]:
-    document = {key: value for key, value in asdict(job).items() if key not in ("key", "value")}
-    document |= encode_fields(job.key, job.value, ())
-    document.pop("headers", None)
-    return document

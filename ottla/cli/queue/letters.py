@@ -17,6 +17,7 @@ from ottla.cli.records.decoding import Decoding
 from ottla.cli.records.record_json import encode_fields
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.dead_letters import DeadLetter, Resolution, pending_letters
+from ottla.client.admin.job_lists import JobDescription
 from ottla.client.admin.offset_sets import OffsetSet
 from ottla.client.admin.queue_readers import resend_warnings
 from ottla.client.admin.queue_state import letters_of
@@ -49,7 +50,7 @@ def list_(
 
     letters, pending = with_admin(connection, call)
     if as_json:
-        print_json([_as_document(*each) for each in letters])
+        print_json([as_document(*each) for each in letters])
     elif letters:
         columns = ("id", "age", "attempts", "cause", "from", "key", "value")
         print_table(columns, [_row(*each) for each in letters])
@@ -116,7 +117,7 @@ def _row(letter: DeadLetter, decoded: DecodedRecord) -> tuple[object, ...]:
         letter.id,
         duration(1000 * int(time.time() - letter.timestamp_ms / 1000)),
         "-" if letter.attempts is None else letter.attempts,
-        *(cell_of(text) for text in (letter.cause, source, key, value)),
+        *(cell_of(text) for text in (letter.cause.partition("\n")[0], source, key, value)),
     )
 
 
@@ -130,9 +131,10 @@ def cell_of(text: str) -> str:
     return text if len(text) <= CELL_CHARACTERS_MAX else f"{text[:CELL_CHARACTERS_MAX]}…"
 
 
-def _as_document(letter: DeadLetter, decoded: DecodedRecord) -> dict[str, object]:
-    document = {key: value for key, value in asdict(letter).items() if key not in ("key", "value")}
-    document |= encode_fields(letter.key, letter.value, letter.headers)
+def as_document(job: DeadLetter | JobDescription, decoded: DecodedRecord) -> dict[str, object]:
+    """Return the JSON document of a dead letter or a job."""
+    document = {key: value for key, value in asdict(job).items() if key not in ("key", "value")}
+    document |= encode_fields(job.key, job.value, job.headers)
     for name, part in (("key", decoded.key), ("value", decoded.value)):
         if part is not None and part.json is not None:
             schema_id = part.schema_id if isinstance(part.schema_id, int) else str(part.schema_id)

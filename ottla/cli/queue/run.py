@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict
@@ -18,7 +19,7 @@ from ottla.client.admin import queue_state
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.queue_creation import is_group_setting
 from ottla.client.admin.queue_readers import other_readers
-from ottla.client.admin.queue_state import QueueDescription
+from ottla.client.admin.queue_state import QueueDescription, scheduled_count
 from ottla.client.admin.resets import ResetPlan, plan_queue_reset
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.errors import GroupIdNotFoundError, OttlaError
@@ -68,15 +69,18 @@ def list_(connection: Connection, *, as_json: bool) -> None:
     for name, found in with_admin(connection, call).items():
         if isinstance(found, OttlaError):
             say(f"the counts of queue {name} are unknown: {found}")
-            rows.append({**dict.fromkeys(COLUMNS), "queue": name})
+            rows.append({**dict.fromkeys((*COLUMNS, "scheduled")), "queue": name})
         else:
             _explain(found)
-            rows.append(_summary(found))
+            rows.append(_summary(found) | {"scheduled": found.scheduled})
     if as_json:
         print_json(rows)
     else:
+        # Scripts rely on the columns of piped output.
+        columns = (*COLUMNS[:4], "scheduled", *COLUMNS[4:]) if sys.stdout.isatty() else COLUMNS
         print_table(
-            [each.replace("_", " ") for each in COLUMNS], [_cells(*row.values()) for row in rows]
+            [each.replace("_", " ") for each in columns],
+            [_cells(*(row[each] for each in columns)) for row in rows],
         )
 
 
@@ -144,8 +148,12 @@ def reset(
     else:
         print_table(columns, [_cells(*row) for row in rows])
         say(f"{planned.effect()} All records from the new start on are delivered again.".strip())
-    if (scheduled := with_admin(connection, lambda to: to.describe_queue(name)).scheduled) != 0:
-        say(f"{_scheduled_text(scheduled)} will still be delivered; a purge would cancel them")
+    is_own = any(each.topic_partition.topic == name for each in planned.changes)
+    if is_own and (count := with_admin(connection, lambda to: scheduled_count(to, name))):
+        say(
+            f"a reset keeps the queue's {_scheduled_text(count)}; to cancel all jobs, run "
+            f"'ottla queue purge {name}'"
+        )
     if dry_run:
         return
     confirm(f"Reset queue {name}?", yes=yes)

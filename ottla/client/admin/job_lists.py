@@ -6,6 +6,7 @@ filters here, and examines a bounded number of jobs per page.
 
 from __future__ import annotations
 
+import asyncio
 import re
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
@@ -43,6 +44,9 @@ PAGE_BYTES_MAX: Final = 8 * MIB
 _SKIPPED_MAX: Final = 100
 """Offsets between two listed jobs that are read and dropped, to save a request."""
 
+_JOBS_PER_TURN: Final = 50
+"""Parsed before yielding to the event loop, which for the console is a broker's."""
+
 _RANGES_MAX: Final = 250
 """Per request; each may have the text of an error."""
 
@@ -65,7 +69,7 @@ class JobDescription:
     attempts: int = 0
     """Deliveries so far, including a running one."""
     worker: str = ""
-    """The client id and host of the member that holds a running job."""
+    """The client id, host and start of the member id of the worker that holds a running job."""
     since_ms: int | None = None
     """When a running job was delivered, a dead one failed, or any other was sent."""
     due_ms: int | None = None
@@ -104,6 +108,8 @@ async def list_jobs(
             size_bytes += len(job.value or b"")
             if _matches(job, search):
                 jobs.append(job)
+            if examined % _JOBS_PER_TURN == 0:
+                await asyncio.sleep(0)
     return JobPage(jobs, None)
 
 
@@ -180,7 +186,12 @@ async def _scheduled(admin: ShareGroupAdmin, request: pb.ListScheduledRequest) -
     found = await ask_scheduler(
         session_of(admin), lambda to: to.share_groups.ListScheduled, request
     )
-    return JobPage(list(map(_scheduled_job, found.records)), found.next_cursor.hex() or None)
+    jobs = []
+    for record in found.records:
+        jobs.append(_scheduled_job(record))
+        if len(jobs) % _JOBS_PER_TURN == 0:
+            await asyncio.sleep(0)
+    return JobPage(jobs, found.next_cursor.hex() or None)
 
 
 def _scheduled_job(record: pb.ListScheduledResponse.Scheduled) -> JobDescription:
@@ -267,7 +278,10 @@ async def _ranges(
 
 
 def _workers(members: Sequence[GroupMemberDescription]) -> dict[str, str]:
-    return {each.member_id: f"{each.client_id} at {each.client_host}" for each in members}
+    return {
+        each.member_id: f"{each.client_id} at {each.client_host.lstrip('/')} ({each.member_id[:8]})"
+        for each in members
+    }
 
 
 def _live_job(

@@ -159,7 +159,7 @@ async def describe_queue(admin: ShareGroupAdmin, name: str) -> QueueDescription:
     members, configs = found.group.members if found.group else (), found.configs
     topics = await _topics(admin, name, found)
     partitions = await describe_delivery(admin, name, topics)
-    scheduled = await _scheduled(admin, name) if name in topics else 0
+    scheduled = await scheduled_count(admin, name) if name in topics else 0
     ids, why_not = None, "" if configs else f"you may not describe the settings of group {name}"
     if letters := configs.get(DEAD_LETTER_TOPIC):
         try:
@@ -187,7 +187,8 @@ async def _topics(admin: ShareGroupAdmin, name: str, found: _Found) -> set[str]:
     return topics
 
 
-async def _scheduled(admin: ShareGroupAdmin, topic: str) -> int | None:
+async def scheduled_count(admin: ShareGroupAdmin, topic: str) -> int | None:
+    """Return the number of a topic's scheduled records, unless it is unavailable."""
     with suppress(OttlaError, TimeoutError):
         async with asyncio.timeout(SCHEDULED_TIMEOUT_S):
             return await count_scheduled(session_of(admin), topic)
@@ -235,6 +236,16 @@ def check_no_members(name: str, members: Sequence[GroupMemberDescription], actio
         )
 
 
+def purge_summary(queue: QueueDescription) -> str:
+    """Return what a purge would cancel, for the question before it."""
+    scheduled = "an unknown number of" if queue.scheduled is None else f"{queue.scheduled:,}"
+    more = ", and those of its unavailable partitions" if queue.unavailable else ""
+    return (
+        f"a purge cancels the {queue.waiting:,} waiting, {queue.retrying:,} retrying and "
+        f"{scheduled} scheduled jobs of queue {queue.name}{more}; running and dead jobs are kept"
+    )
+
+
 async def own_topics(admin: ShareGroupAdmin, name: str) -> list[str]:
     """Return the topics that belong to a queue, whether or not they exist."""
     _, configs, is_queue = await _find(admin, name)
@@ -263,7 +274,7 @@ async def delete_queue(admin: ShareGroupAdmin, name: str, *, keep_topic: bool) -
         if topic != name or not keep_topic:
             with suppress(UnknownTopicOrPartitionError):
                 await admin.delete_topics([topic])
-    if name in topics and not keep_topic and await _scheduled(admin, name):
+    if name in topics and not keep_topic and await scheduled_count(admin, name):
         # Otherwise they are dropped when due, and until then a new queue would count them.
         with suppress(OttlaError):
             await purge_scheduled(session_of(admin), name)

@@ -82,7 +82,7 @@ const replace = (part, fresh) => {
 
 const keepCurrent = async (part) => {
   const notice = document.getElementById("stale");
-  const isInUse = () => part.querySelector("details[open], :active, .wide:focus") || !getSelection().isCollapsed;
+  const isInUse = () => part.querySelector("details[open], :active, .wide:focus, input:focus") || !getSelection().isCollapsed;
   for (let loadedAt = new Date(); ;) {
     await pause(Number(part.dataset.refresh));
     if (document.hidden || isInUse()) continue;
