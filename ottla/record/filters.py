@@ -45,6 +45,11 @@ class Content(Protocol):
     def value(self) -> bytes | None: ...
     @property
     def headers(self) -> tuple[tuple[str, bytes | None], ...]: ...
+
+
+class TimedContent(Content, Protocol):
+    """A record that is in a topic."""
+
     @property
     def timestamp_ms(self) -> int: ...
 
@@ -82,7 +87,11 @@ class RecordFilter(Struct, frozen=True):
         ) or (decoding and _may_name_schemas(payload))
 
     def matches(
-        self, record: Content, *, key_json: bytes | None = None, value_json: bytes | None = None
+        self,
+        record: TimedContent,
+        *,
+        key_json: bytes | None = None,
+        value_json: bytes | None = None,
     ) -> bool:
         """Return whether a record is selected, by its bytes or by their decoded form."""
         return (

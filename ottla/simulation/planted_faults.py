@@ -14,6 +14,7 @@ from typing import Final
 from ottla.backup.capture import Capture
 from ottla.model.replacing import replace
 from ottla.simulation import planted_in_backups as backups
+from ottla.simulation import planted_in_queues as queues
 from ottla.simulation import planted_in_rounds as rounds
 from ottla.simulation import planted_in_voters as voters
 from ottla.simulation.backlogs import BacklogWorkload
@@ -43,16 +44,6 @@ from ottla.simulation.planted_in_journal import (
     truncate_without_checkpoint,
 )
 from ottla.simulation.planted_in_publishing import AppendsOlderRepeats
-from ottla.simulation.planted_in_queues import (
-    CancelsInMemory,
-    DropsDeadLetters,
-    EndsLocksEarly,
-    PurgesLockedRecords,
-    StartsAfterLockedRecords,
-    StoresOnlyTheStart,
-    guard_only_loaded_state,
-    trust_offsets,
-)
 from ottla.simulation.planted_in_replication import (
     AcceptsStaleEpochs,
     AcknowledgesBeforeCommit,
@@ -139,12 +130,7 @@ _COORDINATORS_DIE: Final = {"kill": 4, "slow disk": 3, "partition": 2}
 _ELECTIONS: Final = {"contested election": 1}
 _CHANGING_LEADERS: Final = {"reassignment": 4, "preferred leaders": 1, "slow network": 3}
 _WRONG_FILES: Final = {"wrong files": 4, "stop": 1, "kill": 1}
-_RESTORED: Final = {
-    "restored backup": 4,
-    "partition": 4,
-    "reassignment": 4,
-    "lost controller": 2,
-}
+_RESTORED: Final = {"restored backup": 4, "partition": 4, "reassignment": 4, "lost controller": 2}
 _LATE_METADATA: Final = {"kill": 3, "lost answers": 4, "slow disk": 3}
 
 
@@ -521,47 +507,47 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
     ),
     "finished-returns": PlantedFault(
         what="a leader does not store the records that were finished above an unfinished one",
-        profile=replace(_QUEUES, machinery=Machinery(delivery=StoresOnlyTheStart)),
+        profile=replace(_QUEUES, machinery=Machinery(delivery=queues.StoresOnlyTheStart)),
         found_by=frozenset({"FinishedStaysFinished", "DeadLettersAreDue"}),
     ),
     "skipped-job": PlantedFault(
         what="a new leader skips the records that were locked",
-        profile=replace(_QUEUES, machinery=Machinery(delivery=StartsAfterLockedRecords)),
+        profile=replace(_QUEUES, machinery=Machinery(delivery=queues.StartsAfterLockedRecords)),
         found_by=frozenset({"Recovers"}),
         seeds_max=20,
     ),
     "cancelled-returns": PlantedFault(
         what="a leader confirms the cancellation of a job without storing it",
-        profile=replace(_OPERATORS, machinery=Machinery(delivery=CancelsInMemory)),
+        profile=replace(_OPERATORS, machinery=Machinery(delivery=queues.CancelsInMemory)),
         found_by=frozenset({"FinishedStaysFinished"}),
         seeds_max=40,
     ),
     "purged-while-running": PlantedFault(
         what="a purge also finishes the jobs that workers hold",
-        profile=replace(_OPERATORS, machinery=Machinery(delivery=PurgesLockedRecords)),
+        profile=replace(_OPERATORS, machinery=Machinery(delivery=queues.PurgesLockedRecords)),
         found_by=frozenset({"HeldOnce", "Recovers"}),
         seeds_max=40,
     ),
     "held-twice": PlantedFault(
         what="a record is delivered again while its lock lasts",
-        profile=replace(_QUEUES, machinery=Machinery(delivery=EndsLocksEarly)),
+        profile=replace(_QUEUES, machinery=Machinery(delivery=queues.EndsLocksEarly)),
         found_by=frozenset({"HeldOnce"}),
     ),
     "dropped-dead-letter": PlantedFault(
         what="a new leader does not write the dead letters that were due",
-        profile=replace(_QUEUES, machinery=Machinery(delivery=DropsDeadLetters)),
+        profile=replace(_QUEUES, machinery=Machinery(delivery=queues.DropsDeadLetters)),
         found_by=frozenset({"Recovers"}),
         seeds_max=60,
     ),
     "progress-without-epoch": PlantedFault(
         what="a queue skips the jobs that got the offsets of finished ones in an unclean election",
-        profile=replace(_BACKLOGS, machinery=Machinery(plant=trust_offsets)),
+        profile=replace(_BACKLOGS, machinery=Machinery(plant=queues.trust_offsets)),
         found_by=frozenset({"UnfinishedIsKept", "Recovers"}),
         seeds_max=20,
     ),
     "expired-backlog": PlantedFault(
         what="followers, and leaders that have not loaded a queue, let its unfinished jobs expire",
-        profile=replace(_BACKLOGS, machinery=Machinery(plant=guard_only_loaded_state)),
+        profile=replace(_BACKLOGS, machinery=Machinery(plant=queues.guard_only_loaded_state)),
         found_by=frozenset({"UnfinishedIsKept"}),
     ),
     "lost-replacement": PlantedFault(

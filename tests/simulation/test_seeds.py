@@ -5,10 +5,10 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-from dataclasses import replace
 
 import pytest
 
+from ottla.model.replacing import replace
 from ottla.simulation.job_operators import OperatedQueueWorkload, OperatedScheduleWorkload
 from ottla.simulation.scenario import (
     COMPACTION,

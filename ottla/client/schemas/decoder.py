@@ -20,7 +20,7 @@ from ottla.client.clock import monotonic_ms
 from ottla.client.schemas.errors import SchemaNotFoundError, SchemaRegistryAccessError
 from ottla.client.schemas.registry import SchemaRegistry
 from ottla.model.errors import OttlaError
-from ottla.record.filters import Content, RecordFilter
+from ottla.record.filters import Content, RecordFilter, TimedContent
 from ottla.schemas.cache import SchemaCache
 from ottla.schemas.codec.conversion import TURN_BYTES, Converted, JsonConverter
 from ottla.schemas.codec.framing import Frame, SchemaId, frame_of
@@ -62,7 +62,7 @@ class DecodedRecord:
     key: Decoded | None = None
     value: Decoded | None = None
 
-    def matches(self, record: Content, wanted: RecordFilter) -> bool:
+    def matches(self, record: TimedContent, wanted: RecordFilter) -> bool:
         """Return whether the filter selects ``record``, of which this is the decoded form."""
         return wanted.matches(
             record,
