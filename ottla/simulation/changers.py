@@ -52,6 +52,7 @@ CUSTOMERS: Final = TopicPartition("customers", 0)
 RELAY_GROUP: Final = "relay"
 
 HURRIED_MS: Final = 60
+_DELAYED_SUBMISSIONS: Final = "delayed /ottla.v1.Controller/Submit"
 ADMIN_RETRY_MS: Final = 300
 
 PARTITIONS_ADDED_MAX: Final = 4
@@ -175,7 +176,9 @@ class Mover(Changer):
         self._added += 1
         topic = self._plan.new_topic(f"temporary{self._added}", {})
         request, partition = CreateTopics(topics=(topic,)), TopicPartition(topic.name, 0)
+        delayed = self.world.counts[_DELAYED_SUBMISSIONS]
         attempts = await self._administer(request, lambda image: topic.name in image.topics)
+        attempts += self.world.counts[_DELAYED_SUBMISSIONS] - delayed
         await self._write(partition)
         if attempts > 1:  # a late attempt could create it again after its deletion
             del self._written[partition]

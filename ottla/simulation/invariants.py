@@ -105,6 +105,7 @@ class Invariants:
         if broker in ledger.lossy:
             ledger.lossy.discard(broker)
             ledger.lost_below[broker] = ledger.committed_end
+            ledger.destroyed_end[broker] = ledger.durable.get(broker, Offset(0))
             ledger.durable[broker] = Offset(0)
         durable = ledger.durable.get(broker, Offset(0))
         if log.log_end_offset < durable:
@@ -332,6 +333,7 @@ class Invariants:
         holders = {replica for replica, end in ledger.durable.items() if end >= end_offset}
         needed = ledger.min_insync_needed
         lacking = set(image.in_sync_replicas) - holders
+        holders |= {replica for replica, end in ledger.destroyed_end.items() if end >= end_offset}
         if lacking or len(holders) < needed:
             raise Violation(
                 "AcknowledgedIsDurable",

@@ -84,6 +84,7 @@ class LateCalls:
             end.send(Opened(1, call.method))
             end.send(Sent(1, call.request))
 
+        self._world.counts[f"delayed {call.method}"] += 1
         self._network.dial(
             self._courier, call.target, service=RPC, hello=None, opened=opened, failed=lambda: None
         )

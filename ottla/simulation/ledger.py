@@ -72,6 +72,8 @@ class Ledger:
         """Who got an empty disk or lost what was not synced, and has not opened the log since."""
         self.lost_below: dict[BrokerId, Offset] = {}
         """What was committed when each replica last opened the log after such a loss."""
+        self.destroyed_end: dict[BrokerId, Offset] = {}
+        """What was durable on each replica before such a loss: it may have acknowledged that."""
         self.committed_end = Offset(0)
         self.low_watermark = Offset(0)
         """The deletion of everything below was acknowledged."""
