@@ -101,6 +101,7 @@ class SentRounds:
                 if (self._acknowledged, progress.handle) not in exclusions:
                     fetch = progress.fetch
                     fetch.fetch_offset = max(fetch.fetch_offset, part.batches.next_offset)
+                    progress.updates = self._queue.round_updates
             _responded(joined.values(), now_ms)
         self.measure_room()
         if not self._in_flight:

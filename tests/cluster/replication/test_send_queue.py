@@ -3,7 +3,11 @@
 import asyncio
 from types import SimpleNamespace
 
-from ottla.cluster.replication.send_queue import UPDATES_DELAY_MS, SendQueue
+from ottla.cluster.replication.send_queue import (
+    ROUND_UPDATES_DELAY_MS,
+    UPDATES_DELAY_MS,
+    SendQueue,
+)
 from ottla.cluster.replication.throttle import ByteRate
 from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
 
@@ -53,8 +57,8 @@ async def sent(*steps):
             queue.changes.add(progress)
         else:
             progress.has_updates = True
-            queue.updates.add(progress)
-    await let_pass(10 * UPDATES_DELAY_MS)
+            (queue.updates if new == "offsets" else queue.round_updates).add(progress)
+    await let_pass(2 * ROUND_UPDATES_DELAY_MS)
     sending.cancel()
     return messages
 
@@ -69,6 +73,12 @@ def test_high_watermark_that_keeps_rising_goes_out_in_time():
     messages = run_in_virtual_time(sent(*[(3, "offsets")] * 20))
 
     assert messages[0] == ("offsets", 3 + UPDATES_DELAY_MS)
+
+
+def test_high_watermark_of_a_round_waits_longer_for_records():
+    messages = run_in_virtual_time(sent((3, "offsets of a round")))
+
+    assert messages == [("offsets", 3 + ROUND_UPDATES_DELAY_MS)]
 
 
 def test_high_watermark_goes_with_the_records_of_another_partition():
