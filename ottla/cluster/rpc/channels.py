@@ -94,8 +94,8 @@ class BrokerChannels:
         self._machines: dict[Address, frozenset[str]] = {}
         """What each name stood for when it was last looked up."""
         self._left: deque[grpc.aio.Channel] = deque()
-        self.replication_port: Callable[[Address], int | None] = lambda _: None
-        """Returns the port that the broker at an address has registered for its followers."""
+        self.replication_port: Callable[[Address], int | None] | None = None
+        """With TLS: returns the port that the broker at an address has for its followers."""
 
     def __repr__(self) -> str:
         return f"<BrokerChannels to {len(self._channels)} addresses>"
