@@ -1,5 +1,6 @@
 """A broker's process holds no library that it does not use."""
 
+import os
 import subprocess
 import sys
 
@@ -22,3 +23,20 @@ def test_prometheus_library_waits_for_the_first_scrape():
     program = f"{PROGRAM}assert 'prometheus_client' not in sys.modules"
 
     subprocess.run([sys.executable, "-c", program], check=True, timeout=50)
+
+
+def test_operators_choice_of_grpc_experiments_is_kept():
+    program = f"{PROGRAM}import os; print(os.environ['GRPC_EXPERIMENTS'])"
+    environment = os.environ | {"GRPC_EXPERIMENTS": "event_engine_client"}
+
+    printed = subprocess.check_output([sys.executable, "-c", program], env=environment, timeout=50)
+
+    assert printed == b"event_engine_client\n"
+
+
+def test_grpc_knows_the_experiments_that_it_is_given():
+    result = subprocess.run(
+        [sys.executable, "-c", PROGRAM], capture_output=True, timeout=50, check=True
+    )
+
+    assert result.stderr == b""

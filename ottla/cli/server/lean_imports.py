@@ -1,12 +1,24 @@
-"""Reduces the time and memory that importing a broker takes."""
+"""Prepares a process for a broker, by settings that must precede its imports."""
 
 from __future__ import annotations
 
 import gc
+import os
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from importlib import import_module
+from importlib.metadata import version
+from typing import Final
+
+GRPC_EXPERIMENTS: Final = "-event_engine_client,-event_engine_listener"
+"""Has the thread that polls for grpcio's asyncio API read the sockets too, as in older versions.
+
+Otherwise each message passes through a second thread, which costs a broker a tenth of its CPU time.
+"""
+
+GRPC_EXPERIMENTS_VERSION_MAX: Final = (1, 86)
+"""The latest grpcio known to have them. It prints an error for an experiment that it lacks."""
 
 
 @contextmanager
@@ -14,6 +26,8 @@ def lean_imports() -> Iterator[None]:
     """For the import of a broker: collecting garbage meanwhile would be a tenth of the start."""
     gc.disable()
     try:
+        if tuple(map(int, version("grpcio").split(".")[:2])) <= GRPC_EXPERIMENTS_VERSION_MAX:
+            os.environ.setdefault("GRPC_EXPERIMENTS", GRPC_EXPERIMENTS)
         _import_raft_alone()
         yield
     finally:
