@@ -50,6 +50,8 @@ class TopicLeaders:
     max_message_bytes: int = 0
     """The topic's ``max.message.bytes``; 0 from brokers before 0.4.0."""
 
+    topic_id: bytes = b""
+
 
 @dataclass(frozen=True, slots=True)
 class ClusterMetadata:
@@ -168,6 +170,7 @@ def _leaders(topic: topics_pb2.DescribeTopicsResponse.Topic, offset: int) -> Top
         tuple(frozenset(each.in_sync_replicas) for each in described),
         tuple(each.offline_reason for each in described),
         topic.max_message_bytes,
+        topic.topic_id,
     )
 
 

@@ -168,6 +168,7 @@ class WorkerOptions(SchemaOptions, total=False):
 
     slots: int
     shutdown_timeout_ms: int
+    blocked_timeout_ms: int
     value_type: object
     value_deserializer: Deserializer | None
     group_id: str | None
@@ -641,6 +642,11 @@ class WorkerSettings(SchemaSettings):
     disconnect within the 30 s that Kubernetes allows.
     """
 
+    blocked_timeout_ms: int = 3_600_000
+    """How long the worker's locks outlast their duration while it is connected but cannot renew
+    them, because a job holds the GIL or blocks the event loop. Brokers of 0.3.0 ignore it.
+    """
+
     value_type: object = None
     """The type of values, as for a consumer. ``None``: the annotation of the function's first
     parameter, or bytes if it has none.
@@ -665,6 +671,7 @@ class WorkerSettings(SchemaSettings):
         if not isinstance(self.slots, int):
             raise InvalidConfigError(f"slots is {self.slots!r}; it takes a whole number")
         _check_range("shutdown_timeout_ms", self.shutdown_timeout_ms, 0, DAY_MS)
+        _check_range("blocked_timeout_ms", self.blocked_timeout_ms, 0, DAY_MS)
         if self.group_id is not None and not self.group_id:
             raise InvalidConfigError("group_id is empty; specify a name, or omit it")
         if self.value_type is not None and self.value_deserializer is not None:

@@ -9,7 +9,8 @@
                         ready ◄────────────────────────────────────┘ back-off ended
 
 Every change takes effect at once. :meth:`DeliveryMachine.take_changes` returns what must be stored,
-and the shell confirms an acknowledgement only after that. Locks are not stored.
+and the shell confirms an acknowledgement only after that. Locks are not stored: after a change
+of leader, holders *reclaim* their records with their acknowledgements.
 
 Locked records, records that wait for another attempt, and unwritten dead letters have separate
 bounds. None depends on the distance from the oldest unfinished record.
@@ -22,13 +23,13 @@ last delivery ended without an acknowledgement, and a holder gets one suspect at
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from ottla.config.share_settings import RETRY_BACKOFF_MAX_MS, ShareSettings
+from ottla.config.share_settings import RECORD_LOCKS_MAX, RETRY_BACKOFF_MAX_MS, ShareSettings
 from ottla.delivery.spans import ARCHIVING, LOCKED, READY, RETRYING, Holder, Span, Spans
 from ottla.model.errors import PolicyViolationError
 from ottla.model.ids import Offset
@@ -61,6 +62,9 @@ STORED_ERROR_BYTES_MAX: Final = 128
 
 LOCK_CHECK_INTERVAL_MIN_MS: Final = 20
 """A check looks at all locks of the partition, so a lock may expire this much too late."""
+
+GRACE_CHECK_INTERVAL_MS: Final = 500
+"""The same for a lock in its holder's grace period, which can change at any time."""
 
 _HALVING_LIMIT_MIN: Final = 3
 """With a lower limit of attempts, Kafka does not halve."""
@@ -269,17 +273,61 @@ class DeliveryMachine:
     # --- Outcomes ---
 
     def acknowledge(
-        self, holder: Holder, ranges: Sequence[Acknowledgement], now_ms: int
+        self,
+        holder: Holder,
+        ranges: Sequence[Acknowledgement],
+        now_ms: int,
+        *,
+        has_records: Callable[[Acknowledgement], bool] = lambda _: False,
     ) -> list[AcquiredRange]:
-        """Apply validated acknowledgements; return the records that ``holder`` does not hold."""
-        spans, rejected = self._spans, self.not_held(holder, ranges)
+        """Apply validated acknowledgements; return the records that ``holder`` does not hold.
+
+        ``has_records`` returns whether the log has the very records that a range reclaims.
+        """
+        spans = self._spans
+        rejected: list[AcquiredRange] = []
         for each in ranges:
+            if each.reclaim is None:
+                rejected += self.not_held(holder, (each,))
+            elif has_records(each):
+                rejected += self._reclaim(holder, each, each.reclaim.delivery_count, now_ms)
+            else:
+                rejected.append(AcquiredRange(each.first_offset, each.end_offset, 0))
+                continue
             for span in spans.overlapping(each.first_offset, each.end_offset):
                 if span.holder is holder:
                     part = spans.detach(span, each.first_offset, each.end_offset)
                     self.acknowledged[each.type] += part.end - part.first
                     self._apply(part, holder, each, now_ms)
         return rejected
+
+    def _reclaim(
+        self, holder: Holder, each: Acknowledgement, attempt: int, now_ms: int
+    ) -> list[AcquiredRange]:
+        """Lock the records whose ``attempt`` has not ended; return those to report as not held."""
+        spans, first, end = self._spans, each.first_offset, each.end_offset
+        if (
+            len(spans.all) >= RETRYING_RECORDS_MAX
+            or spans.records[LOCKED] + end - first > RECORD_LOCKS_MAX
+        ):
+            return self.not_held(holder, (each,))
+        if end > self.fresh_offset:  # The previous leader delivered them, but stored nothing.
+            spans.place(spans.append(self.fresh_offset, end, 0), READY)
+            self.fresh_offset = end
+        attempt = min(attempt, self.settings.delivery_count_limit)
+        for span in spans.overlapping(first, end):
+            if span.phase in {READY, RETRYING} and span.delivery_count < attempt:
+                part = spans.detach(span, first, end)
+                part.delivery_count, part.acquired_ms = attempt, now_ms
+                self._lock(part, holder, now_ms)
+        if each.type == _RENEW:
+            return self.not_held(holder, (each,))
+        # The previous leader may have stored the outcome, and only its confirmation was lost.
+        return [
+            AcquiredRange(max(span.first, first), min(span.end, end), 0)
+            for span in spans.overlapping(first, end)
+            if each.type == _ACCEPT and span.holder is not holder
+        ]
 
     def not_held(self, holder: Holder, ranges: Sequence[Acknowledgement]) -> list[AcquiredRange]:
         """Return the acknowledged records that ``holder`` does not hold."""
@@ -346,17 +394,27 @@ class DeliveryMachine:
             return []
         losers: dict[Holder, None] = {}
         for holder, held in list(spans.locked.items()):
-            for span in [span for span in held if span.deadline_ms <= now_ms]:
+            expired_ms = now_ms - self._grace_ms(holder)
+            for span in [span for span in held if span.deadline_ms <= expired_ms]:
                 losers[holder] = None
                 self.expired_records += span.end - span.first
                 self._abandon(spans.detach(span, span.first, span.end), "lock expired")
+        deadlines = (span.deadline_ms for held in spans.locked.values() for span in held)
         first_ms = min(
-            (span.deadline_ms for held in spans.locked.values() for span in held), default=None
+            (each if each > now_ms else now_ms + GRACE_CHECK_INTERVAL_MS for each in deadlines),
+            default=None,
         )
         self._lock_check_ms = (
             None if first_ms is None else max(first_ms, now_ms + LOCK_CHECK_INTERVAL_MIN_MS)
         )
         return list(losers)
+
+    def _grace_ms(self, holder: Holder) -> int:
+        settings = self.settings
+        if not (holder.lock_grace_ms and settings.renew_enabled):
+            return 0
+        longest_ms = settings.lock_duration_max_ms - settings.lock_duration_ms
+        return max(0, min(holder.lock_grace_ms, longest_ms))
 
     def _give_back(self, span: Span) -> None:
         span.delivery_count -= 1

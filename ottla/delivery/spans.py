@@ -38,11 +38,13 @@ READY, LOCKED, RETRYING, ARCHIVING, DETACHED = Phase
 class Holder:
     """The owner of locks. One holder may have locks in several partitions."""
 
-    __slots__ = ("name", "records", "suspects")
+    __slots__ = ("lock_grace_ms", "name", "records", "suspects")
 
     def __init__(self) -> None:
         self.name = ""
         """Its member id, for operators."""
+        self.lock_grace_ms = 0
+        """Its locks expire this much after their deadlines."""
         self.records = 0
         """The records that it holds."""
         self.suspects = 0

@@ -44,7 +44,7 @@ from ottla.grpc_common.streams import WRITE_ENDS_MS, next_request
 from ottla.model.errors import OttlaError
 from ottla.model.ids import NO_OFFSET, NO_TIMESTAMP_MS, TopicPartition
 from ottla.model.limits import FETCH_WAIT_MAX_MS, PARTITIONS_PER_REQUEST_MAX
-from ottla.model.share_delivery import Acknowledgement, AcknowledgeType
+from ottla.model.share_delivery import Acknowledgement, AcknowledgeType, Reclaim
 from ottla.runtime.busy_time import measured
 from ottla.runtime.response_memory import Reservation
 from ottla.v1 import share_groups_pb2 as pb
@@ -154,7 +154,7 @@ class _ConsumeStream:
 
     async def _end_when_closing(self, end: StreamEnd) -> None:
         await end.wait_closing()
-        self._session.close(counts_as_attempt=False)
+        self._session.close(counts_as_attempt=False, is_expected_back=True)
         raise end.refusal()
 
     async def _write(self, response: pb.ShareConsumeResponse) -> None:
@@ -187,6 +187,8 @@ class _ConsumeStream:
         if request.HasField("max_records_held"):
             session.limit_records_held(request.max_records_held)
             self._wants_records = request.max_records_held > 0
+        if request.HasField("lock_grace_ms"):
+            session.extend_locks(request.lock_grace_ms)
         if request.add or request.remove:
             session.update(
                 [PartitionToShare(TopicPartition(one.topic, one.partition)) for one in request.add],
@@ -280,8 +282,11 @@ def _release(session: ShareSession, failed: Sequence[Undeliverable]) -> None:
 
 
 def _acknowledgement(message: pb.Acknowledgement) -> Acknowledgement:
-    kind = message.type
-    if kind == pb.Acknowledgement.ACCEPT:
+    kind, reclaim = message.type, None
+    if message.HasField("reclaim"):
+        sent = message.reclaim
+        reclaim = Reclaim(sent.topic_id, sent.leader_epoch, sent.delivery_count)
+    elif kind == pb.Acknowledgement.ACCEPT:
         return Acknowledgement(message.first_offset, message.end_offset, kind)
     return Acknowledgement(
         message.first_offset,
@@ -290,6 +295,7 @@ def _acknowledgement(message: pb.Acknowledgement) -> Acknowledgement:
         message.retry_after_ms if message.HasField("retry_after_ms") else None,
         message.reason,
         message.traceback,
+        reclaim,
     )
 
 

@@ -33,6 +33,14 @@ class AcknowledgeType(IntEnum):
     RETURN = 5
 
 
+class Reclaim(Struct, frozen=True, gc=False):
+    """Identifies a delivery that an earlier session got; see ``share_groups.proto``."""
+
+    topic_id: bytes
+    leader_epoch: int
+    delivery_count: int
+
+
 class Acknowledgement(Struct, frozen=True, gc=False):
     """The outcome of consecutive records."""
 
@@ -45,6 +53,7 @@ class Acknowledgement(Struct, frozen=True, gc=False):
     reason: str = ""
     """With ``RELEASE`` and ``REJECT``: the cause that a dead letter states."""
     traceback: str = ""
+    reclaim: Reclaim | None = None
 
 
 class AcquiredRange(Struct, frozen=True, gc=False):

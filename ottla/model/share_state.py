@@ -2,7 +2,7 @@
 
 The partition's leader decides which member gets which record. It stores the outcome with the
 group's coordinator, and the next leader reads it from there. Locks are not stored: after a change
-of leader, a record that was acquired is available again.
+of leader, a record that was acquired is available again, unless its member reclaims it.
 
 Two epochs fence stale writers. The coordinator remembers the highest *leader epoch* that has read
 or written a partition's state, and rejects lower ones. The *state epoch* changes when the state is
@@ -65,6 +65,8 @@ class ShareState(Struct, frozen=True):
     """In ascending order, without overlap."""
     dead_records: int = 0
     """Records that were rejected or used up their attempts, since the last reset."""
+    members: Sequence[str] | None = ()
+    """The members that subscribe to the topic now; ``None`` from a coordinator of 0.3.0."""
 
 
 class ShareStateRead(Struct, frozen=True):

@@ -19,6 +19,7 @@ from ottla.grpc_api.calls import Calls
 from ottla.grpc_api.cluster import ClusterServicer
 from ottla.grpc_api.configs import ConfigsServicer
 from ottla.grpc_api.log import LogServicer
+from ottla.grpc_api.share_groups import ShareGroupsServicer
 from ottla.grpc_api.topics import TopicsServicer
 from ottla.model.replacing import replace
 from ottla.runtime.clock import Clock
@@ -28,6 +29,7 @@ from ottla.simulation.rpc import PORT, SimulatedChannel, address_of
 from ottla.v1.cluster_pb2_grpc import add_ClusterServicer_to_server
 from ottla.v1.configs_pb2_grpc import add_ConfigsServicer_to_server
 from ottla.v1.log_pb2_grpc import add_LogServicer_to_server
+from ottla.v1.share_groups_pb2_grpc import add_ShareGroupsServicer_to_server
 from ottla.v1.topics_pb2_grpc import add_TopicsServicer_to_server
 
 TIMEOUT_MS: Final = 3_000
@@ -45,10 +47,15 @@ def for_admin_clients(
         lambda server: add_ConfigsServicer_to_server(ConfigsServicer(services, calls), server),
         lambda server: add_ClusterServicer_to_server(ClusterServicer(services, calls), server),
         BackupsServicer(services.backups, calls).add_to,
+        lambda server: add_ShareGroupsServicer_to_server(
+            ShareGroupsServicer(services, clock, calls), server
+        ),
     )
 
 
-class _SimulatedConnections(Connections):
+class SimulatedConnections(Connections):
+    """The channels of a production client that runs in ``process``."""
+
     def __init__(self, settings: ConnectionSettings, network: Network, process: Process) -> None:
         super().__init__(settings)
         self._network = network
@@ -78,5 +85,5 @@ class SimulatedAdmin(Admin):
             connect_timeout_ms=TIMEOUT_MS,
             retry_backoff_max_ms=300,
         )
-        connections = _SimulatedConnections(self._settings, network, process)
+        connections = SimulatedConnections(self._settings, network, process)
         self._session = AdminSession(self._settings, connections)

@@ -7,21 +7,18 @@ substitutes for the real one without changing it. All of these bugs have occurre
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
 from ottla.backup.capture import Capture
 from ottla.model.replacing import replace
 from ottla.simulation import planted_in_backups as backups
-from ottla.simulation import planted_in_queues as queues
 from ottla.simulation import planted_in_rounds as rounds
 from ottla.simulation import planted_in_voters as voters
-from ottla.simulation.backlogs import BacklogWorkload
 from ottla.simulation.backups import BackupWorkload
 from ottla.simulation.changers import Changer, Eraser, Mover, Relay
-from ottla.simulation.job_operators import OperatedQueueWorkload
 from ottla.simulation.machine import Machinery
+from ottla.simulation.planted_fault import SMALL, PlantedFault
 from ottla.simulation.planted_in_coordinators import (
     AppendsRetries,
     CommitsWithoutReplicas,
@@ -62,70 +59,20 @@ from ottla.simulation.planted_in_replication import (
     WaitsForEver,
 )
 from ottla.simulation.planted_in_schedules import cancel_replacements, forget_cancellations
+from ottla.simulation.planted_queue_faults import QUEUE_FAULTS
 from ottla.simulation.publishers import PublishWorkload
-from ottla.simulation.queue_workload import QueueWorkload
-from ottla.simulation.scenario import BACKUPS, VOTERS, Profile
+from ottla.simulation.scenario import BACKUPS, VOTERS
 from ottla.simulation.schedules import ScheduleWorkload
 from ottla.simulation.schemas import NeverCatchesUp, SchemaWorkload
 from ottla.simulation.subscribers import SubscribeWorkload, commit_what_is_delivered
 
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class PlantedFault:
-    """A mistake, and the worlds in which it shows."""
-
-    what: str
-    profile: Profile
-    found_by: frozenset[str]
-    """The invariants one of which it breaks first."""
-    seeds_max: int = 10
-    """How many seeds are enough to find it, with a margin."""
-
-    @property
-    def seeds(self) -> range:
-        """The seeds in which it must be found."""
-        return range(1, self.seeds_max + 1)
-
-
-_SMALL: Final = Profile(
-    five_brokers=0.0,
-    write_caching=0.0,
-    topics_max=1,
-    groups=0.0,
-    members=0.0,
-    transactions=0.0,
-    compaction=0.0,
-    retention=0.0,
-    hanging_disk_drill=0.0,
-    hanging_leader_drill=0.0,
-    replication_factors=(3,),
-    poll_max_ms=(500, 1_000),
-)
-_TRANSACTIONS: Final = replace(_SMALL, transactions=1.0, poll_max_ms=(100, 300))
-_COMPACTION: Final = replace(_SMALL, compaction=1.0, pause_max_ms=(200, 600))
+_TRANSACTIONS: Final = replace(SMALL, transactions=1.0, poll_max_ms=(100, 300))
+_COMPACTION: Final = replace(SMALL, compaction=1.0, pause_max_ms=(200, 600))
 _ABSENCES: Final = replace(
     _COMPACTION, machinery=Machinery(partition=RemovesByTheClock), weights={"long absence": 1}
 )
-_MEMBERS: Final = replace(_SMALL, members=1.0)
-_QUEUES: Final = replace(
-    _SMALL,
-    services=((1.0, QueueWorkload),),
-    weights={"kill": 1},
-    interval_ms=(500, 1_000),
-    pause_max_ms=(40, 100),
-    duration_ms=(5_000, 5_000),
-)
-_OPERATORS: Final = replace(_QUEUES, services=((1.0, OperatedQueueWorkload),))
-_BACKLOGS: Final = replace(
-    _SMALL,
-    services=((1.0, BacklogWorkload),),
-    topics_min=0,
-    topics_max=0,
-    weights={"preferred leaders": 1},
-    lag_time_max_ms=(1_000, 1_000),
-    duration_ms=(10_000, 10_000),
-)
-_SCHEDULES: Final = replace(_SMALL, services=((1.0, ScheduleWorkload),), pause_max_ms=(500, 900))
+_MEMBERS: Final = replace(SMALL, members=1.0)
+_SCHEDULES: Final = replace(SMALL, services=((1.0, ScheduleWorkload),), pause_max_ms=(500, 900))
 _COORDINATORS_DIE: Final = {"kill": 4, "slow disk": 3, "partition": 2}
 _ELECTIONS: Final = {"contested election": 1}
 _CHANGING_LEADERS: Final = {"reassignment": 4, "preferred leaders": 1, "slow network": 3}
@@ -164,7 +111,7 @@ def _in_backups(
 
 def _in_rounds(what: str, machinery: Machinery, *faults: str) -> PlantedFault:
     profile = replace(
-        _SMALL,
+        SMALL,
         machinery=machinery,
         weights=dict.fromkeys(faults, 1),
         interval_ms=(500, 1_000),
@@ -180,7 +127,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
     "committed-before-acknowledged": PlantedFault(
         what="a subscription commits the records that it has delivered",
         profile=replace(
-            _SMALL,
+            SMALL,
             services=((1.0, SubscribeWorkload),),
             machinery=Machinery(plant=commit_what_is_delivered),
         ),
@@ -189,7 +136,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
     "committed-isr": PlantedFault(
         what="the high watermark waits for the committed in-sync set only",
         profile=replace(
-            _SMALL,
+            SMALL,
             machinery=Machinery(leader=CountsCommittedIsrOnly),
             weights=_LATE_METADATA,
             interval_ms=(300, 500),
@@ -201,7 +148,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
     "forgotten-vote": PlantedFault(
         what="a vote is not persisted",
         profile=replace(
-            _SMALL,
+            SMALL,
             machinery=Machinery(engine=ForgetsItsVote),
             weights=_ELECTIONS,
             interval_ms=(700, 1_000),
@@ -213,18 +160,18 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
     ),
     "truncate-to-high-watermark": PlantedFault(
         what="a follower cuts its log to the high watermark that it knows",
-        profile=replace(_SMALL, machinery=Machinery(follower=TruncatesToHighWatermark)),
+        profile=replace(SMALL, machinery=Machinery(follower=TruncatesToHighWatermark)),
         found_by=frozenset({"CommittedIsKept"}),
     ),
     "early-acknowledgement": PlantedFault(
         what="a follower acknowledges before its sync",
-        profile=replace(_SMALL, machinery=Machinery(follower=AcknowledgesBeforeSync)),
+        profile=replace(SMALL, machinery=Machinery(follower=AcknowledgesBeforeSync)),
         found_by=frozenset({"AcknowledgedIsDurable"}),
     ),
     "stale-epoch": PlantedFault(
         what="a leader takes followers of an earlier epoch for its own",
         profile=replace(
-            _SMALL,
+            SMALL,
             machinery=Machinery(leader=AcceptsStaleEpochs, partition=ServesStaleEpochs),
             weights=_CHANGING_LEADERS,
             replication_factors=(2,),
@@ -236,14 +183,14 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
     ),
     "shrink-not-awaited": PlantedFault(
         what="a leader goes on without a follower before the controller has agreed",
-        profile=replace(_SMALL, machinery=Machinery(leader=DoesNotWaitForShrink)),
+        profile=replace(SMALL, machinery=Machinery(leader=DoesNotWaitForShrink)),
         found_by=frozenset({"AcknowledgedIsDurable", "LeaderCompleteness"}),
         seeds_max=30,
     ),
     "early-high-watermark": PlantedFault(
         what="a new leader shows a high watermark before it has reached its predecessor's",
         profile=replace(
-            _SMALL,
+            SMALL,
             machinery=Machinery(leader=ShowsHighWatermarkTooEarly),
             weights=_CHANGING_LEADERS,
             interval_ms=(300, 500),
@@ -256,7 +203,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
     "elected-on-trust": PlantedFault(
         what="the broker that comes back first leads, whatever its files are like",
         profile=replace(
-            _SMALL,
+            SMALL,
             machinery=Machinery(reports_logs=False),
             weights=_WRONG_FILES,
         ),
@@ -266,7 +213,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
     "files-believed": PlantedFault(
         what="a log that lost its end is taken for complete",
         profile=replace(
-            _SMALL,
+            SMALL,
             machinery=Machinery(due_reports=BelievesItsFiles),
             weights=_WRONG_FILES,
         ),
@@ -276,7 +223,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
     "copies-believed": PlantedFault(
         what="a voter votes with an older copy of its directory",
         profile=replace(
-            _SMALL,
+            SMALL,
             machinery=Machinery(disk=TakesCopiesForOriginals),
             weights=_RESTORED,
             interval_ms=(300, 600),
@@ -428,14 +375,14 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
     "hanging-disk": PlantedFault(
         what="a leader whose disk hangs leads on",
         profile=replace(
-            _SMALL, machinery=Machinery(disk_watch=WaitsForEver), hanging_disk_drill=1.0
+            SMALL, machinery=Machinery(disk_watch=WaitsForEver), hanging_disk_drill=1.0
         ),
         found_by=frozenset({"StalledHandsOver"}),
     ),
     "unreadable-acks-1": PlantedFault(
         what="the only replica acknowledges acks=1 before the record can be read",
         profile=replace(
-            _SMALL,
+            SMALL,
             machinery=Machinery(leader=AcknowledgesBeforeCommit),
             replication_factors=(1,),
             acks_all=0.0,
@@ -444,14 +391,14 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
     ),
     "released-early": PlantedFault(
         what="a checkpoint releases entries of the journal before their logs are synced",
-        profile=replace(_SMALL, machinery=Machinery(plant=release_without_syncs)),
+        profile=replace(SMALL, machinery=Machinery(plant=release_without_syncs)),
         found_by=frozenset({"DurableSurvives"}),
         seeds_max=30,
     ),
     "truncation-replayed": PlantedFault(
         what="the journal brings back records that were truncated",
         profile=replace(
-            _SMALL,
+            SMALL,
             machinery=Machinery(plant=truncate_without_checkpoint),
             weights={"fresh truncation": 1},
             interval_ms=(2_000, 3_000),
@@ -497,7 +444,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
     "lost-journal-end": PlantedFault(
         what="a journal that lost its last entries looks complete",
         profile=replace(
-            _SMALL,
+            SMALL,
             machinery=Machinery(plant=record_no_end),
             weights={"wrong journal": 1},
             interval_ms=(1_000, 2_000),
@@ -505,51 +452,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         found_by=frozenset({"LossIsReported"}),
         seeds_max=30,
     ),
-    "finished-returns": PlantedFault(
-        what="a leader does not store the records that were finished above an unfinished one",
-        profile=replace(_QUEUES, machinery=Machinery(delivery=queues.StoresOnlyTheStart)),
-        found_by=frozenset({"FinishedStaysFinished", "DeadLettersAreDue"}),
-    ),
-    "skipped-job": PlantedFault(
-        what="a new leader skips the records that were locked",
-        profile=replace(_QUEUES, machinery=Machinery(delivery=queues.StartsAfterLockedRecords)),
-        found_by=frozenset({"Recovers"}),
-        seeds_max=20,
-    ),
-    "cancelled-returns": PlantedFault(
-        what="a leader confirms the cancellation of a job without storing it",
-        profile=replace(_OPERATORS, machinery=Machinery(delivery=queues.CancelsInMemory)),
-        found_by=frozenset({"FinishedStaysFinished"}),
-        seeds_max=40,
-    ),
-    "purged-while-running": PlantedFault(
-        what="a purge also finishes the jobs that workers hold",
-        profile=replace(_OPERATORS, machinery=Machinery(delivery=queues.PurgesLockedRecords)),
-        found_by=frozenset({"HeldOnce", "Recovers"}),
-        seeds_max=40,
-    ),
-    "held-twice": PlantedFault(
-        what="a record is delivered again while its lock lasts",
-        profile=replace(_QUEUES, machinery=Machinery(delivery=queues.EndsLocksEarly)),
-        found_by=frozenset({"HeldOnce"}),
-    ),
-    "dropped-dead-letter": PlantedFault(
-        what="a new leader does not write the dead letters that were due",
-        profile=replace(_QUEUES, machinery=Machinery(delivery=queues.DropsDeadLetters)),
-        found_by=frozenset({"Recovers"}),
-        seeds_max=60,
-    ),
-    "progress-without-epoch": PlantedFault(
-        what="a queue skips the jobs that got the offsets of finished ones in an unclean election",
-        profile=replace(_BACKLOGS, machinery=Machinery(plant=queues.trust_offsets)),
-        found_by=frozenset({"UnfinishedIsKept", "Recovers"}),
-        seeds_max=20,
-    ),
-    "expired-backlog": PlantedFault(
-        what="followers, and leaders that have not loaded a queue, let its unfinished jobs expire",
-        profile=replace(_BACKLOGS, machinery=Machinery(plant=queues.guard_only_loaded_state)),
-        found_by=frozenset({"UnfinishedIsKept"}),
-    ),
+    **QUEUE_FAULTS,
     "lost-replacement": PlantedFault(
         what="the tombstone of a delivered record cancels the record that has replaced it",
         profile=replace(_SCHEDULES, machinery=Machinery(plant=cancel_replacements)),
@@ -568,7 +471,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
     "published-twice": PlantedFault(
         what="a leader recognises a repeat only of a publisher's latest request",
         profile=replace(
-            _SMALL,
+            SMALL,
             services=((1.0, PublishWorkload),),
             machinery=Machinery(partition=AppendsOlderRepeats),
             pause_max_ms=(500, 900),
@@ -578,7 +481,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
     "unknown-schema": PlantedFault(
         what="a broker reports a schema as missing without catching up with the controller",
         profile=replace(
-            _SMALL,
+            SMALL,
             services=((1.0, SchemaWorkload),),
             machinery=Machinery(catch_up=NeverCatchesUp),
             pause_max_ms=(500, 900),

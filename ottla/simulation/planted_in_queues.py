@@ -11,6 +11,8 @@ from ottla.delivery.machine import DeliveryMachine
 from ottla.delivery.spans import Holder, Span
 from ottla.model.errors import Result
 from ottla.model.ids import Offset, TopicPartition
+from ottla.model.replacing import replace
+from ottla.model.share_delivery import Acknowledgement, AcquiredRange
 from ottla.model.share_state import RecordState, ShareState, ShareStateRead, StoredRange
 
 
@@ -75,6 +77,23 @@ class DropsDeadLetters(DeliveryMachine):
         ]
 
 
+class RejectsReclaims(DeliveryMachine):
+    """Lets no member keep its records at a new leader."""
+
+    def _reclaim(
+        self, holder: Holder, each: Acknowledgement, _attempt: int, _now_ms: int
+    ) -> list[AcquiredRange]:
+        return self.not_held(holder, (each,))
+
+
+class _ReadsNoMembers(BrokerShareStateStore):
+    async def read(
+        self, group_id: str, partitions: Sequence[ShareStateRead]
+    ) -> list[Result[ShareState]]:
+        states = await super().read(group_id, partitions)
+        return [replace(one, members=()) if isinstance(one, ShareState) else one for one in states]
+
+
 class _ReadsWithoutHistory(BrokerShareStateStore):
     async def read(
         self, group_id: str, partitions: Sequence[ShareStateRead]
@@ -88,6 +107,11 @@ class _GuardsOnlyLoadedState(QueueRetention):
         needed = super().first_needed()
         loaded = (hosted.topic_partition for hosted, shared in self._kept() if shared is not None)
         return {each: needed[each] for each in loaded}
+
+
+def wait_for_nobody(parts: BrokerParts) -> None:
+    """Let a new leader deliver before the members have reclaimed their records."""
+    parts.coordinators.share_state.__class__ = _ReadsNoMembers
 
 
 def trust_offsets(parts: BrokerParts) -> None:

@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import count
 from typing import Any, Final
 
@@ -38,6 +39,7 @@ from ottla.simulation.clients import (
 from ottla.simulation.drills import Drills
 from ottla.simulation.events import logged_to
 from ottla.simulation.groups import SimulatedCommitter
+from ottla.simulation.hand_overs import HandOverWorkload, RollingRestarts
 from ottla.simulation.history import History
 from ottla.simulation.invariants import (
     CLEANUP_POLICY_KEY,
@@ -575,9 +577,27 @@ QUEUES: Final = replace(
         (1 / 4, PublishWorkload),
         (1 / 4, SubscribeWorkload),
         (1 / 2, BacklogWorkload),
+        (1 / 4, HandOverWorkload),
     ),
 )
 """Share groups and the other services that brokers run on behalf of clients."""
+
+RESTARTS: Final = replace(
+    QUEUES,
+    nemesis=RollingRestarts,
+    weights={"stop": 3, "preferred leaders": 3, "reassignment": 1},
+    interval_ms=(200, 800),
+    write_caching=0.0,
+    groups=0.0,
+    transactions=0.0,
+    compaction=0.0,
+    hanging_disk_drill=0.0,
+    hanging_leader_drill=0.0,
+    topics_max=1,
+    replication_factors=(2, 3, 3),
+    services=((1.0, partial(HandOverWorkload, is_planned=True)),),
+)
+"""Jobs run while brokers restart one at a time and leaders move. Nothing fails."""
 
 SCHEMAS: Final = replace(
     QUEUES, transactions=0.0, compaction=0.0, services=((1.0, SchemaWorkload),)
@@ -631,6 +651,7 @@ PROFILES: Final = {
     "compaction": COMPACTION,
     "wrong-files": WRONG_FILES,
     "queues": QUEUES,
+    "restarts": RESTARTS,
     "schemas": SCHEMAS,
     "moves": MOVES,
     "backups": BACKUPS,

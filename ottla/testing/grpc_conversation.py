@@ -261,6 +261,8 @@ class GrpcConversation:
             else:
                 grpc_methods.mark(partitions, order.error_code)
                 call.marked += len(partitions)
+                if hasattr(request, "lock_grace_ms"):
+                    request.lock_grace_ms = 0  # The broker still has the locks; let them expire.
             self._faults.note_refused(Refused(api_name(api_key), error_name(order.error_code)))
         self._faults.carried_out(api_key, order)
 

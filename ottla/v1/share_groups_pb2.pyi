@@ -47,7 +47,7 @@ class SharePartition(_message.Message):
     def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ...) -> None: ...
 
 class Acknowledgement(_message.Message):
-    __slots__ = ("first_offset", "end_offset", "type", "retry_after_ms", "reason", "traceback")
+    __slots__ = ("first_offset", "end_offset", "type", "retry_after_ms", "reason", "traceback", "reclaim")
     class Type(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         GAP: _ClassVar[Acknowledgement.Type]
@@ -68,13 +68,25 @@ class Acknowledgement(_message.Message):
     RETRY_AFTER_MS_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     TRACEBACK_FIELD_NUMBER: _ClassVar[int]
+    RECLAIM_FIELD_NUMBER: _ClassVar[int]
     first_offset: int
     end_offset: int
     type: Acknowledgement.Type
     retry_after_ms: int
     reason: str
     traceback: str
-    def __init__(self, first_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., type: _Optional[_Union[Acknowledgement.Type, str]] = ..., retry_after_ms: _Optional[int] = ..., reason: _Optional[str] = ..., traceback: _Optional[str] = ...) -> None: ...
+    reclaim: Reclaim
+    def __init__(self, first_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., type: _Optional[_Union[Acknowledgement.Type, str]] = ..., retry_after_ms: _Optional[int] = ..., reason: _Optional[str] = ..., traceback: _Optional[str] = ..., reclaim: _Optional[_Union[Reclaim, _Mapping]] = ...) -> None: ...
+
+class Reclaim(_message.Message):
+    __slots__ = ("topic_id", "leader_epoch", "delivery_count")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    DELIVERY_COUNT_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    leader_epoch: int
+    delivery_count: int
+    def __init__(self, topic_id: _Optional[bytes] = ..., leader_epoch: _Optional[int] = ..., delivery_count: _Optional[int] = ...) -> None: ...
 
 class PartitionAcknowledgements(_message.Message):
     __slots__ = ("topic", "partition", "ranges")
@@ -87,7 +99,7 @@ class PartitionAcknowledgements(_message.Message):
     def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., ranges: _Optional[_Iterable[_Union[Acknowledgement, _Mapping]]] = ...) -> None: ...
 
 class ShareConsumeRequest(_message.Message):
-    __slots__ = ("group_id", "member_id", "structured", "add", "remove", "max_records_held", "acknowledgements", "correlation_id")
+    __slots__ = ("group_id", "member_id", "structured", "add", "remove", "max_records_held", "acknowledgements", "correlation_id", "lock_grace_ms")
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
     MEMBER_ID_FIELD_NUMBER: _ClassVar[int]
     STRUCTURED_FIELD_NUMBER: _ClassVar[int]
@@ -96,6 +108,7 @@ class ShareConsumeRequest(_message.Message):
     MAX_RECORDS_HELD_FIELD_NUMBER: _ClassVar[int]
     ACKNOWLEDGEMENTS_FIELD_NUMBER: _ClassVar[int]
     CORRELATION_ID_FIELD_NUMBER: _ClassVar[int]
+    LOCK_GRACE_MS_FIELD_NUMBER: _ClassVar[int]
     group_id: str
     member_id: str
     structured: bool
@@ -104,7 +117,8 @@ class ShareConsumeRequest(_message.Message):
     max_records_held: int
     acknowledgements: _containers.RepeatedCompositeFieldContainer[PartitionAcknowledgements]
     correlation_id: int
-    def __init__(self, group_id: _Optional[str] = ..., member_id: _Optional[str] = ..., structured: _Optional[bool] = ..., add: _Optional[_Iterable[_Union[SharePartition, _Mapping]]] = ..., remove: _Optional[_Iterable[_Union[SharePartition, _Mapping]]] = ..., max_records_held: _Optional[int] = ..., acknowledgements: _Optional[_Iterable[_Union[PartitionAcknowledgements, _Mapping]]] = ..., correlation_id: _Optional[int] = ...) -> None: ...
+    lock_grace_ms: int
+    def __init__(self, group_id: _Optional[str] = ..., member_id: _Optional[str] = ..., structured: _Optional[bool] = ..., add: _Optional[_Iterable[_Union[SharePartition, _Mapping]]] = ..., remove: _Optional[_Iterable[_Union[SharePartition, _Mapping]]] = ..., max_records_held: _Optional[int] = ..., acknowledgements: _Optional[_Iterable[_Union[PartitionAcknowledgements, _Mapping]]] = ..., correlation_id: _Optional[int] = ..., lock_grace_ms: _Optional[int] = ...) -> None: ...
 
 class AcquiredRange(_message.Message):
     __slots__ = ("first_offset", "end_offset", "delivery_count")

@@ -16,7 +16,7 @@ _sym_db = _symbol_database.Default()
 from ottla.v1 import types_pb2 as ottla_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1aottla/v1/share_state.proto\x12\x08ottla.v1\x1a\x14ottla/v1/types.proto\"\x88\x01\n\x0fShareStateRange\x12\x14\n\x0c\x66irst_offset\x18\x01 \x01(\x03\x12\x12\n\nend_offset\x18\x02 \x01(\x03\x12\r\n\x05state\x18\x03 \x01(\x05\x12\x16\n\x0e\x64\x65livery_count\x18\x04 \x01(\x05\x12\x15\n\rnot_before_ms\x18\x05 \x01(\x03\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\"\xe3\x02\n\x15ReadShareStateRequest\x12\x11\n\tbroker_id\x18\x01 \x01(\x05\x12\x10\n\x08group_id\x18\x02 \x01(\t\x12=\n\npartitions\x18\x03 \x03(\x0b\x32).ottla.v1.ReadShareStateRequest.Partition\x12\x11\n\treader_id\x18\x04 \x01(\x0c\x12\x13\n\x0bread_number\x18\x05 \x01(\x03\x1a\x38\n\nEpochStart\x12\x14\n\x0cleader_epoch\x18\x01 \x01(\x05\x12\x14\n\x0cstart_offset\x18\x02 \x01(\x03\x1a\x83\x01\n\tPartition\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\x14\n\x0cleader_epoch\x18\x03 \x01(\x05\x12;\n\x07history\x18\x04 \x03(\x0b\x32*.ottla.v1.ReadShareStateRequest.EpochStart\"\x92\x02\n\x16ReadShareStateResponse\x12\x1e\n\x05\x65rror\x18\x01 \x01(\x0b\x32\x0f.ottla.v1.Error\x12>\n\npartitions\x18\x02 \x03(\x0b\x32*.ottla.v1.ReadShareStateResponse.Partition\x1a\x97\x01\n\tPartition\x12\x1e\n\x05\x65rror\x18\x01 \x01(\x0b\x32\x0f.ottla.v1.Error\x12\x13\n\x0bstate_epoch\x18\x02 \x01(\x03\x12\x14\n\x0cstart_offset\x18\x03 \x01(\x03\x12)\n\x06ranges\x18\x04 \x03(\x0b\x32\x19.ottla.v1.ShareStateRange\x12\x14\n\x0c\x64\x65\x61\x64_records\x18\x05 \x01(\x03\"\xc4\x02\n\x16WriteShareStateRequest\x12\x11\n\tbroker_id\x18\x01 \x01(\x05\x12\x10\n\x08group_id\x18\x02 \x01(\t\x12>\n\npartitions\x18\x03 \x03(\x0b\x32*.ottla.v1.WriteShareStateRequest.Partition\x1a\xc4\x01\n\tPartition\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\x14\n\x0cleader_epoch\x18\x03 \x01(\x05\x12\x13\n\x0bstate_epoch\x18\x04 \x01(\x03\x12\x10\n\x08sequence\x18\x05 \x01(\x03\x12\x14\n\x0cstart_offset\x18\x06 \x01(\x03\x12)\n\x06ranges\x18\x07 \x03(\x0b\x32\x19.ottla.v1.ShareStateRange\x12\x14\n\x0c\x64\x65\x61\x64_records\x18\x08 \x01(\x03\"\xa7\x01\n\x17WriteShareStateResponse\x12\x1e\n\x05\x65rror\x18\x01 \x01(\x0b\x32\x0f.ottla.v1.Error\x12?\n\npartitions\x18\x02 \x03(\x0b\x32+.ottla.v1.WriteShareStateResponse.Partition\x1a+\n\tPartition\x12\x1e\n\x05\x65rror\x18\x01 \x01(\x0b\x32\x0f.ottla.v1.Error2\xba\x01\n\x0bShareStates\x12S\n\x0eReadShareState\x12\x1f.ottla.v1.ReadShareStateRequest\x1a .ottla.v1.ReadShareStateResponse\x12V\n\x0fWriteShareState\x12 .ottla.v1.WriteShareStateRequest\x1a!.ottla.v1.WriteShareStateResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1aottla/v1/share_state.proto\x12\x08ottla.v1\x1a\x14ottla/v1/types.proto\"\x88\x01\n\x0fShareStateRange\x12\x14\n\x0c\x66irst_offset\x18\x01 \x01(\x03\x12\x12\n\nend_offset\x18\x02 \x01(\x03\x12\r\n\x05state\x18\x03 \x01(\x05\x12\x16\n\x0e\x64\x65livery_count\x18\x04 \x01(\x05\x12\x15\n\rnot_before_ms\x18\x05 \x01(\x03\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\"\xe3\x02\n\x15ReadShareStateRequest\x12\x11\n\tbroker_id\x18\x01 \x01(\x05\x12\x10\n\x08group_id\x18\x02 \x01(\t\x12=\n\npartitions\x18\x03 \x03(\x0b\x32).ottla.v1.ReadShareStateRequest.Partition\x12\x11\n\treader_id\x18\x04 \x01(\x0c\x12\x13\n\x0bread_number\x18\x05 \x01(\x03\x1a\x38\n\nEpochStart\x12\x14\n\x0cleader_epoch\x18\x01 \x01(\x05\x12\x14\n\x0cstart_offset\x18\x02 \x01(\x03\x1a\x83\x01\n\tPartition\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\x14\n\x0cleader_epoch\x18\x03 \x01(\x05\x12;\n\x07history\x18\x04 \x03(\x0b\x32*.ottla.v1.ReadShareStateRequest.EpochStart\"\xba\x02\n\x16ReadShareStateResponse\x12\x1e\n\x05\x65rror\x18\x01 \x01(\x0b\x32\x0f.ottla.v1.Error\x12>\n\npartitions\x18\x02 \x03(\x0b\x32*.ottla.v1.ReadShareStateResponse.Partition\x1a\xbf\x01\n\tPartition\x12\x1e\n\x05\x65rror\x18\x01 \x01(\x0b\x32\x0f.ottla.v1.Error\x12\x13\n\x0bstate_epoch\x18\x02 \x01(\x03\x12\x14\n\x0cstart_offset\x18\x03 \x01(\x03\x12)\n\x06ranges\x18\x04 \x03(\x0b\x32\x19.ottla.v1.ShareStateRange\x12\x14\n\x0c\x64\x65\x61\x64_records\x18\x05 \x01(\x03\x12\x0f\n\x07members\x18\x06 \x03(\t\x12\x15\n\rlists_members\x18\x07 \x01(\x08\"\xc4\x02\n\x16WriteShareStateRequest\x12\x11\n\tbroker_id\x18\x01 \x01(\x05\x12\x10\n\x08group_id\x18\x02 \x01(\t\x12>\n\npartitions\x18\x03 \x03(\x0b\x32*.ottla.v1.WriteShareStateRequest.Partition\x1a\xc4\x01\n\tPartition\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\x14\n\x0cleader_epoch\x18\x03 \x01(\x05\x12\x13\n\x0bstate_epoch\x18\x04 \x01(\x03\x12\x10\n\x08sequence\x18\x05 \x01(\x03\x12\x14\n\x0cstart_offset\x18\x06 \x01(\x03\x12)\n\x06ranges\x18\x07 \x03(\x0b\x32\x19.ottla.v1.ShareStateRange\x12\x14\n\x0c\x64\x65\x61\x64_records\x18\x08 \x01(\x03\"\xa7\x01\n\x17WriteShareStateResponse\x12\x1e\n\x05\x65rror\x18\x01 \x01(\x0b\x32\x0f.ottla.v1.Error\x12?\n\npartitions\x18\x02 \x03(\x0b\x32+.ottla.v1.WriteShareStateResponse.Partition\x1a+\n\tPartition\x12\x1e\n\x05\x65rror\x18\x01 \x01(\x0b\x32\x0f.ottla.v1.Error2\xba\x01\n\x0bShareStates\x12S\n\x0eReadShareState\x12\x1f.ottla.v1.ReadShareStateRequest\x1a .ottla.v1.ReadShareStateResponse\x12V\n\x0fWriteShareState\x12 .ottla.v1.WriteShareStateRequest\x1a!.ottla.v1.WriteShareStateResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -32,17 +32,17 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_READSHARESTATEREQUEST_PARTITION']._serialized_start=426
   _globals['_READSHARESTATEREQUEST_PARTITION']._serialized_end=557
   _globals['_READSHARESTATERESPONSE']._serialized_start=560
-  _globals['_READSHARESTATERESPONSE']._serialized_end=834
+  _globals['_READSHARESTATERESPONSE']._serialized_end=874
   _globals['_READSHARESTATERESPONSE_PARTITION']._serialized_start=683
-  _globals['_READSHARESTATERESPONSE_PARTITION']._serialized_end=834
-  _globals['_WRITESHARESTATEREQUEST']._serialized_start=837
-  _globals['_WRITESHARESTATEREQUEST']._serialized_end=1161
-  _globals['_WRITESHARESTATEREQUEST_PARTITION']._serialized_start=965
-  _globals['_WRITESHARESTATEREQUEST_PARTITION']._serialized_end=1161
-  _globals['_WRITESHARESTATERESPONSE']._serialized_start=1164
-  _globals['_WRITESHARESTATERESPONSE']._serialized_end=1331
+  _globals['_READSHARESTATERESPONSE_PARTITION']._serialized_end=874
+  _globals['_WRITESHARESTATEREQUEST']._serialized_start=877
+  _globals['_WRITESHARESTATEREQUEST']._serialized_end=1201
+  _globals['_WRITESHARESTATEREQUEST_PARTITION']._serialized_start=1005
+  _globals['_WRITESHARESTATEREQUEST_PARTITION']._serialized_end=1201
+  _globals['_WRITESHARESTATERESPONSE']._serialized_start=1204
+  _globals['_WRITESHARESTATERESPONSE']._serialized_end=1371
   _globals['_WRITESHARESTATERESPONSE_PARTITION']._serialized_start=683
   _globals['_WRITESHARESTATERESPONSE_PARTITION']._serialized_end=726
-  _globals['_SHARESTATES']._serialized_start=1334
-  _globals['_SHARESTATES']._serialized_end=1520
+  _globals['_SHARESTATES']._serialized_start=1374
+  _globals['_SHARESTATES']._serialized_end=1560
 # @@protoc_insertion_point(module_scope)

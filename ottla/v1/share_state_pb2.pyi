@@ -58,18 +58,22 @@ class ReadShareStateRequest(_message.Message):
 class ReadShareStateResponse(_message.Message):
     __slots__ = ("error", "partitions")
     class Partition(_message.Message):
-        __slots__ = ("error", "state_epoch", "start_offset", "ranges", "dead_records")
+        __slots__ = ("error", "state_epoch", "start_offset", "ranges", "dead_records", "members", "lists_members")
         ERROR_FIELD_NUMBER: _ClassVar[int]
         STATE_EPOCH_FIELD_NUMBER: _ClassVar[int]
         START_OFFSET_FIELD_NUMBER: _ClassVar[int]
         RANGES_FIELD_NUMBER: _ClassVar[int]
         DEAD_RECORDS_FIELD_NUMBER: _ClassVar[int]
+        MEMBERS_FIELD_NUMBER: _ClassVar[int]
+        LISTS_MEMBERS_FIELD_NUMBER: _ClassVar[int]
         error: _types_pb2.Error
         state_epoch: int
         start_offset: int
         ranges: _containers.RepeatedCompositeFieldContainer[ShareStateRange]
         dead_records: int
-        def __init__(self, error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., state_epoch: _Optional[int] = ..., start_offset: _Optional[int] = ..., ranges: _Optional[_Iterable[_Union[ShareStateRange, _Mapping]]] = ..., dead_records: _Optional[int] = ...) -> None: ...
+        members: _containers.RepeatedScalarFieldContainer[str]
+        lists_members: bool
+        def __init__(self, error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., state_epoch: _Optional[int] = ..., start_offset: _Optional[int] = ..., ranges: _Optional[_Iterable[_Union[ShareStateRange, _Mapping]]] = ..., dead_records: _Optional[int] = ..., members: _Optional[_Iterable[str]] = ..., lists_members: _Optional[bool] = ...) -> None: ...
     ERROR_FIELD_NUMBER: _ClassVar[int]
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     error: _types_pb2.Error

@@ -18,18 +18,31 @@ class RelayMessage(_message.Message):
 class Relayed(_message.Message):
     __slots__ = ("number", "is_cancelled", "error", "done", "partition_read", "read_partition", "offsets", "find_offset", "open_share", "acquired", "acquire", "unsettled", "settle", "close_share", "assigned", "reconcile", "await_change", "join_classic", "stay_classic", "stay_shared", "leave", "fetch_committed", "commit", "polled", "poll", "expired", "acknowledge", "unsubscribe")
     class Acknowledgement(_message.Message):
-        __slots__ = ("first_offset", "end_offset", "type", "retry_after_ms", "reason")
+        __slots__ = ("first_offset", "end_offset", "type", "retry_after_ms", "reason", "traceback", "reclaim")
         FIRST_OFFSET_FIELD_NUMBER: _ClassVar[int]
         END_OFFSET_FIELD_NUMBER: _ClassVar[int]
         TYPE_FIELD_NUMBER: _ClassVar[int]
         RETRY_AFTER_MS_FIELD_NUMBER: _ClassVar[int]
         REASON_FIELD_NUMBER: _ClassVar[int]
+        TRACEBACK_FIELD_NUMBER: _ClassVar[int]
+        RECLAIM_FIELD_NUMBER: _ClassVar[int]
         first_offset: int
         end_offset: int
         type: int
         retry_after_ms: int
         reason: str
-        def __init__(self, first_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., type: _Optional[int] = ..., retry_after_ms: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
+        traceback: str
+        reclaim: Relayed.Reclaim
+        def __init__(self, first_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., type: _Optional[int] = ..., retry_after_ms: _Optional[int] = ..., reason: _Optional[str] = ..., traceback: _Optional[str] = ..., reclaim: _Optional[_Union[Relayed.Reclaim, _Mapping]] = ...) -> None: ...
+    class Reclaim(_message.Message):
+        __slots__ = ("topic_id", "leader_epoch", "delivery_count")
+        TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+        LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+        DELIVERY_COUNT_FIELD_NUMBER: _ClassVar[int]
+        topic_id: bytes
+        leader_epoch: int
+        delivery_count: int
+        def __init__(self, topic_id: _Optional[bytes] = ..., leader_epoch: _Optional[int] = ..., delivery_count: _Optional[int] = ...) -> None: ...
     class AcquiredRange(_message.Message):
         __slots__ = ("first_offset", "end_offset", "delivery_count")
         FIRST_OFFSET_FIELD_NUMBER: _ClassVar[int]

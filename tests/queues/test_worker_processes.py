@@ -196,3 +196,32 @@ def test_job_runs_in_the_trace_that_sent_it(address, queue, tmp_path):
     sent, ran = program.output.read_text().splitlines()
 
     assert ran == sent.replace("request", f"process {queue}")
+
+
+HOLDING_THE_GIL = """
+import ctypes, sys
+from ottla.client.blocking import Worker
+
+def run(_, job):
+    print("started", job.attempt)
+    ctypes.PyDLL(None).sleep(3)
+    worker.stop()
+
+queue, address, timeout_ms = sys.argv[1:]
+worker = Worker(queue, run, bootstrap_servers=address, blocked_timeout_ms=int(timeout_ms))
+worker.run()
+"""
+
+
+@pytest.mark.parametrize(("timeout_ms", "dead"), [("60000", 0), ("0", 1)])
+def test_job_that_holds_the_gil_keeps_its_lock_for_the_blocked_timeout(
+    address, queue, tmp_path, timeout_ms, dead
+):
+    with Admin(address) as admin:
+        configs = {"share.record.lock.duration.ms": "1000", "share.delivery.count.limit": "1"}
+        admin.create_queue(queue, configs=configs)
+        send(address, queue, "solve")
+        with running(tmp_path, "-c", HOLDING_THE_GIL, queue, address, timeout_ms) as worker:
+            assert worker.process.wait(60) == 0
+
+        assert len(admin.dead_letters(queue)) == dead

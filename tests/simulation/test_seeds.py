@@ -14,6 +14,7 @@ from ottla.simulation.scenario import (
     COMPACTION,
     MOVES,
     QUEUES,
+    RESTARTS,
     SCHEMAS,
     TRANSACTIONS,
     VOTERS,
@@ -77,6 +78,14 @@ def test_every_job_is_accounted_for_beside_operators():
 
     assert outcome.violation is None
     assert all(outcome.counts[f"{each} jobs"] for each in ("cancelled", "advanced", "purged"))
+
+
+def test_no_job_runs_twice_in_rolling_restarts():
+    outcomes = [run_seed(seed, RESTARTS) for seed in range(1, 4)]
+
+    assert [outcome.violation for outcome in outcomes] == [None] * 3
+    for counted in ("jobs of real consumers", "stops"):
+        assert sum(outcome.counts[counted] for outcome in outcomes)
 
 
 @pytest.mark.slow

@@ -5,9 +5,9 @@ channel's free places, so that none waits for another. The best of the records t
 the worker, and the rest are returned if no place becomes free soon. Before a record overtakes a
 better source, that source's leader is asked whether it is empty.
 
-A lock can be lost while the worker has its task, as when the leader changes. The worker is told, so
-that it can withdraw a task that has not started. If the record arrives here again, its new lock
-goes to the task that the worker still has, or it is accepted if the worker has accepted it before.
+When the leader changes, a lock is in doubt until it is reclaimed, and may be lost. The worker is
+told, so that it can withdraw a task that has not started. If a lost record arrives here again, its
+new lock goes to the task that the worker still has, or it is accepted if the worker has done so.
 """
 
 from __future__ import annotations
@@ -69,6 +69,7 @@ class _Handed:
     record_id: _RecordId
     delivery: Delivery | None
     """``None`` while its lock is lost."""
+    is_in_doubt: bool = False
 
 
 class Intake:
@@ -224,10 +225,14 @@ class Intake:
         while True:
             await asyncio.sleep(_TICK_S)
             for tag, handed in self._handed.items():
-                if handed.delivery is not None and not handed.delivery.is_locked:
+                if (delivery := handed.delivery) is None:
+                    continue
+                if not (delivery.is_confirmed or handed.is_in_doubt):
+                    self._send(frames.Lost(tag))
+                handed.is_in_doubt = not delivery.is_confirmed
+                if not delivery.is_locked:
                     self._forget_lock(handed)
                     handed.source.extra += 1
-                    self._send(frames.Lost(tag))
                     self._changed.set()
             idle = [each for each in self._sources if each.ready and not self._room(each)]
             for source in idle:
@@ -288,7 +293,7 @@ class Intake:
     def _take(self, source: _Source) -> frames.Task | None:
         delivery = source.ready.popleft()
         record_id = _id_of(delivery)
-        if not delivery.is_locked or record_id in self._tag_of:
+        if not delivery.is_confirmed or record_id in self._tag_of:
             source.consumer.settle(delivery, RETURNED)
             return None
         source.turn = self._tag_of[record_id] = tag = next(self._tags)

@@ -234,7 +234,7 @@ def _dead_job(letter: DeadLetter) -> JobDescription:
         task_call_of(letter.value),
         attempts=letter.attempts or 0,
         since_ms=letter.timestamp_ms,
-        error=letter.cause,
+        error=letter.error,
     )
 
 

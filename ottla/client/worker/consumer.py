@@ -1,9 +1,9 @@
 """A share consumer: receives a topic's records up to a capacity, and acknowledges them one by one.
 
 It reads every partition, with one stream to each leader, so that no record waits behind a busy
-member while another is idle. When a leader fails or changes, the locks at that leader are lost and
-its partitions move to another stream. A delivery that has lost its lock still counts against the
-capacity until it is settled; its record is delivered again.
+member while another is idle. When a leader fails or changes, its partitions move to another
+stream, which reclaims their deliveries (:mod:`ottla.client.worker.locks`). A delivery that has lost
+its lock still counts against the capacity until it is settled; its record is delivered again.
 
 After :meth:`ShareConsumer.start`, every error is retried, and logged if it persists.
 """
@@ -12,6 +12,8 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine
+from contextlib import suppress
+from itertools import chain
 from typing import Any, Final
 
 from ottla.client.addresses import Address
@@ -28,7 +30,7 @@ from ottla.client.worker.delivery import RETURNED, Delivery, Outcome
 from ottla.client.worker.membership import Membership
 from ottla.client.worker.problems import Problems
 from ottla.client.worker.stream import ShareStream
-from ottla.model.errors import OttlaError
+from ottla.model.errors import LeaderNotAvailableError, OttlaError
 from ottla.model.ids import TopicPartition
 
 LINGER_MS: Final = 5
@@ -42,7 +44,10 @@ be delivered a few at a time, and many members would spend their time on message
 """
 
 FINISH_TIMEOUT_MS: Final = 3_000
-"""How long ``stop`` waits for the last acknowledgements to be replicated."""
+"""How long ``stop`` waits for the last acknowledgements to be replicated, and then for streams."""
+
+RECLAIM_TIMEOUT_MS: Final = 60_000
+"""Deliveries are given up when their partition has had no leader for this long."""
 
 _NOT_READ: Final = "a partition cannot be read; retrying"
 _NOT_CONFIRMED: Final = "an acknowledgement was not confirmed, so its job may run again"
@@ -60,6 +65,7 @@ class ShareConsumer:
         crashed: called with the error if a task of the consumer crashes.
         waiting: returns how many deliveries the application has not begun to process.
         creates_queue: whether to create the missing parts of the queue before each join.
+        blocked_timeout_ms: how late a renewal may be while this process stays connected.
     """
 
     def __init__(
@@ -72,7 +78,9 @@ class ShareConsumer:
         crashed: Callable[[OttlaError], None],
         waiting: Callable[[], int] = lambda: 0,
         creates_queue: bool = False,
+        blocked_timeout_ms: int = 0,
     ) -> None:
+        self._blocked_timeout_ms = blocked_timeout_ms
         self._check_queue = QueueCheck(group_id, settings, creates=creates_queue)
         self.unsettled = 0
         self._unsent = 0
@@ -84,7 +92,7 @@ class ShareConsumer:
         self._crashed = crashed
         self._loop = asyncio.get_running_loop()
         self._capacity = 0
-        self._is_stopping = False
+        self._is_draining = self._is_stopping = False
         self._connections = Connections(settings)
         self._changed = asyncio.Event()
         self._metadata = MetadataCache(
@@ -99,6 +107,10 @@ class ShareConsumer:
         )
         self._streams: dict[ShareStream, asyncio.Task[None]] = {}
         """Starting with the stream that was served longest ago."""
+        self._moving: dict[TopicPartition, list[Delivery]] = {}
+        """Deliveries that wait for a stream to reclaim them."""
+        self._moving_since_ms: dict[TopicPartition, float] = {}
+        self._responded = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
         self._backoff = Backoff(settings.retry_backoff_ms, settings.retry_backoff_max_ms)
         self._failed_ms = 0.0
@@ -124,14 +136,15 @@ class ShareConsumer:
         self._capacity = capacity
 
     def settle(self, delivery: Delivery, outcome: Outcome) -> bool:
-        """Acknowledge a delivery; return whether it was still locked."""
+        """Acknowledge a delivery; return false if it has lost its lock."""
         self.unsettled -= 1
         self._unsent += 1
         for stream in self._streams:
             if stream.locks.holds(delivery):
                 stream.locks.settle(delivery, outcome)
                 return True
-        return False
+        was_locked, delivery.is_locked, delivery.outcome = delivery.is_locked, False, outcome
+        return was_locked
 
     def send(self, *, may_linger: bool = False) -> None:
         """Send acknowledgements and the capacity in the loop's next turn, or a little later."""
@@ -151,6 +164,23 @@ class ShareConsumer:
 
     async def stop(self) -> None:
         """Send the last acknowledgements, leave, and disconnect. Unsettled records are returned."""
+        self._is_draining, self._capacity = True, 0
+        try:
+            self._send()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(FINISH_TIMEOUT_MS / 1000):
+                    while self._has_unconfirmed():  # They may have to follow a new leader.
+                        self._responded.clear()
+                        await self._responded.wait()
+        finally:
+            await self._disconnect()
+
+    def _has_unconfirmed(self) -> bool:
+        return any(stream.locks.has_unconfirmed for stream in self._streams) or any(
+            map(_is_unconfirmed, chain.from_iterable(self._moving.values()))
+        )
+
+    async def _disconnect(self) -> None:
         self._is_stopping = True
         for timer in (self._retry, self._linger, self._head_start):
             if timer is not None:
@@ -161,13 +191,15 @@ class ShareConsumer:
             stream.finish()
         reading = list(self._streams.values())
         try:
-            if reading:
+            if reading and not self._has_unconfirmed():
                 await asyncio.wait(reading, timeout=FINISH_TIMEOUT_MS / 1000)
             await self._membership.leave()
         finally:
             for task in reading:
                 task.cancel()
             await asyncio.gather(*self._tasks, *reading, return_exceptions=True)
+            for partition in list(self._moving):
+                self._give_up(partition, "when the worker stopped")
             await self._connections.close()
 
     # --- Credit ---------------------------------------------------------------------------------
@@ -201,7 +233,8 @@ class ShareConsumer:
 
     def _stream_received(self, stream: ShareStream, deliveries: list[Delivery]) -> None:
         self.unsettled += len(deliveries)
-        if self._is_stopping:
+        self._responded.set()
+        if self._is_draining:
             for delivery in deliveries:
                 self.settle(delivery, RETURNED)
         elif deliveries:
@@ -224,26 +257,33 @@ class ShareConsumer:
         """Have each partition read from its current leader."""
         snapshot = self._metadata.snapshot
         topic = snapshot.topics.get(self._topic)
-        led: dict[Address, set[TopicPartition]] = {}
+        topic_id = topic.topic_id if topic else b""
+        led: dict[Address, list[TopicPartition]] = {}
         for number in range(max(1, len(topic.partitions) if topic else 0)):
             partition = TopicPartition(self._topic, number)
             if (leader := snapshot.leader_of(partition)) is None:
                 self._partition_failed(snapshot.why_no_leader(partition))
             else:
-                led.setdefault(snapshot.brokers[leader.broker_id], set()).add(partition)
+                led.setdefault(snapshot.brokers[leader.broker_id], []).append(partition)
         for stream in self._streams:
-            stream.read(led.pop(stream.address, set()))
+            kept = led.pop(stream.address, [])
+            for partition in stream.partitions:
+                if partition not in kept:
+                    self._move(stream.locks.take(partition))
+            stream.read(kept, topic_id)
         for address, partitions in led.items():
             stream = ShareStream(
                 self._connections.to(address),
                 self._group_id,
                 self._membership.member_id,
+                blocked_timeout_ms=self._blocked_timeout_ms,
                 received=self._stream_received,
-                dropped=self._partition_failed,
+                dropped=self._dropped,
                 unconfirmed=self._unconfirmed,
             )
-            stream.read(partitions)
+            stream.read(partitions, topic_id)
             self._streams[stream] = self._spawn(self._read(stream))
+        self._reclaim()
         self.send()
 
     async def _read(self, stream: ShareStream) -> None:
@@ -251,9 +291,36 @@ class ShareConsumer:
             error = await stream.run()
         finally:
             del self._streams[stream]
+            self._move(stream.locks.take_all())
         if stream.partitions:
             self._partition_failed(error)
         self.send()
+
+    def _dropped(self, error: OttlaError, deliveries: list[Delivery]) -> None:
+        self._move(deliveries)
+        self._partition_failed(error)
+
+    def _move(self, deliveries: list[Delivery]) -> None:
+        for delivery in deliveries:
+            self._moving.setdefault(delivery.partition, []).append(delivery)
+            self._moving_since_ms.setdefault(delivery.partition, loop_time_ms())
+
+    def _reclaim(self) -> None:
+        for partition, since_ms in list(self._moving_since_ms.items()):
+            stream = next((each for each in self._streams if partition in each.partitions), None)
+            if loop_time_ms() - since_ms > RECLAIM_TIMEOUT_MS:
+                self._give_up(partition, f"for {RECLAIM_TIMEOUT_MS} ms")
+            elif stream is not None:
+                del self._moving_since_ms[partition]
+                stream.reclaim(self._moving.pop(partition))
+
+    def _give_up(self, partition: TopicPartition, when: str) -> None:
+        del self._moving_since_ms[partition]
+        deliveries = self._moving.pop(partition)
+        for delivery in deliveries:
+            delivery.is_locked = False
+        if any(map(_is_unconfirmed, deliveries)):
+            self._unconfirmed(LeaderNotAvailableError(f"{partition} was unavailable {when}"))
 
     def _partition_failed(self, error: OttlaError) -> None:
         """Assign the partitions again after a back-off, or as soon as the metadata changes."""
@@ -284,3 +351,7 @@ class ShareConsumer:
     def _task_ended(self, task: asyncio.Task[None]) -> None:
         if (error := error_of_task(task, "worker")) is not None:
             self._crashed(error)
+
+
+def _is_unconfirmed(delivery: Delivery) -> bool:
+    return delivery.outcome is not None and delivery.outcome is not RETURNED

@@ -11,6 +11,15 @@ from ottla.model.share_delivery import CAUSE_CHARACTERS_MAX, traceback_that_fits
 from ottla.v1.share_groups_pb2 import Acknowledgement
 
 
+class Origin(NamedTuple):
+    """What the deliveries of one batch have in common."""
+
+    topic_id: bytes = b""
+    leader_epoch: int = -1
+    """In which the batch was written. With the topic's id and an offset, it identifies a record."""
+    lock_duration_ms: int = 0
+
+
 @dataclass(slots=True, eq=False)
 class Delivery:
     """A record that a broker has locked for this consumer."""
@@ -22,8 +31,13 @@ class Delivery:
     """1 for the first delivery."""
     attempts_max: int
     arrived_ms: float
+    origin: Origin = Origin()  # noqa: RUF009 -- immutable
     is_locked: bool = True
-    """False once it is acknowledged or its lock is lost."""
+    """False once it is settled or its lock is lost."""
+    is_confirmed: bool = True
+    """Like :attr:`is_locked`, but also false until a new leader has confirmed the lock."""
+    outcome: Outcome | None = None
+    """What it was settled with."""
     first_request: int = 0
     """The first request of its stream that can refer to this lock."""
 
@@ -35,6 +49,8 @@ class Outcome(NamedTuple):
     reason: str = ""
     retry_after_ms: int | None = None
     traceback: str = ""
+    reclaims: tuple[int, Origin] | None = None
+    """The attempt and the origin of records that were delivered on another stream."""
 
     def with_traceback(self, traceback: str) -> Outcome:
         """Return this failure with as much of a traceback as brokers keep."""

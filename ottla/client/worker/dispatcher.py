@@ -42,6 +42,7 @@ class Dispatcher:
             crashed=crashed,
             waiting=lambda: len(self.slots.waiting),
             creates_queue=settings.allow_auto_create_topics and settings.group_id is None,
+            blocked_timeout_ms=int(settings.blocked_timeout_ms),
         )
         self._prefetch = Prefetch(settings.slots)
         self._unsettled: set[Delivery] = set()

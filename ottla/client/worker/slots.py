@@ -90,7 +90,7 @@ class TaskSlots(Slots):
 
     async def _run(self, delivery: Delivery) -> None:
         began_s = time.perf_counter()
-        outcome = await self._handler.run_async(delivery) if delivery.is_locked else RETURNED
+        outcome = await self._handler.run_async(delivery) if delivery.is_confirmed else RETURNED
         self.finished.append((delivery, outcome, (time.perf_counter() - began_s) * 1000))
 
     def _ended(self, delivery: Delivery) -> None:
@@ -137,7 +137,7 @@ class ThreadSlots(Slots):
     def _run(self, delivery: Delivery) -> None:
         began_s = time.perf_counter()
         outcome = RETURNED
-        if delivery.is_locked:
+        if delivery.is_confirmed:
             outcome = contextvars.copy_context().run(self._handler.run, delivery)
         self.finished.append((delivery, outcome, (time.perf_counter() - began_s) * 1000))
         if not self._is_report_scheduled:

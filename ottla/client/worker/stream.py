@@ -1,7 +1,7 @@
 """One Consume stream to one leader: partitions, credit and acknowledgements out, records in.
 
 Everything that comes up while a message is being written travels in the next one. The stream renews
-its locks automatically. When it ends, its locks are lost, and the broker releases their records.
+its locks automatically. When it ends or loses a partition, its owner takes the deliveries.
 """
 
 from __future__ import annotations
@@ -18,11 +18,16 @@ from ottla.client.connections import BrokerConnection
 from ottla.client.rpc import error_from_message
 from ottla.client.stream_tasks import StreamTasks, write
 from ottla.client.worker.credit import is_close_enough
-from ottla.client.worker.delivery import Delivery
+from ottla.client.worker.delivery import Delivery, Origin
 from ottla.client.worker.locks import Locks
-from ottla.model.errors import OttlaError
+from ottla.model.errors import InvalidRecordStateError, OttlaError
 from ottla.model.ids import TopicPartition
-from ottla.v1.share_groups_pb2 import ShareConsumeRequest, ShareConsumeResponse, SharePartition
+from ottla.v1.share_groups_pb2 import (
+    PartitionAcknowledged,
+    ShareConsumeRequest,
+    ShareConsumeResponse,
+    SharePartition,
+)
 
 if TYPE_CHECKING:
     ConsumeCall = grpc.aio.StreamStreamCall[ShareConsumeRequest, ShareConsumeResponse]
@@ -41,9 +46,10 @@ class ShareStream:
         connection: to the leader.
         group_id: the share group.
         member_id: this consumer's id in it.
+        blocked_timeout_ms: how late a renewal may be while the stream is open.
         received: called after each response, with its new deliveries.
-        dropped: called when the broker drops a partition.
-        unconfirmed: called when acknowledgements did not count, or may not have.
+        dropped: called when the broker drops a partition, with the deliveries to reclaim.
+        unconfirmed: called when acknowledgements did not count.
     """
 
     def __init__(
@@ -52,21 +58,24 @@ class ShareStream:
         group_id: str,
         member_id: str,
         *,
+        blocked_timeout_ms: int,
         received: Callable[[ShareStream, list[Delivery]], None],
-        dropped: Callable[[OttlaError], None],
+        dropped: Callable[[OttlaError, list[Delivery]], None],
         unconfirmed: Callable[[OttlaError], None],
     ) -> None:
         self.address = connection.address
-        self.partitions: set[TopicPartition] = set()
+        self.partitions: dict[TopicPartition, bytes] = {}
+        """Each with the id that its topic had when it was added."""
         self.locks = Locks()
         self._connection = connection
-        self._request = ShareConsumeRequest(group_id=group_id, member_id=member_id)
+        self._request = ShareConsumeRequest(
+            group_id=group_id, member_id=member_id, lock_grace_ms=blocked_timeout_ms
+        )
         self._received = received
         self._dropped = dropped
         self._unconfirmed = unconfirmed
         self._sent_partitions: set[TopicPartition] = set()
         self._held_max = 0
-        self._results_due = 0
         self._is_finishing = False
         self._renewal: asyncio.TimerHandle | None = None
         self._renewal_interval_ms: float = RENEWAL_INTERVAL_MAX_MS
@@ -78,11 +87,17 @@ class ShareStream:
         """How many more records the broker may send."""
         return max(0, self._held_max - self.locks.count)
 
-    def read(self, partitions: set[TopicPartition]) -> None:
+    def read(self, partitions: list[TopicPartition], topic_id: bytes) -> None:
         """Read exactly these partitions from now on."""
-        if partitions != self.partitions:
-            self.partitions = partitions
+        if set(partitions) != self.partitions.keys():
+            self.partitions = {each: self.partitions.get(each, topic_id) for each in partitions}
             self._wake.set()
+
+    def reclaim(self, deliveries: list[Delivery]) -> None:
+        """Continue with deliveries of a partition that :meth:`read` has just added."""
+        self.locks.reclaim(deliveries)
+        self._renew_in_time(deliveries[-1].origin.lock_duration_ms)
+        self._wake.set()
 
     def send(self, credit: int) -> None:
         """Send the gathered acknowledgements, and let the broker send ``credit`` more records."""
@@ -107,13 +122,8 @@ class ShareStream:
             await self._write(call)
 
         try:
-            error = await self._tasks.run(call, self._receive, (write_requests,))
-            # After the last message, only records that arrived too late are left.
-            if self._results_due or (self.locks.has_unsent and not self._is_finishing):
-                self._unconfirmed(error)
-            return error
+            return await self._tasks.run(call, self._receive, (write_requests,))
         finally:
-            self.locks.lose_all()
             if self._renewal is not None:
                 self._renewal.cancel()
 
@@ -131,38 +141,43 @@ class ShareStream:
     def _next_request(self) -> ShareConsumeRequest:
         request, self._request = self._request, ShareConsumeRequest()
         request.max_records_held = self._held_max
-        if self.partitions != self._sent_partitions:
-            request.add.extend(_messages(self.partitions - self._sent_partitions))
-            request.remove.extend(_messages(self._sent_partitions - self.partitions))
+        if self.partitions.keys() != self._sent_partitions:
+            request.add.extend(_messages(self.partitions.keys() - self._sent_partitions))
+            request.remove.extend(_messages(self._sent_partitions - self.partitions.keys()))
             self._sent_partitions = set(self.partitions)
-        self._results_due += self.locks.has_unsent
         self.locks.write_into(request)
         return request
 
     def _receive(self, response: ShareConsumeResponse) -> None:
-        self._results_due -= len(response.results)
         for results in response.results:
             for result in results.partitions:
-                if result.error.code:
-                    partition = TopicPartition(result.topic, result.partition)
-                    self.locks.expired(partition, result.rejected, results.correlation_id)
-                    self._unconfirmed(error_from_message(result.error))
+                self._take_result(result, results.correlation_id)
         deliveries: list[Delivery] = []
         now_ms = loop_time_ms()
         for acquired in response.partitions:
+            partition = TopicPartition(acquired.topic, acquired.partition)
             if acquired.error.code:
-                partition = TopicPartition(acquired.topic, acquired.partition)
-                error = error_from_message(acquired.error)
-                if self.locks.lose(partition):
-                    self._unconfirmed(error)
-                self.partitions.discard(partition)
+                self.partitions.pop(partition, None)
                 self._sent_partitions.discard(partition)
-                self._dropped(error)
-            else:
-                deliveries += self.locks.acquire(acquired, response.delivery_count_limit, now_ms)
+                self._dropped(error_from_message(acquired.error), self.locks.take(partition))
+            elif partition in self.partitions:
+                origin = Origin(self.partitions[partition], -1, response.lock_duration_ms)
+                limit = response.delivery_count_limit
+                deliveries += self.locks.acquire(acquired, limit, now_ms, origin)
+            else:  # The next leader has already been told what this consumer holds.
+                self.locks.give_back(acquired)
         if deliveries:
             self._renew_in_time(response.lock_duration_ms)
         self._received(self, deliveries)
+
+    def _take_result(self, result: PartitionAcknowledged, request: int) -> None:
+        partition = TopicPartition(result.topic, result.partition)
+        error = error_from_message(result.error) if result.error.code else None
+        if error is None or isinstance(error, InvalidRecordStateError):
+            self.locks.confirmed(partition, result.rejected, request)
+        # After a transient error, this leader stores the outcomes later, or the next one gets them.
+        if error is not None and not error.retriable and partition in self.partitions:
+            self._unconfirmed(error)
 
     def _renew_in_time(self, lock_duration_ms: int) -> None:
         interval_ms = min(lock_duration_ms / RENEWALS_PER_LOCK, RENEWAL_INTERVAL_MAX_MS)

@@ -6,7 +6,9 @@
 
 Every job runs at least once. It is finished when the function returns. If the function raises or
 the worker dies, the job runs again after the queue's back-off, and becomes a dead letter after its
-last attempt. While a job runs, its lock is renewed, however long it takes.
+last attempt. While a job runs, its lock is renewed, however long it takes, and follows the
+partition to a new leader. Renewing needs the GIL, so brokers keep a connected worker's locks for
+``blocked_timeout_ms`` more; gRPC responds to their pings without Python.
 """
 
 from __future__ import annotations

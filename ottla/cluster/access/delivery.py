@@ -62,6 +62,7 @@ class AuthorizedShareSession:
         self._group = group
         self.drop = inner.drop
         self.limit_records_held = inner.limit_records_held
+        self.extend_locks = inner.extend_locks
         self.close = inner.close
 
     @property

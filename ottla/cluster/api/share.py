@@ -103,12 +103,16 @@ class ShareSession(Protocol):
     def limit_records_held(self, records_max: int) -> None:
         """Acquire only while the session holds fewer records; at first there is no such limit."""
 
+    def extend_locks(self, grace_ms: int) -> None:
+        """Let this session's locks expire this much later, if the group allows renewing them."""
+
     def acknowledge(
         self, partitions: Sequence[PartitionToAcknowledge]
     ) -> asyncio.Future[list[PartitionAcknowledged]]:
         """Apply acknowledgements now; the future completes when they are replicated, or time out.
 
-        Cancelling the future does not undo them.
+        Cancelling the future does not undo them. Those that reclaim records, and all after them,
+        wait until the partition's state is loaded.
 
         Raises:
             InvalidRequestError: too many partitions.
@@ -132,10 +136,11 @@ class ShareSession(Protocol):
             GroupAuthorizationError: the caller may not read the group any more.
         """
 
-    def close(self, *, counts_as_attempt: bool = True) -> None:
+    def close(self, *, counts_as_attempt: bool = True, is_expected_back: bool = False) -> None:
         """Release the records that the session holds. Harmless a second time.
 
-        A server that ends a session for its own reasons passes ``counts_as_attempt=False``.
+        A server that ends a session for its own reasons passes ``counts_as_attempt=False``. With
+        ``is_expected_back``, delivery waits for the member as after a change of leader.
         """
 
 

@@ -7,19 +7,23 @@ one record wakes one member.
 
 An acquisition needs no call to the coordinator, so a replaced leader would not notice that it was.
 It therefore delivers only while the broker holds its lease.
+
+Locks are not stored, but the members know theirs. So a new leader delivers nothing until every
+member of the group has attached, and has *reclaimed* its records with the same message. That needs
+nothing of the previous leader, which may have failed or be of an older version.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Final
 
 from ottla.cluster.api.services import PartitionFetched, PartitionToFetch
 from ottla.cluster.delivery.dead_letters import DeadLetterWriter
 from ottla.cluster.delivery.group import DeliveryGroup
-from ottla.cluster.delivery.stored_state import StoredState
+from ottla.cluster.delivery.stored_state import Stored, StoredState
 from ottla.cluster.delivery.windows import Window
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.readers import Readers, Watch, Watchlist
@@ -27,6 +31,7 @@ from ottla.delivery.machine import DeliveryMachine
 from ottla.delivery.spans import Holder
 from ottla.model.errors import GroupIdNotFoundError, NotLeaderOrFollowerError, OttlaError
 from ottla.model.ids import Offset
+from ottla.model.share_delivery import Acknowledgement
 from ottla.runtime.deadline_timer import DeadlineTimer
 from ottla.runtime.response_memory import Reservation
 
@@ -37,6 +42,14 @@ WITHOUT_LEASE_MAX_MS: Final = 5_000
 """After this long without a lease, members are told to look for another leader. It is longer than
 the election of a controller, which should not cost them their locks.
 """
+
+RECLAIM_WAIT_MAX_MS: Final = 5_000
+"""How long delivery waits for absent members, unless locks are shorter. A client needs a few
+hundred milliseconds to find a new leader; a dead one stays a member until its session expires.
+"""
+
+_UNKNOWN_MEMBERS: Final = ("",)
+"""No member has this id, so the wait lasts its whole time."""
 
 
 class Member(Holder):
@@ -106,6 +119,10 @@ class SharePartition:
         self.turn: Member | None = None
         self.used_at_ms = context.clock.now_ms()
         self.ended_by: OttlaError | None = None
+        self.deferred: Final[dict[Member, list[Stored]]] = {}
+        """Acknowledgements that are applied when their session is verified."""
+        self._absent: set[str] = set()
+        self._absent_until_ms = 0
         self._windows: list[Window] = []
         self._read_committed = group.settings.read_committed
         self._log_start_offset = 0
@@ -133,6 +150,9 @@ class SharePartition:
             return
         if error is None:
             self.members[member] = True
+            for apply in self.deferred.pop(member, ()):
+                apply(None)
+            self._absent.discard(member.name)
         elif isinstance(error, GroupIdNotFoundError):
             member.lose(self, error)
         else:
@@ -141,6 +161,8 @@ class SharePartition:
     def detach(self, member: Member, *, counts_as_attempt: bool) -> None:
         """Remove a session, and release its records."""
         del self.members[member]
+        for apply in self.deferred.pop(member, ()):
+            apply(self.ended_by or NotLeaderOrFollowerError(f"add {self.topic_partition} again"))
         self.used_at_ms = self._context.clock.now_ms()
         if self.state.machine is not None:
             self.state.machine.release_all(member, counts_as_attempt=counts_as_attempt)
@@ -153,6 +175,23 @@ class SharePartition:
             self.turn = None
         self.changed()
 
+    def wait_for(self, members: Sequence[str] | None) -> None:
+        """Deliver nothing until these members have attached, and could reclaim their records."""
+        self._absent.update(_UNKNOWN_MEMBERS if members is None else members)
+        wait_ms = min(RECLAIM_WAIT_MAX_MS, self.group.settings.lock_duration_ms)
+        self._absent_until_ms = self._context.clock.now_ms() + wait_ms
+
+    def has_records(self, reclaimed: Acknowledgement) -> bool:
+        """Return whether the log has the reclaimed records, and not others at their offsets."""
+        log, reclaim = self.hosted.log, reclaimed.reclaim
+        assert reclaim is not None
+        return (
+            reclaim.topic_id == self.hosted.topic_id.bytes
+            and reclaimed.end_offset <= log.log_end_offset
+            and reclaim.leader_epoch == log.leader_epochs.epoch_at(Offset(reclaimed.first_offset))
+            and reclaim.leader_epoch == log.leader_epochs.epoch_at(Offset(reclaimed.end_offset - 1))
+        )
+
     # --- What can be delivered ---
 
     def check_leadership(self) -> bool:
@@ -160,8 +199,7 @@ class SharePartition:
         if self.hosted.leadership is not self._leadership:
             self.end(
                 NotLeaderOrFollowerError(
-                    f"the leader of {self.topic_partition} has changed, which ends all locks; "
-                    "refresh the metadata"
+                    f"the leader of {self.topic_partition} has changed; refresh the metadata"
                 )
             )
         return self.ended_by is None
@@ -180,6 +218,11 @@ class SharePartition:
         if self._leadership.served_high_watermark is None:
             self._timer.ring_by(clock.now_ms() + LEADERSHIP_CHECK_INTERVAL_MS)
             return None
+        if self._absent:
+            if clock.now_ms() < self._absent_until_ms:
+                self._timer.ring_by(self._absent_until_ms)
+                return None
+            self._absent.clear()
         return self.committed_end() if self.state.is_current else None
 
     def committed_end(self) -> Offset:

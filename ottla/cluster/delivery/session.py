@@ -27,6 +27,7 @@ from ottla.cluster.partitions.readers import Watchlist
 from ottla.cluster.services.produce import check_partitions
 from ottla.delivery.acknowledgements import check_acknowledgements
 from ottla.model.errors import (
+    BrokerNotAvailableError,
     InvalidRecordStateError,
     InvalidRequestError,
     OttlaError,
@@ -67,6 +68,7 @@ class BrokerShareSession(Member):
         self._records_held_max = sys.maxsize
         self._is_acquiring = False
         self._is_closed = False
+        self._is_expected_back = False
 
     @property
     def lock_duration_ms(self) -> int:
@@ -136,13 +138,16 @@ class BrokerShareSession(Member):
         partition.detach(self, counts_as_attempt=counts_as_attempt)
         self._locks_freed(had_suspects=bool(suspects))
 
-    def close(self, *, counts_as_attempt: bool = True) -> None:
+    def close(self, *, counts_as_attempt: bool = True, is_expected_back: bool = False) -> None:
         if self._is_closed:
             return
-        self._is_closed = True
+        self._is_closed, self._is_expected_back = True, is_expected_back
         self._reading.clear()
         while self._attached:
             partition = next(iter(self._attached.values()))
+            machine = partition.state.machine
+            if is_expected_back and machine is not None and machine.is_held_by(self):
+                partition.wait_for([self.name])
             self._detach(partition, counts_as_attempt=counts_as_attempt and self._is_serving)
         self._errors.clear()
         self._wakeup.wake()
@@ -186,6 +191,11 @@ class BrokerShareSession(Member):
             raise InvalidRequestError(f"max_records_held is {records_max}; use 0 or more")
         self._records_held_max = records_max
         self._locks_freed(had_suspects=False)
+
+    def extend_locks(self, grace_ms: int) -> None:
+        if grace_ms < 0:
+            raise InvalidRequestError(f"lock_grace_ms is {grace_ms}; use 0 or more")
+        self.lock_grace_ms = grace_ms
 
     def _capacity(self) -> int:
         return self._records_held_max - self.records
@@ -302,6 +312,42 @@ class BrokerShareSession(Member):
         if partition is not None and not partition.check_leadership():
             assert partition.ended_by is not None
             raise partition.ended_by
+        # After these errors, unlike after "not held", a client reclaims its records.
+        if self._is_expected_back:
+            raise BrokerNotAvailableError("the broker has ended the share session; open another")
+        if partition is None and topic_partition in self._errors:
+            raise self._errors[topic_partition]
+        if (
+            partition is not None
+            and not partition.members[self]
+            and (self in partition.deferred or any(each.reclaim for each in ranges))
+        ):
+            partition.deferred.setdefault(self, []).append(partial(self._resume, requested, done))
+        else:
+            self._apply(requested, partition, now_ms, done)
+
+    def _resume(
+        self,
+        requested: PartitionToAcknowledge,
+        done: Callable[[PartitionAcknowledged], None],
+        error: OttlaError | None,
+    ) -> None:
+        if error is None:
+            try:
+                self._acknowledge(requested, self._clock.now_ms(), done)
+            except OttlaError as raised:
+                error = raised
+        if error is not None:
+            done(PartitionAcknowledged(requested.topic_partition, error))
+
+    def _apply(
+        self,
+        requested: PartitionToAcknowledge,
+        partition: SharePartition | None,
+        now_ms: int,
+        done: Callable[[PartitionAcknowledged], None],
+    ) -> None:
+        topic_partition, ranges = requested.topic_partition, requested.ranges
         machine = None if partition is None else partition.state.machine
         if partition is None or machine is None:
             self._group.context.partitions.led(topic_partition)
@@ -311,7 +357,8 @@ class BrokerShareSession(Member):
         if requested.is_atomic and (missing := machine.not_held(self, ranges)):
             done(_acknowledged(topic_partition, missing))
             return
-        result = _acknowledged(topic_partition, machine.acknowledge(self, ranges, now_ms))
+        rejected = machine.acknowledge(self, ranges, now_ms, has_records=partition.has_records)
+        result = _acknowledged(topic_partition, rejected)
         if all(each.type >= _RENEW for each in ranges):
             done(result)  # Locks are not stored.
         else:

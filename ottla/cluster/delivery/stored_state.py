@@ -14,7 +14,7 @@ verifies that the state is still this leader's.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Final, Protocol
 
 from ottla.cluster.api.services import OffsetToFind, SpecialPosition
@@ -61,6 +61,9 @@ class StateOwner(Protocol):
 
     def changed(self) -> None:
         """A call to the store has succeeded."""
+
+    def wait_for(self, members: Sequence[str] | None) -> None:
+        """These members, or unknown ones, may hold records that they acquired earlier."""
 
     def discarded(self, machine: DeliveryMachine | None) -> None:
         """The state was reset or deleted, and is read again."""
@@ -242,6 +245,8 @@ class StoredState:
                 machine = self._create_machine(result)
                 machine.truncate(self._partition.log.log_end_offset)
                 self.finished_before = Offset(machine.start_offset)
+                if machine.start_offset < self._partition.log.log_end_offset:
+                    self._owner.wait_for(result.members)
             self._succeeded(is_current=self.machine is not None and not self.machine.has_changes)
 
     # --- Inside ---

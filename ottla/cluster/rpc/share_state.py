@@ -87,7 +87,11 @@ class RemoteShareState:
             error_for(each.error.code, each.error.message)
             if each.HasField("error")
             else ShareState(
-                each.state_epoch, Offset(each.start_offset), _ranges(each.ranges), each.dead_records
+                each.state_epoch,
+                Offset(each.start_offset),
+                _ranges(each.ranges),
+                each.dead_records,
+                list(each.members) if each.lists_members else None,
             )
             for each in response.partitions
         ]
@@ -168,6 +172,8 @@ class ShareStateServicer(pb_grpc.ShareStatesServicer):
                     start_offset=result.start_offset,
                     ranges=map(_range_message, result.ranges),
                     dead_records=result.dead_records,
+                    members=result.members,
+                    lists_members=True,
                 )
         return response
 

@@ -123,6 +123,11 @@ class ShareGroup:
         """Return whether a member subscribes to a topic."""
         return any(topic in one.profile.subscribed_topic_names for one in self._members.values())
 
+    def subscribers(self, topic: str) -> list[str]:
+        """Return the ids of the members that subscribe to a topic."""
+        members = self._members.items()
+        return [name for name, one in members if topic in one.profile.subscribed_topic_names]
+
     def describe(self) -> ShareGroupDescription:
         """Return the group with its members."""
         return ShareGroupDescription(

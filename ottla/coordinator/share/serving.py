@@ -17,6 +17,8 @@ from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from ottla.coordinator.effects import Effects, GroupRecord
 from ottla.coordinator.group_table import GroupTable
 from ottla.coordinator.requests import ConsumerHeartbeatResult, ConsumerJoin, GroupRequest
@@ -218,7 +220,7 @@ class ShareServing:
                 group.partitions[read.partition] = state
         except OttlaError as error:
             return error
-        return state.state()
+        return replace(state.state(), members=group.subscribers(name))
 
     def _id_of(self, topic_partition: TopicPartition) -> SharePartitionId:
         topic, number = topic_partition

@@ -4,7 +4,7 @@ import pytest
 
 from ottla.client import TopicPartition
 from ottla.client.worker.credit import divide
-from ottla.client.worker.delivery import ACCEPTED
+from ottla.client.worker.delivery import ACCEPTED, Origin
 from ottla.client.worker.locks import Locks
 from ottla.client.worker.prefetch import JOBS_MAX, Prefetch
 from ottla.model.limits import MIB
@@ -29,9 +29,10 @@ def four_jobs():
 BATCH = four_jobs()
 
 
-def acquire(locks, first_offset, end_offset, batches=BATCH):
+def acquire(locks, first_offset, end_offset, batches=BATCH, topic_id=b"id"):
     ranges = [AcquiredRange(first_offset=first_offset, end_offset=end_offset, delivery_count=1)]
-    return locks.acquire(PartitionAcquired(topic="jobs", batches=batches, acquired=ranges), 3, 0)
+    acquired = PartitionAcquired(topic="jobs", batches=batches, acquired=ranges)
+    return locks.acquire(acquired, 3, 0, Origin(topic_id))
 
 
 def sent(locks):
@@ -73,10 +74,48 @@ def test_rejection_of_an_earlier_lock_does_not_end_the_current_one():
     sent(locks)
     acquire(locks, 0, 1)
 
-    locks.expired(PARTITION, ranges, request=1)
+    locks.confirmed(PARTITION, ranges, request=1)
     assert delivery.is_locked
-    locks.expired(PARTITION, ranges, request=2)
+    locks.confirmed(PARTITION, ranges, request=2)
     assert (delivery.is_locked, locks.count) == (False, 0)
+
+
+def test_next_stream_reclaims_held_records_and_repeats_only_unconfirmed_outcomes():
+    old, new, request = Locks(), Locks(), ShareConsumeRequest()
+    for delivery in acquire(old, 0, 4)[:2]:
+        old.settle(delivery, ACCEPTED)
+        sent(old)
+    old.confirmed(PARTITION, [], request=1)
+    new.reclaim(old.take(PARTITION))
+    new.write_into(request)
+
+    ranges = request.acknowledgements[0].ranges
+    assert [(each.first_offset, each.end_offset, each.type) for each in ranges] == [
+        (1, 2, Acknowledgement.ACCEPT),
+        (2, 4, Acknowledgement.RENEW),
+    ]
+    assert {(each.reclaim.topic_id, each.reclaim.delivery_count) for each in ranges} == {(b"id", 1)}
+    assert (old.count, new.count) == (0, 2)
+
+
+def test_reclaimed_lock_is_in_doubt_until_the_new_leader_confirms_or_rejects_it():
+    old, new = Locks(), Locks()
+    kept, lost = acquire(old, 0, 2)
+    new.reclaim(old.take(PARTITION))
+    sent(new)
+    assert (kept.is_locked, kept.is_confirmed) == (True, False)
+
+    new.confirmed(PARTITION, [AcquiredRange(first_offset=1, end_offset=2)], request=1)
+    assert (kept.is_locked, kept.is_confirmed) == (True, True)
+    assert (lost.is_locked, lost.is_confirmed) == (False, False)
+
+
+def test_running_job_does_not_take_the_lock_of_another_record_at_its_offset():
+    locks = Locks()
+    (running,) = acquire(locks, 0, 1)
+    (other,) = acquire(locks, 0, 1, topic_id=b"created again")
+
+    assert (running.is_locked, locks.holds(other), locks.count) == (False, True, 1)
 
 
 @pytest.mark.parametrize(

@@ -167,7 +167,7 @@ async def test_running_job_takes_over_the_new_lock_after_its_own_expired(cluster
 
 
 @pytest.mark.parametrize("is_killed", [False, True])
-async def test_job_whose_leader_changed_runs_again_when_its_slot_is_free(trio, is_killed, caplog):
+async def test_job_runs_again_if_its_new_leader_cannot_reclaim_locks(trio, is_killed, caplog):
     gate = Gate()
     trio.move_leader("web", 0, to=3)
     await send(trio, [1])

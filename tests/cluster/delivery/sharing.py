@@ -15,6 +15,7 @@ from ottla.config.share_settings import ShareSettings
 from ottla.coordinator.share.partition_state import PartitionState
 from ottla.model.errors import CoordinatorNotAvailableError, GroupIdNotFoundError, OttlaError
 from ottla.model.ids import TopicPartition
+from ottla.model.replacing import replace
 from ottla.model.share_delivery import Acknowledgement
 from ottla.record.batch import split_batches
 from ottla.record.records import iterate_records
@@ -31,6 +32,7 @@ class Coordinator:
         self.states = {}
         self.epochs = count(1)
         self.groups = {GROUP}
+        self.members = ()
         self.writes = []
         self.is_open = asyncio.Event()
         self.is_open.set()
@@ -47,7 +49,7 @@ class Coordinator:
         key = group_id, read.partition
         state = self.states.setdefault(key, PartitionState(*key))
         state.fence(next(self.epochs), read, b"", 0)
-        return state.state()
+        return replace(state.state(), members=self.members)
 
     async def write(self, group_id, partitions):
         self.writes.append(partitions)
@@ -118,8 +120,8 @@ class Sharing(World):
     async def move_leader(self, leader):
         await self.change_partition("jobs", 0, leader=leader, in_sync_replicas=(leader,))
 
-    def member(self, *partitions, group_id=GROUP):
-        return Member(self.delivery.open_session(group_id, "member"), partitions or (JOBS,))
+    def member(self, *partitions, group_id=GROUP, name="member"):
+        return Member(self.delivery.open_session(group_id, name), partitions or (JOBS,))
 
     async def described(self, group_id=GROUP):
         (description,) = await self.delivery.describe(group_id, [JOBS])

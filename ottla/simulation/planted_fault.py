@@ -1,0 +1,41 @@
+"""Describes a fault that is planted on purpose, and the small cluster that most are sought in."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+from ottla.simulation.scenario import Profile
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PlantedFault:
+    """A mistake, and the worlds in which it shows."""
+
+    what: str
+    profile: Profile
+    found_by: frozenset[str]
+    """The invariants one of which it breaks first."""
+    seeds_max: int = 10
+    """How many seeds are enough to find it, with a margin."""
+
+    @property
+    def seeds(self) -> range:
+        """The seeds in which it must be found."""
+        return range(1, self.seeds_max + 1)
+
+
+SMALL: Final = Profile(
+    five_brokers=0.0,
+    write_caching=0.0,
+    topics_max=1,
+    groups=0.0,
+    members=0.0,
+    transactions=0.0,
+    compaction=0.0,
+    retention=0.0,
+    hanging_disk_drill=0.0,
+    hanging_leader_drill=0.0,
+    replication_factors=(3,),
+    poll_max_ms=(500, 1_000),
+)
