@@ -1,6 +1,8 @@
 """``Admin`` lists jobs in each state, and cancels, advances and purges them beside a worker."""
 
 import asyncio
+import os
+import socket
 import time
 from contextlib import asynccontextmanager
 from uuid import uuid4
@@ -92,7 +94,7 @@ async def test_a_running_job_has_its_worker_and_the_time_of_delivery(queue):
     async with queue.worker():
         (job,) = await queue.wait_for("running")
 
-        assert job.worker.startswith("mailer at ")
+        assert job.worker == f"mailer at {socket.gethostname()}:{os.getpid()} (127.0.0.1)"
         assert (job.attempts, job.since_ms) == (1, pytest.approx(time.time() * 1000, abs=60_000))
         assert (await queue.admin.describe_job(queue.name, job.id)).worker == job.worker
         assert await queue.admin.cancel_jobs(queue.name, [job.id]) == 0

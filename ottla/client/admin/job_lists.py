@@ -69,7 +69,7 @@ class JobDescription:
     attempts: int = 0
     """Deliveries so far, including a running one."""
     worker: str = ""
-    """The client id, host and start of the member id of the worker that holds a running job."""
+    """The client id, host and process id of the worker that holds a running job."""
     since_ms: int | None = None
     """When a running job was delivered, a dead one failed, or any other was sent."""
     due_ms: int | None = None
@@ -143,8 +143,8 @@ def position_of(job_id: str) -> tuple[TopicPartition, int]:
         raise InvalidRequestError(f"{job_id} is the id of a dead job; resend or discard it")
     if (found := _POSITION.fullmatch(job_id)) is None:
         raise InvalidRequestError(
-            f"{job_id[:300]!r} is not the id of a job; specify one such as mail:0:17 or "
-            "scheduled:order-7"
+            f"{job_id[:300]!r} is not the id of a job; specify one such as mail:0:17, or "
+            "scheduled:ID with the id of a scheduled record or task"
         )
     return TopicPartition(found[1], int(found[2])), int(found[3])
 
@@ -278,10 +278,13 @@ async def _ranges(
 
 
 def _workers(members: Sequence[GroupMemberDescription]) -> dict[str, str]:
-    return {
-        each.member_id: f"{each.client_id} at {each.client_host.lstrip('/')} ({each.member_id[:8]})"
-        for each in members
-    }
+    """The member id of Ottla's workers ends with ``@HOST:PID``."""
+    workers = {}
+    for each in members:
+        address, process = each.client_host.lstrip("/"), each.member_id.partition("@")[2]
+        place = f"{process} ({address})" if process else f"{address} ({each.member_id[:8]})"
+        workers[each.member_id] = f"{each.client_id} at {place}"
+    return workers
 
 
 def _live_job(

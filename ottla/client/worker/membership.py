@@ -8,6 +8,8 @@ visible to operators, and prevents a reset of the group's offsets while it runs.
 from __future__ import annotations
 
 import asyncio
+import os
+import socket
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Final
@@ -40,7 +42,8 @@ class Membership:
         check_queue: Callable[[], Awaitable[None]],
     ) -> None:
         self._check_queue = check_queue
-        self.member_id = str(uuid4())
+        self.member_id = f"{uuid4()}@{socket.gethostname()[:64]}:{os.getpid()}"
+        """Lists of running jobs show the host and the process."""
         self._coordinator = coordinator
         self._topic = topic
         self._problems = problems
