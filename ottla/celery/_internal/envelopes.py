@@ -19,6 +19,9 @@ from ottla.celery._internal.requests import ToQueue
 _DELAY_MAX: Final = timedelta(days=365)
 """Brokers schedule up to 366 days ahead. A worker waits for the rest."""
 
+_IS_SCHEDULED: Final = "ottla_scheduled"
+"""Marks an envelope that the brokers hold until its ETA."""
+
 _TASK_ID: Final = re.compile(r"[!-~]{1,200}")
 """One that is also a valid schedule id."""
 
@@ -34,11 +37,22 @@ def to_queue(layout: Layout, queue: str, message: Mapping[str, Any]) -> ToQueue:
     step = 0
     with suppress(KeyError, TypeError, ValueError):  # as on Redis, that is the default priority
         step = layout.step_of(int(message["properties"]["priority"]))
-    if (due_ms := _due_ms(message)) is None:
+    if (eta := _future_eta(message)) is None:
         return ToQueue(queue, encode(message), step)
+    due = min(eta, datetime.now(UTC) + _DELAY_MAX)
+    value, due_ms = (
+        encode({**message, _IS_SCHEDULED: due == eta}),
+        math.ceil(due.timestamp() * 1000),
+    )
     task_id = message["headers"].get("id")
     is_usable = isinstance(task_id, str) and _TASK_ID.fullmatch(task_id)
-    return ToQueue(queue, encode(message), step, due_ms, task_id if is_usable else None)
+    return ToQueue(queue, value, step, due_ms, task_id if is_usable else None)
+
+
+def end_wait(envelope: dict[str, Any]) -> None:
+    """Make a received task due. It arrives before its ETA if an operator runs it now."""
+    if envelope.pop(_IS_SCHEDULED, False) and _future_eta(envelope):
+        envelope["headers"]["eta"] = datetime.now(UTC).isoformat()
 
 
 def revoked_ids(command: bytes) -> list[str]:
@@ -53,10 +67,9 @@ def revoked_ids(command: bytes) -> list[str]:
     return []
 
 
-def _due_ms(message: Mapping[str, Any]) -> int | None:
+def _future_eta(message: Mapping[str, Any]) -> datetime | None:
     """An ETA that is not understood here stays in the task, and the worker waits for it."""
     with suppress(KeyError, TypeError, ValueError):
-        eta, now = datetime.fromisoformat(message["headers"]["eta"]), datetime.now(UTC)
-        if eta > now:
-            return math.ceil(min(eta, now + _DELAY_MAX).timestamp() * 1000)
+        if (eta := datetime.fromisoformat(message["headers"]["eta"])) > datetime.now(UTC):
+            return eta
     return None
