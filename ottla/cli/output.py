@@ -35,8 +35,10 @@ def print_json(document: object) -> None:
     print(json.dumps(document, ensure_ascii=False), flush=True)
 
 
-def print_table(columns: Sequence[str], rows: Sequence[Sequence[object]]) -> None:
-    """Print rows of cells; numbers stand to the right."""
+def print_table(
+    columns: Sequence[str], rows: Sequence[Sequence[object]], *, has_ids: bool = False
+) -> None:
+    """Print rows of cells; numbers stand to the right. Ids, in the first column, stay whole."""
     if not sys.stdout.isatty():
         for row in rows:
             print("\t".join(str(cell).translate(_TABS) for cell in row))
@@ -49,6 +51,9 @@ def print_table(columns: Sequence[str], rows: Sequence[Sequence[object]]) -> Non
     for index, column in enumerate(columns):
         is_number = bool(rows) and all(isinstance(row[index], int) for row in rows)
         table.add_column(column, justify="right" if is_number else "left", overflow="fold")
+    if has_ids:  # Other columns fold instead, if that leaves them enough space.
+        widest = max((len(str(row[0])) for row in rows), default=0)
+        table.columns[0].no_wrap = widest + 12 * (len(columns) - 1) <= terminal_width()
     for row in rows:
         table.add_row(*map(_cell, row))
     Console(highlight=False, markup=False).print(table)

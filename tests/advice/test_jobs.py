@@ -76,6 +76,7 @@ def test_lists_have_the_first_line_of_an_error_and_a_job_has_all_of_it(user, bro
     page = browser.get(f"/job?queue={queue.name}&id=0")
 
     assert "shop.mail('<script>" in table
+    assert "shop.mail('<script>" in user.run("queue", "dead-letters", queue.name)
     assert "shop.mail" in rows.text
     assert ["in send_mail" in each for each in (table, rows.text)] == [False, False]
     assert ["in send_mail" in each for each in (shown, page.text)] == [True, True]

@@ -15,6 +15,11 @@ def celery_job(body=b"", content_type="application/json", **headers):
     return json.dumps(message | {"headers": {"task": "shop.mail", "id": "7", **headers}}).encode()
 
 
+def first_protocol(call):
+    message = json.loads(celery_job(json.dumps(call).encode()))
+    return json.dumps(message | {"headers": {}, "properties": {"body_encoding": "base64"}}).encode()
+
+
 @pytest.mark.parametrize(
     ("value", "arguments"),
     [
@@ -25,8 +30,9 @@ def celery_job(body=b"", content_type="application/json", **headers):
         (celery_job(b"x" * 500_000, argsrepr="(1,)"), "1"),
         (celery_job(b"not JSON"), "…"),
         (b'{"task": "shop.mail", "id": "7", "args": [1], "kwargs": {"to": "b"}}', "1, to='b'"),
+        (first_protocol({"task": "shop.mail", "id": "7", "args": [1], "kwargs": {}}), "1"),
     ],
-    ids=range(7),
+    ids=range(8),
 )
 def test_a_task_shows_its_name_and_arguments(value, arguments):
     assert task_call_of(value) == TaskCall("shop.mail", arguments, "7")

@@ -55,7 +55,7 @@ def list_(
         return
     if page.jobs:
         columns, rows = _COLUMNS[wanted.state], map(_cells, page.jobs, decoded)
-        print_table(columns, [[row[each] for each in columns] for row in rows])
+        print_table(columns, [[row[each] for each in columns] for row in rows], has_ids=True)
     elif wanted.search or wanted.cursor:
         say(f"queue {name} has no such {wanted.state} jobs")
     else:
@@ -115,7 +115,7 @@ def show(
         each: str(cells[each]) for each in _COLUMNS[job.state] if each not in {"error", "job"}
     }
     if job.call is not None:
-        facts |= {"task": f"{job.call.name}({job.call.arguments})", "task id": job.call.task_id}
+        facts |= {"task": str(job.call), "task id": job.call.task_id}
     facts["value"] = _value(job, decoded).decode(errors="replace")
     print_facts({key: printable(text) for key, text in facts.items()})
     if job.error:
@@ -162,7 +162,7 @@ def _cells(job: JobDescription, decoded: DecodedRecord) -> dict[str, object]:
     if job.call is None:
         text = _value(job, decoded)[: 4 * CELL_CHARACTERS_MAX + 1].decode(errors="replace")
     else:
-        text = f"{job.call.name}({job.call.arguments})"
+        text = str(job.call)
     return {
         "id": job.id,
         "age": age,

@@ -17,6 +17,7 @@ from ottla.cli.records.decoding import Decoding
 from ottla.cli.records.record_json import encode_fields
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.dead_letters import DeadLetter, Resolution, pending_letters
+from ottla.client.admin.job_calls import task_call_of
 from ottla.client.admin.job_lists import JobDescription
 from ottla.client.admin.offset_sets import OffsetSet
 from ottla.client.admin.queue_readers import resend_warnings
@@ -113,6 +114,7 @@ def _row(letter: DeadLetter, decoded: DecodedRecord) -> tuple[object, ...]:
         "-" if part is None else part[: 4 * CELL_CHARACTERS_MAX + 1].decode(errors="replace")
         for part in (_json_of(decoded.key) or letter.key, _json_of(decoded.value) or letter.value)
     )
+    value = str(task_call_of(letter.value) or value)
     return (
         letter.id,
         duration(1000 * int(time.time() - letter.timestamp_ms / 1000)),

@@ -29,13 +29,18 @@ class TaskCall:
     """As between the parentheses of a call; shortened to 1,000 characters."""
     task_id: str = ""
 
+    def __str__(self) -> str:
+        return f"{self.name}({self.arguments})"
+
 
 def task_call_of(value: bytes | None) -> TaskCall | None:
     """Return the call in a job's value; ``None`` if it has none, or is too large to parse."""
-    if not value or b'"task"' not in value or len(value) > PARSED_BYTES_MAX:
+    if not value or len(value) > PARSED_BYTES_MAX:
+        return None
+    if b'"task"' not in value and b'"body_encoding"' not in value:
         return None
     try:
-        match json.loads(value):
+        match _unwrapped(json.loads(value)):
             case {"headers": {"task": str(name)} as headers} as message:
                 return _call(name, _celery_arguments(message), headers.get("id", ""))
             case {"task": str(name), "args": list(args), "kwargs": dict(kwargs)} as message:
@@ -43,6 +48,16 @@ def task_call_of(value: bytes | None) -> TaskCall | None:
     except (ValueError, RecursionError):
         pass
     return None
+
+
+def _unwrapped(message: Any) -> Any:  # noqa: ANN401 -- any JSON
+    """With Celery's ``task_protocol=1``, the body has the whole call."""
+    match message:
+        case {"headers": {"task": _}}:
+            return message
+        case {"content-type": "application/json", "body": str(body)}:
+            return json.loads(b64decode(body))
+    return message
 
 
 def _celery_arguments(message: dict[str, Any]) -> str:

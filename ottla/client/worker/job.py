@@ -48,12 +48,12 @@ class Job:
         """
         after_ms = None if after is None else _milliseconds(after)
         self._outcome = released(str(reason) or "the job asked for a retry", after_ms)
-        raise JobEnded
+        raise JobEnded(self._outcome.reason)
 
     def reject(self, reason: str = "") -> NoReturn:
         """End this attempt, and make the job a dead letter with ``reason`` as its cause."""
         self._outcome = rejected(str(reason) or "the job was rejected")
-        raise JobEnded
+        raise JobEnded(self._outcome.reason)
 
     def __repr__(self) -> str:
         return (
