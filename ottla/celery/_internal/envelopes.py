@@ -11,10 +11,12 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
-from kombu.utils.json import dumps
+from kombu.utils.json import JSONEncoder
 
 from ottla.celery._internal.names import Layout
 from ottla.celery._internal.requests import ToQueue
+
+_ENCODER: Final = JSONEncoder()
 
 _DELAY_MAX: Final = timedelta(days=365)
 """Brokers schedule up to 366 days ahead. A worker waits for the rest."""
@@ -28,7 +30,7 @@ _TASK_ID: Final = re.compile(r"[!-~]{1,200}")
 
 def encode(message: Mapping[str, Any]) -> bytes:
     """Return a record's value."""
-    text: str = dumps(message)
+    text: str = _ENCODER.encode(message)
     return text.encode()
 
 

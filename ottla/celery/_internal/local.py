@@ -9,7 +9,8 @@ from typing import Any
 
 from ottla.celery._internal.names import Layout
 from ottla.celery._internal.operations import Operations
-from ottla.celery._internal.requests import ClusterRequest
+from ottla.celery._internal.outbox import Outbox
+from ottla.celery._internal.requests import ClusterRequest, Publish, ToQueue
 from ottla.client.blocking.client import BlockingClient
 from ottla.client.errors import ClientClosedError
 
@@ -21,18 +22,21 @@ class LocalClient(BlockingClient):
         super().__init__(start=self._open, stop=self._close)
         self._options = options
         self._layout = layout
-        self._operations: Operations | None = None
+        self._outbox: Outbox | None = None
         self._guard = threading.RLock()
         self._requests = 0
 
     def perform(self, request: ClusterRequest) -> object:
         """Return the request's result."""
         with self._guard:
-            thread, operations = self._running(), self._operations
+            thread, outbox = self._running(), self._outbox
             self._requests += 1
         try:
-            assert operations is not None
-            return thread.call(operations.perform(request))
+            assert outbox is not None
+            match request:
+                case Publish([ToQueue() as message]) if outbox.publish(thread, message):
+                    return None
+            return thread.call(outbox.operations.perform(request))
         finally:
             with self._guard:
                 self._requests -= 1
@@ -54,11 +58,11 @@ class LocalClient(BlockingClient):
         self._guard, self._requests = threading.RLock(), 0
 
     async def _open(self) -> None:
-        self._operations = Operations(self._options, self._layout)
+        self._outbox = Outbox(Operations({**self._options, "linger_ms": 0}, self._layout))
         atexit.register(self.stop)
 
     async def _close(self) -> None:
         atexit.unregister(self.stop)
-        operations, self._operations = self._operations, None
-        if operations is not None:
-            await operations.stop()
+        outbox, self._outbox = self._outbox, None
+        if outbox is not None:
+            await outbox.operations.stop()

@@ -128,6 +128,34 @@ class Operations:
                 assert_never(request)
         return None
 
+    def publish_now(
+        self, message: requests.ToQueue, done: Callable[[OttlaError | None], None]
+    ) -> bool:
+        """Publish without a coroutine, which costs more than the record itself.
+
+        Return ``False`` if the message needs :meth:`perform`. Otherwise ``done`` gets the outcome.
+        """
+        topic = self.topics.known(message.queue, message.step)
+        if self._producer is None or topic is None or message.due_ms or self._is_stalled():
+            return False
+        try:
+            handle = self._producer.send_nowait(topic, message.value)
+        except OttlaError:
+            return False
+
+        def settled(_: object) -> None:
+            if (error := handle.exception()) is None:
+                self._unanswered_since_s = None
+            done(unconfirmed(error) if error and is_transient(error) else error)
+
+        self._unanswered_since_s = self._unanswered_since_s or self._loop.time()
+        handle.add_done_callback(settled)
+        return True
+
+    def _is_stalled(self) -> bool:
+        since_s = self._unanswered_since_s
+        return since_s is not None and self._loop.time() - since_s > _STALLED_S
+
     async def _connect(self) -> Producer:
         await self._admin.start()
         producer = Producer(**self._options)
@@ -145,12 +173,11 @@ class Operations:
         return 0
 
     async def _publish(self, producer: Producer, messages: list[requests.Outgoing]) -> None:
-        since_s, now_s = self._unanswered_since_s, self._loop.time()
-        if since_s is not None and now_s - since_s > _STALLED_S:
+        if self._is_stalled():
             await self._ping()
         topics = [await self._topic(producer, message) for message in messages]
         records = list(zip(topics, messages, strict=True))
-        self._unanswered_since_s = self._unanswered_since_s or now_s
+        self._unanswered_since_s = self._unanswered_since_s or self._loop.time()
         if any(isinstance(each, requests.ToQueue) and each.task_id for each in messages):
             async with self.revocations.without_used_ids(records) as checked:
                 await self._store(producer, checked)
@@ -169,10 +196,7 @@ class Operations:
                 await handle
         except OttlaError as error:
             if earlier or (is_transient(error) and not isinstance(error, BufferFullError)):
-                raise UnconfirmedError(
-                    f"the publication was not confirmed, but may be stored, so it is not repeated "
-                    f"({error}); send it again only if a duplicate is acceptable"
-                ) from error
+                raise unconfirmed(error) from error
             raise
 
     async def _topic(self, producer: Producer, message: requests.Outgoing) -> str:
@@ -204,6 +228,14 @@ class Operations:
             warn_once(f"{message.stream} are dropped while topic {topic} is not writable: {reason}")
         finally:
             self._posted_bytes -= len(message.value)
+
+
+def unconfirmed(error: OttlaError) -> UnconfirmedError:
+    """Return the error for a publication that failed after it was sent."""
+    return UnconfirmedError(
+        f"the publication was not confirmed, but may be stored, so it is not repeated "
+        f"({error}); send it again only if a duplicate is acceptable"
+    )
 
 
 def _send(send: Callable[..., _Sent], topic: str, message: requests.Outgoing) -> _Sent:

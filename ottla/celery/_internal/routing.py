@@ -378,6 +378,10 @@ class RoutingChannel(virtual.Channel):
         key = f"{exchange}/{routing_key or ''}"
         return [requests.ToStream(stream or "broadcast", key, envelopes.encode(message))]
 
+    def _next_delivery_tag(self) -> str:
+        """The receiving channel assigns the tag. kombu's UUID would cost a system call."""
+        return ""
+
     def _put(self, queue: str, message: Message, **_: Any) -> None:
         self.publisher.perform(requests.Publish([self._to_queue(queue, message)]))
 

@@ -65,6 +65,10 @@ class Topics:
                     self._of_queue[queue, step] = await self._find(queue, step, first)
         return self._of_queue[queue, step]
 
+    def known(self, queue: str, step: int) -> str | None:
+        """Return the result of an earlier :meth:`of_queue`."""
+        return self._of_queue.get((queue, step))
+
     async def existing(self, queue: str, steps: Iterable[int] | None = None) -> dict[int, str]:
         """Return the topics of those priority steps that exist, and that the user may describe."""
         steps = self._layout.steps if steps is None else steps
