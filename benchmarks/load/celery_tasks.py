@@ -2,8 +2,9 @@
 
     python -m benchmarks.load.celery_tasks --broker ottla://HOST:PORT
 
-A round publishes a backlog while the worker is stopped by SIGSTOP, times how the worker drains it,
-and then sends tasks at a fixed rate. Each task appends its latency to a file.
+A round publishes a backlog from several threads while the worker is stopped by SIGSTOP, and times
+how the worker drains it. It repeats that with one thread and ``acks_late``, and then sends tasks at
+a fixed rate. Each task appends its latency to a file.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Final
 
-from celery import Celery
+from celery import Celery, Task
 
 import ottla.celery  # noqa: F401 -- registers the transport
 from benchmarks.load.jobs import wait_until
@@ -34,14 +35,17 @@ RATE: Final = 50
 _BACKLOG_PER_S: Final = 1_000
 
 app = Celery("benchmark")
-app.conf.update(task_acks_late=True, task_ignore_result=True)
+app.conf.update(task_ignore_result=True)
 
 
-@app.task(name="note")
-def note(file: str, due_s: float) -> None:
+def _note(file: str, due_s: float) -> None:
     """Record how late the task started."""
     with Path(file).open("ab", buffering=0) as latencies:
         latencies.write(array("d", [(time.time() - due_s) * 1000]))
+
+
+note = app.task(name="note")(_note)
+note_late = app.task(name="note_late", acks_late=True)(_note)
 
 
 def _round(worker: subprocess.Popen[bytes], file: Path, seconds: float) -> dict[str, float]:
@@ -51,14 +55,23 @@ def _round(worker: subprocess.Popen[bytes], file: Path, seconds: float) -> dict[
         file.write_bytes(b"")
         return found
 
-    backlog, paced = max(2, int(_BACKLOG_PER_S * seconds)), max(1, int(RATE * seconds))
-    worker.send_signal(signal.SIGSTOP)
-    began_s = time.monotonic()
-    with ThreadPoolExecutor(PUBLISHERS) as pool:
-        list(pool.map(lambda _: note.delay(str(file), 0), range(backlog)))
-    published_s = time.monotonic()
-    worker.send_signal(signal.SIGCONT)
-    starts_ms = wait_for(backlog)  # they were due in 1970
+    def publish_and_drain(task: Task, threads: int, count: int) -> tuple[float, float]:
+        def publish(_: int) -> None:
+            for _ in range(count):
+                task.delay(str(file), 0)
+
+        worker.send_signal(signal.SIGSTOP)
+        began_s = time.monotonic()
+        with ThreadPoolExecutor(threads) as pool:
+            list(pool.map(publish, range(threads)))
+        took_s = time.monotonic() - began_s
+        worker.send_signal(signal.SIGCONT)
+        starts_ms = wait_for(threads * count)  # they were due in 1970
+        return len(starts_ms) / took_s, (len(starts_ms) - 1) * 1000 / (starts_ms[-1] - starts_ms[0])
+
+    backlog, paced = max(PUBLISHERS, int(_BACKLOG_PER_S * seconds)), max(1, int(RATE * seconds))
+    published, ran = publish_and_drain(note, PUBLISHERS, backlog // PUBLISHERS)
+    published_alone, ran_late = publish_and_drain(note_late, 1, backlog // 2)
     first_s = time.time()
     for number in range(paced):
         due_s = first_s + number / RATE
@@ -66,8 +79,10 @@ def _round(worker: subprocess.Popen[bytes], file: Path, seconds: float) -> dict[
         note.delay(str(file), due_s)
     latencies_ms = wait_for(paced)
     return {
-        "published/s": backlog / (published_s - began_s),
-        "records/s": (backlog - 1) * 1000 / (starts_ms[-1] - starts_ms[0]),
+        "published/s": published,
+        "published alone/s": published_alone,
+        "records/s": ran,
+        "late records/s": ran_late,
         "p50": percentile(latencies_ms, 50),
         "p99": percentile(latencies_ms, 99),
     }

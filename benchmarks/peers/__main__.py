@@ -3,7 +3,7 @@
 make bench-peers                        # everything
 make bench-peers ONLY=ordinary          # many clients with default settings; also curve, wide, bulk
 make bench-peers ONLY=secured           # three of those works with TLS, SCRAM and access rules
-make bench-peers ONLY=queues            # workers, scheduled records, Celery beside Redis
+make bench-peers ONLY=queues            # workers and scheduled records
 make bench-peers ONLY=lone,commit       # single works of it
 make bench-peers ONLY=secure ROUNDS=5   # some scenarios again; the results of the others stay
 make bench-peers SYSTEMS=ottla,kafka    # some of ottla, kafka, nats, limit

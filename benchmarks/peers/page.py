@@ -101,9 +101,7 @@ default, do not. A queue is a topic with one partition, or one stream with a pul
 do nothing, are separate Python clients in at most two processes, and share the cores with the
 brokers. Jobs have 100 bytes. The rate is that of draining a backlog, written in batches of up to
 100. Latency is measured at 500 jobs/s, from when a job was due to be sent; scheduled records are
-sent one second ahead. Celery has `acks_late` and the prefork pool. Redis is one server without
-replicas, with `appendfsync always`. A figure is the median of its rounds, with the lowest and the
-highest.
+sent one second ahead. A figure is the median of its rounds, with the lowest and the highest.
 """,
 )
 BULK: Final = Part(

@@ -34,10 +34,4 @@ SECTIONS: Final[Sections] = {
         Row("median", "scheduled", "p50"),
         Row("p99", "scheduled", "p99", goal=100),
     ),
-    "Celery": (
-        Row("tasks/s published by 8 threads", "celery", "published/s"),
-        Row("tasks/s run by 4 processes", "celery", "records/s"),
-        Row("ms from send to start at 50 tasks/s, median", "celery", "p50"),
-        Row("... p99", "celery", "p99"),
-    ),
 }

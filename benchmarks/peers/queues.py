@@ -1,4 +1,4 @@
-"""Queues: jobs per second and the time from send to start, delayed records, and Celery.
+"""Queues: jobs per second and the time from send to start, and delayed records.
 
 Joining a share group takes Apache Kafka seconds, so one start of the workers serves all rounds, and
 systems take turns for each number of workers. A queue has one partition, as NATS has one stream.
@@ -18,7 +18,6 @@ from benchmarks.systems.apache_kafka import ApacheKafka
 from benchmarks.systems.jetstream import JetStream
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
 from benchmarks.systems.ottla_brokers import Ottla
-from benchmarks.systems.redis_server import Redis
 from benchmarks.systems.system import System, addresses_of
 
 _SECONDS: Final = 1.5
@@ -29,7 +28,7 @@ _WARM_UP_PART: Final = 0.5
 
 
 def measure(bench: Bench) -> None:
-    """Run all of it. Redis takes part if any other peer does."""
+    """Run all of it."""
     systems = bench.systems(3, of=(KafkaProtocolSystem, JetStream))
     for system in systems:
         if isinstance(system, ApacheKafka):
@@ -47,13 +46,6 @@ def measure(bench: Bench) -> None:
         if isinstance(system, Ottla):
             with bench.attempt(system.name):
                 _jobs(bench, system, "scheduled", {"client": "ottla", "delayed": 1})
-            with bench.attempt(system.name):
-                url = f"ottla://{addresses_of(system.peer_ports[:1])}"
-                _run(bench, system, "celery", "celery_tasks", {"broker": url})
-    if any(not isinstance(system, Ottla) for system in systems):
-        with bench.attempt(Redis.name), Redis(bench.directory, 1) as redis:
-            url = f"redis://{addresses_of(redis.ports)}"
-            _run(bench, redis, "celery", "celery_tasks", {"broker": url})
 
 
 def workers(count: int, bench: Bench) -> None:
@@ -76,14 +68,14 @@ def _jobs(bench: Bench, system: System, work: str, flags: Mapping[str, object]) 
             given["brokers"] = addresses_of(system.peer_ports)
         if isinstance(system, KafkaProtocolSystem):
             system.configure_group(load.topic, {"share.auto.offset.reset": "earliest"})
-        _run(bench, system, work, "jobs", given)
+        _run(bench, system, work, given)
 
 
-def _run(bench: Bench, system: System, work: str, load: str, flags: Mapping[str, object]) -> None:
+def _run(bench: Bench, system: System, work: str, flags: Mapping[str, object]) -> None:
     given = {"rounds": bench.rounds, "seconds": _SECONDS * bench.scale, **flags}
     meter = bench.quiet_meter(system)
     rounds = programs.run_rounds(
-        [*system.python, "-m", f"benchmarks.load.{load}", *programs.flags(given)]
+        [*system.python, "-m", "benchmarks.load.jobs", *programs.flags(given)]
     )
     doubts = meter.doubts()
     say(f"  {work or 'warm-up'}, {system.name}: took {meter.seconds():.0f} s")

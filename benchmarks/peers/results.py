@@ -16,7 +16,6 @@ OTTLA: Final = "Ottla"
 KAFKA: Final = "Apache Kafka"
 NATS: Final = "NATS JetStream"
 SYSTEMS: Final = (OTTLA, KAFKA, NATS)
-REDIS: Final = "Redis"
 LIMIT: Final = "the machine's limit"
 
 

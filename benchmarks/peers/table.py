@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from benchmarks.peers.results import KAFKA, LIMIT, OTTLA, REDIS, SYSTEMS, Round, counted
+from benchmarks.peers.results import KAFKA, LIMIT, OTTLA, SYSTEMS, Round, counted
 from benchmarks.systems.kafka_protocol import RULES
 
 SIZES: Final = {100: "100 B", 1_000: "1 KB", 10_000: "10 KB"}
@@ -84,7 +84,7 @@ SECTIONS: Final[Sections] = {
 def table(rounds: Sequence[Round], sections: Sections, *, with_goals: bool) -> str:
     """Return Markdown, with the rows and columns that there are rounds of."""
     versions = {each.system: each.version for each in rounds}
-    systems = [system for system in (*SYSTEMS, REDIS, LIMIT) if system in versions]
+    systems = [system for system in (*SYSTEMS, LIMIT) if system in versions]
     head = ["", *(f"{system} {versions[system]}".strip() for system in systems), "Ottla / Kafka"]
     head += ["goal"] * with_goals
     lines = [head, ["---", *["--:"] * (len(head) - 1)]]

@@ -20,7 +20,9 @@ class Redis(System):
     @classmethod
     def install(cls, directory: Path) -> Path:
         del directory
-        said = subprocess.run([*_server(), "--version"], capture_output=True, text=True, check=True)
+        said = subprocess.run(
+            [*server_command(), "--version"], capture_output=True, text=True, check=True
+        )
         cls.version = re.findall(r"v=(\S+)", said.stdout)[0]
         return ensure("redis")
 
@@ -33,7 +35,7 @@ class Redis(System):
 
     def _command(self, broker: int) -> Sequence[str]:
         return [
-            *_server(),
+            *server_command(),
             *("--bind", HOST, "--port", str(self.ports[broker]), "--dir", str(self.home)),
             *("--appendonly", "yes", "--appendfsync", "always", "--save", ""),
         ]
@@ -58,7 +60,8 @@ class Redis(System):
         return f"{HOST}:{self.ports[0]}", {}
 
 
-def _server() -> list[str]:
+def server_command() -> list[str]:
+    """Return the command that runs Redis, which is installed first if it is missing."""
     root = ensure("redis")
     libraries = ":".join(map(str, root.glob("usr/lib/*-linux-*")))
     return ["env", f"LD_LIBRARY_PATH={libraries}", str(root / "usr/bin/redis-server")]
