@@ -6,12 +6,13 @@ WAREHOUSE := .venv-warehouse/.ready
 DJANGO := .venv-django/.ready
 BENCH := .venv/.bench
 FRAMEWORKS := .venv/.frameworks
+COMPARISON := .venv/.comparison
 MUTANTS := .venv/.mutants
 
 # A skipped test is reported as "not run", with exit status 77.
 PYTEST := $(PY) -m pytest -q --no-skips
 # These have targets of their own.
-APART := browser containers deploy monitoring streams tidy
+APART := browser comparison containers deploy monitoring streams tidy
 IN_TESTS := $(APART:%=--ignore=tests/%) tests
 
 # Tests start hundreds of processes. Where images set this, each would compile the package anew.
@@ -41,6 +42,9 @@ $(BENCH): $(READY)
 
 $(FRAMEWORKS): $(READY)
 	@$(PY) -P compat/verdict.py $(PY) -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[frameworks]' && touch $@
+
+$(COMPARISON): $(READY) scripts/setup-celery
+	@scripts/setup-celery
 
 $(MUTANTS): $(READY)
 	@$(PY) -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[mutants]' && touch $@
@@ -147,6 +151,11 @@ streams: $(STREAMS)  ## ottla.streams, in an environment of its own
 django: $(DJANGO)    ## ottla.django with Django 6; `make slow` tests it with 5.2 and django-tasks
 	@.venv-django/bin/python -m pytest -q --no-skips tests/queues/test_django.py
 
+.PHONY: celery
+celery: $(COMPARISON) ## the same Celery scenarios on Redis and on three brokers, and Flower in Chromium; needs Debian
+	@scripts/setup-browser
+	@$(PYTEST) -n 4 --dist loadgroup tests/comparison
+
 upgrade: $(STREAMS)  ## every release beside this version: its data, its programs, rolling upgrades; QUICK=1 RELEASE=0.3.0
 	@$(PYTEST) -n 2 --dist loadscope -m upgrade $(if $(QUICK),--quick) tests/upgrade \
 	  -k "$(or $(RELEASE),test_)$(if $(QUICK), and not three and not command_line and not its_own)"
@@ -177,6 +186,10 @@ bench-peers: $(BENCH) ## beside Apache Kafka and NATS JetStream; ONLY=ordinary,s
 	@$(PY) -m benchmarks.peers $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
 	  $(if $(SYSTEMS),--systems $(SYSTEMS)) $(if $(WARM),--warm $(WARM)) $(if $(SCALE),--scale $(SCALE)) \
 	  $(if $(QUICK),--quick) $(if $(DOCS),--docs)
+
+.PHONY: bench-celery
+bench-celery: $(BENCH) ## Celery on Redis, on one broker and on three; ROUNDS=3 SCALE=1
+	@$(PY) -m benchmarks.celery_brokers $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SCALE),--scale $(SCALE))
 
 .PHONY: bench-compare
 bench-compare: $(BENCH) ## two versions in turns; BASE=COMMIT|DIRECTORY NEW=. ONLY=waiting,lone ROUNDS=3 BASE_PYTHON= NEW_PYTHON=

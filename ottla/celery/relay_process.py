@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import atexit
 import os
+import posix
 import socket
 import subprocess
 import sys
@@ -71,7 +72,7 @@ class RelayLink:
             if waits:
                 piece = self._socket.recv(frames.READ_BYTES)
             else:
-                piece = os.read(self.fileno(), frames.READ_BYTES)
+                piece = posix.read(self.fileno(), frames.READ_BYTES)  # eventlet's os.read waits
         except BlockingIOError:
             return self._reader.frames()
         except OSError as error:

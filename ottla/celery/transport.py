@@ -57,14 +57,37 @@ class _Subscriber(NamedTuple):
     no_ack: bool
 
 
+class _QoS(virtual.QoS):
+    """kombu's view of a channel's unsettled messages. The relay enforces the prefetch count."""
+
+    restore_at_shutdown = False  # the channel returns them when it closes
+
+    def ack(self, delivery_tag: int) -> None:
+        self.channel.basic_ack(delivery_tag)
+
+    def reject(self, delivery_tag: int, requeue: bool = False) -> None:  # noqa: FBT001, FBT002
+        self.channel.basic_reject(delivery_tag, requeue)
+
+    def restore_visible(self, *_: Any, **__: Any) -> None:
+        """No message is ever overdue: the brokers restore those of a dead consumer at once."""
+
+    def forget(self, delivery_tag: int) -> None:
+        self._delivered.pop(delivery_tag, None)
+
+
 class OttlaChannel(RoutingChannel):
     """Its first consumer opens a socket to the process's relay."""
+
+    QoS = _QoS
 
     def __init__(self, connection: Transport, **options: Any) -> None:
         super().__init__(connection, **options)
         self.relay: RelayLink | None = None
         self._subscribers: dict[str, list[_Subscriber]] = {}
         self._prefetch = _UNLIMITED_PREFETCH
+        self._sent_prefetch: int | None = None
+        self.count_idle: Callable[[], int] | None = None
+        """With ``worker_disable_prefetch``: how many more tasks can start."""
         self._pending: deque[frames.Task | frames.Broadcast | frames.Notice] = deque()
         self._got: frames.Got | None = None
         self._tasks: dict[int, Callable[[], bool] | None] = {}
@@ -88,8 +111,16 @@ class OttlaChannel(RoutingChannel):
             )
         super().basic_qos(prefetch_size, prefetch_count, apply_global)
         self._prefetch = prefetch_count or _UNLIMITED_PREFETCH
-        if self.relay is not None:
-            self.relay.send(frames.Prefetch(self._prefetch))
+        self.update_prefetch()
+
+    def update_prefetch(self) -> None:
+        """Tell the relay how many unsettled tasks the channel takes, if that has changed."""
+        count = self._prefetch
+        if self.count_idle is not None:
+            count = max(0, min(count, len(self._tasks) + self.count_idle()))
+        if self.relay is not None and count != self._sent_prefetch:
+            self._sent_prefetch = count
+            self.relay.send(frames.Prefetch(count))
 
     def basic_consume(
         self,
@@ -159,7 +190,8 @@ class OttlaChannel(RoutingChannel):
                 relay.close()
             self._subscribers.clear()
             self._pending.clear()
-            self._tasks.clear()
+            while self._tasks:
+                self.qos.forget(self._tasks.popitem()[0])
             if RelayProcess.is_shared():  # and not a child that has inherited the channel
                 self.basic_recover(requeue=True)
         finally:
@@ -195,8 +227,10 @@ class OttlaChannel(RoutingChannel):
         self._settle(message.delivery_tag, "return")
 
     def _settle(self, tag: int, outcome: _Outcome, reason: str = "") -> None:
+        self.qos.forget(tag)
         if tag > 0:
             self._tasks.pop(tag, None)
+            self.update_prefetch()
             self._send(frames.Settle(tag, outcome, reason))
         elif (reply := self._replies.pop(tag, None)) and outcome in {"release", "return"}:
             self.publisher.perform(requests.ReturnReply(reply))
@@ -295,6 +329,7 @@ class OttlaChannel(RoutingChannel):
             _log.warning("queue %s %s: %s", queue, fate, reason)
             self._settle(tag, "reject", reason)
             return None
+        self.qos.append(message, tag)
         if tag > 0:
             self._tasks[tag] = None
         return message
@@ -310,7 +345,8 @@ class OttlaChannel(RoutingChannel):
         if self.relay is None:
             self.relay = process.link()
             self.connection.watch(self)
-            self.relay.send(frames.Prefetch(self._prefetch))
+            self._sent_prefetch = None
+            self.update_prefetch()
         return self.relay
 
     def _send(self, frame: frames.Frame) -> None:

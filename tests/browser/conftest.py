@@ -37,11 +37,15 @@ FLAGS = (
 """Chromium talks to the brokers of the tests, and to nobody else."""
 
 
+def find_chromium() -> str | None:
+    return next(filter(None, map(shutil.which, PROGRAMS)), None)
+
+
 @pytest.fixture(scope="session")
 def chromium() -> Iterator[Browser]:
     """The browser of this machine; tests are skipped where there is none."""
     playwright = pytest.importorskip("playwright.sync_api", reason="`make browser` installs it")
-    program = next(filter(None, map(shutil.which, PROGRAMS)), None)
+    program = find_chromium()
     if program is None:
         pytest.skip("Chromium is not installed")
     with playwright.sync_playwright() as driver:

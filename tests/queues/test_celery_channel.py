@@ -185,6 +185,26 @@ def test_recover_returns_what_a_multiple_acknowledgement_left(connect):
     assert wait_until(lambda: get_all(connection, "jobs")) == [3]
 
 
+def test_qos_counts_finds_and_settles_unacknowledged_messages(connect):
+    connection = connect()
+    channel = connection.default_channel
+    send(connection, "jobs", 1, 2)
+    channel.basic_qos(prefetch_count=2)
+    first, second = (channel.basic_get("jobs") for _ in range(2))
+    assert (channel.qos.can_consume(), channel.qos.get(second.delivery_tag)) == (False, second)
+    channel.qos.ack(first.delivery_tag)
+    assert channel.qos.can_consume_max_estimate() == 1
+    channel.qos.restore_unacked()
+
+    assert wait_until(lambda: get_all(connection, "jobs")) == [2]
+
+
+@pytest.mark.parametrize("method", ["exchange_bind", "exchange_unbind", "flow", "basic_recover"])
+def test_what_redis_does_not_support_raises(connect, method):
+    with pytest.raises(NotImplementedError, match="support"):
+        getattr(connect().default_channel, method)("")
+
+
 def test_reply_queue_is_not_a_topic_and_takes_a_requeued_message_back(connect, ottla_shared_broker):
     name = str(uuid4())
     Queue(name, auto_delete=True)(connect()).declare()

@@ -92,7 +92,7 @@ def test_options_of_redis_are_translated(tmp_path):
 @pytest.mark.parametrize(
     ("name", "arguments"),
     [
-        ("visibility_timeout", {"transport_options": {"visibility_timeout": 60}}),
+        ("fanout_prefix", {"transport_options": {"fanout_prefix": False}}),
         ("clientid", {"transport_options": {"clientid": "shop"}}),
         ("ssl_cert_reqs", {"ssl": {"ssl_cert_reqs": "none"}}),
     ],

@@ -1,7 +1,7 @@
 """Translates a kombu connection into client settings and a layout.
 
-Every transport option and TLS key is used here or by kombu, or is reported as having no effect.
-That is a warning and not an error, because earlier releases accepted them all.
+Every option of the Redis transport is used here or by kombu, or asks for what Ottla always does.
+Unknown options and TLS keys get a warning and not an error, because earlier releases accepted them.
 """
 
 from __future__ import annotations
@@ -54,20 +54,15 @@ _USED: Final = frozenset(
 )
 """By this transport or by kombu, which also copies the retry policy into the options."""
 
-_WITHOUT_EFFECT: Final = {
-    name: reason
-    for names, reason in {
-        "visibility_timeout ack_emulation unacked_key unacked_index_key unacked_mutex_key "
-        "unacked_mutex_expire unacked_restore_limit unacked_restore_interval "
-        "unacked_restore_throttle": "a task stays locked exactly as long as its worker lives",
-        "socket_keepalive socket_keepalive_options health_check_interval retry_on_timeout "
-        "max_connections": "a process shares its connections, checks them and reconnects",
-        "sep fanout_prefix": "topic names always include the virtual host and the priority",
-        "polling_interval": "brokers push messages",
-        "confirm_publish": "every task is confirmed",
-    }.items()
-    for name in names.split()
-}
+_ALWAYS_MET: Final = frozenset(
+    """visibility_timeout ack_emulation unacked_key unacked_index_key unacked_mutex_key
+    unacked_mutex_expire unacked_restore_limit unacked_restore_interval unacked_restore_throttle
+    socket_keepalive socket_keepalive_options health_check_interval retry_on_timeout max_connections
+    reauth_check_interval master_name min_other_sentinels sentinel_kwargs sentinel_fanout_compat
+    sep fanout_prefix polling_interval confirm_publish
+    """.split()  # noqa: SIM905
+)
+"""Ottla meets their purpose with any value; docs/celery.md says how."""
 
 
 @lru_cache(maxsize=1024)
@@ -93,9 +88,16 @@ def producer_options(connection: Connection) -> dict[str, Any]:
         timeout_ms = int((given.get("socket_timeout") or 0) * 1000) or DELIVERY_TIMEOUT_MS
         options["request_timeout_ms"] = min(_REQUEST_TIMEOUT_MS, timeout_ms * 2 // 3)
         options["delivery_timeout_ms"] = timeout_ms
-    for name in given.keys() - _SETTINGS - _USED:
-        reason = _WITHOUT_EFFECT.get(name, "it is not a setting of ottla.client.Producer")
-        warn_once(f"the transport option {name} has no effect on Ottla: {reason}; remove it")
+    for name in given.keys() - _SETTINGS - _USED - _ALWAYS_MET:
+        warn_once(
+            f"the transport option {name} has no effect, because neither the Redis transport nor "
+            "ottla.client.Producer has it; correct its name, or remove it"
+        )
+    if not given.get("fanout_prefix", True):
+        warn_once(
+            "turning off fanout_prefix has no effect on Ottla, where broadcasts never reach "
+            "another virtual host; remove the option, and use one virtual host"
+        )
     own = {name: value for name, value in given.items() if name in _SETTINGS}
     return options | {"max_block_ms": PUBLISH_TIMEOUT_MS} | own
 

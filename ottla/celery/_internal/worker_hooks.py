@@ -39,13 +39,17 @@ def is_event_exchange(name: str) -> bool:
     return name == "celeryev" or any(name == app.conf.event_exchange for app in apps)
 
 
-def _worker_starts(**_: Any) -> None:
+def _worker_starts(sender: Any, **_: Any) -> None:
     """Workers exchange revocations at startup, and gossip, only on the transports in two lists."""
     from celery.worker.consumer import Gossip, Mingle  # noqa: PLC0415 -- only workers load these
+
+    from ottla.celery._internal import prefetch  # noqa: PLC0415
 
     _worker_pids.add(os.getpid())
     for step in (Gossip, Mingle):
         step.compatible_transports = {*step.compatible_transports, "ottla"}
+    if sender.app.conf.get("worker_disable_prefetch"):
+        prefetch.install(sender.app)
 
 
 def _task_received(sender: Any, request: Any, **_: Any) -> None:
