@@ -48,6 +48,7 @@ class Settle(_Frame, frozen=True):
     tag: int
     outcome: Literal["accept", "release", "reject", "return"]
     reason: str = ""
+    traceback: str = ""
 
 
 class Close(_Frame, frozen=True):

@@ -100,10 +100,10 @@ class Relay(logging.Handler):
 
     def _handle(self, frame: frames.Frame) -> None:  # noqa: C901
         match frame:
-            case frames.Settle(tag, outcome, reason) if self._intake is not None:
+            case frames.Settle(tag, outcome, reason, traceback) if self._intake is not None:
                 fixed = {"accept": ACCEPTED, "return": RETURNED}.get(outcome)
                 failed = released if outcome == "release" else rejected
-                self._intake.settle(tag, fixed or failed(reason))
+                self._intake.settle(tag, fixed or failed(reason).with_traceback(traceback))
             case frames.Consume(queue, options, creates_queue):
                 options = options | {"allow_auto_create_topics": creates_queue}
                 self._intake_for(msgspec.msgpack.encode(options)).consume(queue)

@@ -30,7 +30,7 @@ from kombu.utils.json import loads
 
 from ottla import __version__
 from ottla.celery import frames
-from ottla.celery._internal import requests
+from ottla.celery._internal import envelopes, requests
 from ottla.celery._internal.routing import RoutingChannel
 from ottla.celery.publisher import DEFAULT_PORT, Publisher
 from ottla.celery.relay_process import RelayLink, RelayProcess
@@ -90,6 +90,7 @@ class OttlaChannel(RoutingChannel):
         """With ``worker_disable_prefetch``: how many more tasks can start."""
         self._pending: deque[frames.Task | frames.Broadcast | frames.Notice] = deque()
         self._got: frames.Got | None = None
+        self._failures: dict[int, tuple[str, str]] = {}
         self._tasks: dict[int, Callable[[], bool] | None] = {}
         """Unsettled tasks by tag, each with the function that withdraws it from Celery."""
         self._replies: dict[int, requests.ToStream] = {}
@@ -223,6 +224,11 @@ class OttlaChannel(RoutingChannel):
         if delivery_tag in self._tasks:
             self._tasks[delivery_tag] = withdraw
 
+    def note_failure(self, delivery_tag: int, reason: str, traceback: str) -> None:
+        """Keep a task's exception, in case Celery rejects or requeues the task because of it."""
+        if delivery_tag in self._tasks:
+            self._failures[delivery_tag] = reason, traceback
+
     def _restore(self, message: virtual.Message) -> None:
         self._settle(message.delivery_tag, "return")
 
@@ -231,7 +237,7 @@ class OttlaChannel(RoutingChannel):
         if tag > 0:
             self._tasks.pop(tag, None)
             self.update_prefetch()
-            self._send(frames.Settle(tag, outcome, reason))
+            self._send(frames.Settle(tag, outcome, *self._failures.pop(tag, (reason, ""))))
         elif (reply := self._replies.pop(tag, None)) and outcome in {"release", "return"}:
             self.publisher.perform(requests.ReturnReply(reply))
 
@@ -320,6 +326,7 @@ class OttlaChannel(RoutingChannel):
         """Return kombu's message, or ``None`` after rejecting a record that is not one."""
         try:
             envelope = loads(value)
+            envelopes.end_wait(envelope)
             envelope["properties"]["delivery_tag"] = tag
             envelope["properties"]["delivery_info"]["redelivered"] = attempt > 1
             message = self.Message(envelope, channel=self)

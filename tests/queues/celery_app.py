@@ -48,3 +48,8 @@ def hold(self):
 @app.task(name="poison")
 def poison():
     os.kill(os.getpid(), signal.SIGKILL)
+
+
+@app.task(name="fail", acks_on_failure_or_timeout=False)
+def fail(key):
+    return {}[key]

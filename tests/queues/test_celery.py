@@ -47,6 +47,16 @@ def test_countdown_waits_in_the_broker(site):
     assert last >= int(began_s * 1000) + 1000
 
 
+def test_task_that_an_operator_runs_now_does_not_wait_for_its_eta_in_the_worker(site):
+    site.send("echo", ["tomorrow"], countdown=86_400)
+    with site.worker() as worker, Admin(site.address) as admin:
+        (job,) = admin.list_jobs(site.queue, "scheduled").jobs
+        assert str(job.call) == "echo('tomorrow')"
+        admin.run_jobs_now(site.queue, [job.id])
+
+        worker.wait_for("echo tomorrow")
+
+
 def test_task_of_a_killed_worker_runs_again_although_its_pool_process_lives(site):
     site.send("hold")
     with site.worker() as first:
@@ -88,11 +98,22 @@ def test_poisonous_unknown_and_foreign_tasks_become_dead_letters(site):
         site.send("echo", ["alive"])
         worker.wait_for("echo alive")
 
-    assert causes[:2] == ["Celery rejected the task", "Celery requeued the task"]
+    assert causes[0] == "Celery rejected the task"
+    assert "WorkerLostError: Worker exited prematurely" in causes[1]
     assert causes[2].startswith("the record is not a kombu message")
 
 
 @pytest.mark.skipif(not Path("/proc/self/task").exists(), reason="needs /proc")
+@pytest.mark.parametrize("pool", ["prefork", "threads"])
+def test_dead_task_has_its_exception_and_traceback(site, pool):
+    site.send("fail", ["missing"])
+    with site.worker("-P", pool), Admin(site.address) as admin:
+        (job,) = wait_until(lambda: admin.list_jobs(site.queue, "dead").jobs)
+
+    assert job.error.startswith("KeyError: 'missing'\nTraceback")
+    assert "return {}[key]" in job.error
+
+
 def test_worker_replaces_a_relay_that_died(site):
     with site.worker() as worker:
         os.kill(relay_of(worker), signal.SIGKILL)

@@ -8,8 +8,10 @@ from __future__ import annotations
 
 import os
 import threading
+import weakref
 from collections.abc import Callable
 from functools import partial
+from traceback import format_exception_only
 from typing import Any, Final
 
 from celery import signals
@@ -61,6 +63,20 @@ def _task_received(sender: Any, request: Any, **_: Any) -> None:
     else:
         take = partial(_is_waiting_for_pool, request)
     allow_withdrawal(request.message.delivery_tag, partial(_withdraw, request, take))
+    if request.task.acks_late:
+        request.on_failure = partial(_on_failure, weakref.ref(request))
+
+
+def _on_failure(reference: Callable[[], Any], info: Any, *arguments: Any, **options: Any) -> Any:
+    """Celery rejects a task without a reason, and sends its signals in the pool's processes."""
+    request, error = reference(), info.exception
+    if isinstance(wrapped := getattr(error, "exc", None), BaseException):
+        error = wrapped
+    texts = "".join(format_exception_only(error)), info.traceback or ""
+    # A frame's texts are UTF-8, which has no lone surrogates.
+    reason, traceback = (each.strip().encode(errors="backslashreplace").decode() for each in texts)
+    request.message.channel.note_failure(request.message.delivery_tag, reason, traceback)
+    return type(request).on_failure(request, info, *arguments, **options)
 
 
 def _is_waiting_for_pool(request: Any) -> bool:
