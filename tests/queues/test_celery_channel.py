@@ -1,6 +1,7 @@
 """kombu's channel interface routes, orders, counts and settles messages on a real broker."""
 
 import os
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from uuid import uuid4
 
@@ -223,6 +224,18 @@ def test_durable_queue_may_be_named_like_a_reply_queue(connect):
     close_publishers()
 
     assert get_all(connect(), name) == ["kept"]
+
+
+def test_each_of_several_threads_returns_when_its_own_messages_are_stored(connect):
+    def send_and_count(queue):
+        connection, sizes = connect(), []
+        for number in range(10):
+            send(connection, queue, number)
+            sizes.append(size(connection, queue))
+        return sizes
+
+    with ThreadPoolExecutor(4) as pool:
+        assert list(pool.map(send_and_count, "abcd")) == [list(range(1, 11))] * 4
 
 
 def test_batch_is_sent_when_it_ends(connect):

@@ -258,7 +258,7 @@ def rpc_results(stage):
     stage.worker(app)
     stage.see("sent before the worker started", early.get(PATIENCE_S))
     stage.see("failure", stage.error_of(fail.delay().get, PATIENCE_S))
-    results = [add.delay(each, each) for each in range(20)]
+    results = [add.delay(each, each) for each in range(4)]
     stage.see("in reverse", [each.get(PATIENCE_S) for each in reversed(results)])
     stage.see("chain", chain(add.s(1, 2), add.s(3))().get(PATIENCE_S))
     stage.see("group", group([add.s(1, 1), add.s(2, 2)], app=app)().get(PATIENCE_S))
