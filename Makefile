@@ -8,6 +8,7 @@ BENCH := .venv/.bench
 FRAMEWORKS := .venv/.frameworks
 COMPARISON := .venv/.comparison
 MUTANTS := .venv/.mutants
+SITE := .venv/.site
 
 # A skipped test is reported as "not run", with exit status 77.
 PYTEST := $(PY) -m pytest -q --no-skips
@@ -39,6 +40,9 @@ $(DJANGO): $(READY) scripts/setup-django
 
 $(BENCH): $(READY)
 	@$(PY) -P compat/verdict.py $(PY) -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[bench]' && touch $@
+
+$(SITE): $(READY)
+	@$(PY) -P compat/verdict.py $(PY) -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[site]' && touch $@
 
 $(FRAMEWORKS): $(READY)
 	@$(PY) -P compat/verdict.py $(PY) -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[frameworks]' && touch $@
@@ -163,6 +167,10 @@ upgrade: $(STREAMS)  ## every release beside this version: its data, its program
 browser: $(READY)    ## work with the console in Chromium, which it installs on Debian; CHROMIUM=PATH
 	@scripts/setup-browser
 	@$(PYTEST) tests/browser
+
+.PHONY: site
+site: $(SITE)        ## the manual as a searchable site in build/site, with references for Python and the commands
+	@$(PY) -m sphinx --quiet --fail-on-warning --fresh-env --conf-dir docs/site --doctree-dir build/doctrees . build/site
 
 monitoring: $(READY) ## alerts and dashboard, with a real Prometheus
 	@$(PYTEST) tests/monitoring

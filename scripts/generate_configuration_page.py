@@ -126,7 +126,8 @@ def _settings_of_groups() -> Iterator[str]:
 def _dynamic_of_its_own() -> str:
     listed = {Section.TOPIC_DEFAULTS, Section.INERT}
     rows = [r for r in SETTINGS.values() if r.dynamic and r.section not in listed]
-    return "".join(f", and {_code(row.key)}" for row in rows)
+    *others, last = (_code(row.key) for row in rows)
+    return f", {', '.join(others)} and {last}"
 
 
 def _code(text: str) -> str:

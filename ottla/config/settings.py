@@ -189,8 +189,8 @@ _OWN_ROWS: Final = (
         section=Section.LISTENERS,
         kind=ProtocolMap(),
         default="",
-        documentation="What listeners of `grpc.listen` speak that are not to go by the TLS "
-        "settings: `OPEN:PLAINTEXT`, while a cluster "
+        documentation="Security protocol of individual listeners in `grpc.listen`; the others "
+        "follow the TLS settings. For example `OPEN:PLAINTEXT`, while a cluster "
         "[moves to TLS](access-control.md#securing-a-running-cluster).",
     ),
     BrokerSetting(

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import builtins
 import re
 from collections.abc import Iterator
 from pathlib import Path
+
+import ottla.client
 
 ROOT = Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
@@ -85,3 +88,9 @@ def test_every_file_and_folder_of_the_project_that_a_page_names_exists() -> None
     }
 
     assert {(page, path) for page, path in named if not (ROOT / path).exists()} == set()
+
+
+def test_client_exports_every_error_that_its_page_lists() -> None:
+    named = set(re.findall(r"`([A-Z]\w+Error)`", (DOCS / "python-client.md").read_text()))
+
+    assert named - set(dir(builtins)) - set(ottla.client.__all__) == set()

@@ -222,7 +222,7 @@ class Consumer:
         are none. Returns at most ``max_records`` (``None``: ``max_poll_records``), taking
         partitions in turn.
 
-        Raises, after returning all earlier records:
+        Raises:
             OffsetOutOfRangeError: the position does not exist, and ``auto_offset_reset`` is
                 ``"none"``. Without any position, the error is NoOffsetError.
             CorruptMessageError, InvalidRecordError: a batch is damaged on the broker's disk.
@@ -231,8 +231,9 @@ class Consumer:
             ClientClosedError: the consumer was not started, or was stopped.
             OttlaError: the consumer has failed permanently.
 
-        The failed partition keeps its position until the application seeks, while other partitions
-        continue. If there are no others, every call raises again.
+        All earlier records are returned first. The failed partition keeps its position until the
+        application seeks, while other partitions continue. If there are no others, every call
+        raises again.
 
         Authentication and authorization errors (``AuthenticationError``, ``AccessDeniedError``,
         ``TopicAuthorizationError``, ``GroupAuthorizationError``) are raised once, and then every 30
