@@ -30,7 +30,10 @@ PLACES = {"topic": TOPIC, "group": GROUP, "partition": 0, "offset": 0, "broker":
 def row(
     route: str, requires: str, variant: str = "", /, *, shows: str = "", at: str = "", **fields: str
 ) -> Row:
-    """With ``shows``, the page counts as served if it contains that text; ``at`` is a path."""
+    """With ``shows``, the page counts as served if it has that text, or redirects after a change.
+
+    ``at`` is a path.
+    """
     method, pattern = route.split()
     path = at or pattern.replace(":path", "").format(**PLACES)
 
@@ -42,7 +45,10 @@ def row(
         )
         assert reply.status < 500, reply.text
         if shows:
-            return reply.status == 200 and shows in reply.text
+            return (reply.status == 200 and shows in reply.text) or (method, reply.status) == (
+                "POST",
+                303,
+            )
         return reply.status < 400 or f"User:{USER} may not" not in reply.text
 
     return Row(route, requires, is_served, variant)

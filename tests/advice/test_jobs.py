@@ -152,7 +152,9 @@ def test_scheduled_jobs_need_the_documented_rights(user, ottla_broker):
     )
     form = {"queue": "jobs", "action": "purge", "confirmed": "1"}
 
-    grant("describe --topic jobs", "describe --group jobs", "describe-configs --group jobs")
+    grant("describe --group jobs", "describe-configs --group jobs")
+    assert "may not describe the topic" in browser.post("/jobs", **form).text
+    grant("describe --topic jobs")
     assert "Scheduled 1" in browser.get("/queues/jobs").text
     assert "may not read" in browser.get(listing).text
     grant("read --topic jobs")

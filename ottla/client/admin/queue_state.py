@@ -175,6 +175,9 @@ async def members_and_partitions(
     """Return a queue's members, and the partitions that it reads, sorted."""
     found = await _find(admin, name)
     topics = await describe_existing(admin, sorted(await _topics(admin, name, found)))
+    if found.is_queue and all(each.name != name for each in topics):
+        with suppress(UnknownTopicOrPartitionError):  # A hidden topic must not seem empty.
+            topics += await admin.describe_topics([name])
     partitions = (TopicPartition(t.name, each.partition) for t in topics for each in t.partitions)
     return found.group.members if found.group else (), sorted(partitions)
 
