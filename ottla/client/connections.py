@@ -97,8 +97,10 @@ class Connections:
     process that gRPC cannot be used in (:mod:`ottla.client.forks`).
     """
 
-    def __init__(self, settings: ConnectionSettings) -> None:
+    def __init__(self, settings: ConnectionSettings, *, is_lasting: bool = False) -> None:
+        """``is_lasting``: the client cannot disconnect for a fork."""
         forks.check_usable()
+        self._is_lasting = is_lasting
         self._settings = settings
         self._credentials = _channel_credentials(settings) if settings.uses_tls else None
         fits = _FITS_USER_AGENT.fullmatch(settings.client_id) is not None
@@ -158,12 +160,12 @@ class Connections:
         forks.disconnected(self)
 
     def _channel(self, address: Address) -> grpc.aio.Channel:
-        forks.connects(self)
         target = str(address)
         options = [*self._options, ("grpc.enable_http_proxy", int(bool(self.proxy_to(address))))]
-        if self._credentials is None:
-            return grpc.aio.insecure_channel(target, options=options)
-        return grpc.aio.secure_channel(target, self._credentials, options=options)
+        with forks.connecting(self, address.port, is_lasting=self._is_lasting):
+            if self._credentials is None:
+                return grpc.aio.insecure_channel(target, options=options)
+            return grpc.aio.secure_channel(target, self._credentials, options=options)
 
     def _open(self, address: Address) -> BrokerConnection:
         channel = self._channel(address)

@@ -1,6 +1,5 @@
 """kombu's channel interface routes, orders, counts and settles messages on a real broker."""
 
-import os
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from uuid import uuid4
@@ -11,9 +10,9 @@ from kombu.common import Broadcast
 from kombu.exceptions import ChannelError, OperationalError
 
 from ottla.celery.publisher import close_publishers
-from ottla.client.blocking import Admin, Consumer
+from ottla.client.blocking import Admin
 from ottla.model.errors import InvalidRequestError
-from tests.queues.programs import wait_until
+from tests.queues.programs import running, wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(120)]
 
@@ -250,17 +249,29 @@ def test_batch_is_sent_when_it_ends(connect):
     assert get_all(connect(), "jobs") == [0, 1, 2]
 
 
-@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
-def test_child_publishes_although_it_was_forked_beside_a_consumer(connect, ottla_shared_broker):
-    close_publishers()
-    send(connect(), "jobs", "parent")
-    with Consumer(ottla_shared_broker.topic(), bootstrap_servers=ottla_shared_broker.grpc):
-        if not (pid := os.fork()):
-            try:
-                send(connect(), "jobs", "child")
-            finally:
-                os._exit(0)
-        os.waitpid(pid, 0)
+FORKING = """
+import os, sys
+from kombu import Connection
+import ottla.celery
+from ottla.client.blocking import Consumer
+
+url, address, topic = sys.argv[1:]
+Connection(url).Producer().publish("parent", routing_key="jobs")
+with Consumer(topic, bootstrap_servers=address):
+    if not (pid := os.fork()):
+        Connection(url).Producer().publish("child", routing_key="jobs")
+        os._exit(0)
+    os.waitpid(pid, 0)
+"""
+
+
+def test_child_publishes_although_it_was_forked_beside_a_consumer(
+    connect, ottla_shared_broker, tmp_path
+):
+    """In a program of its own, because other tests start gRPC here with its fork handlers."""
+    url, broker = connect().as_uri(), ottla_shared_broker
+    with running(tmp_path, "-c", FORKING, url, broker.grpc, broker.topic()) as program:
+        assert program.process.wait(60) == 0, program.output.read_text()
 
     assert get_all(connect(), "jobs") == ["parent", "child"]
 

@@ -20,7 +20,7 @@ from ottla.client.blocking.client import BlockingClient
 from ottla.client.consumer.consumer import Consumer as AsyncioConsumer
 from ottla.client.consumer.delivered import DeliveredToThread
 from ottla.client.consumer.record import ConsumerRecord, OffsetAndTimestamp
-from ottla.client.errors import DeserializationError
+from ottla.client.errors import ClientClosedError, DeserializationError
 from ottla.client.group_offsets import ConsumerGroupMetadata, OffsetAndMetadata
 from ottla.client.settings import BOOTSTRAP_DEFAULT, ConsumerOptions
 from ottla.model.ids import TopicPartition
@@ -69,6 +69,11 @@ class Consumer(BlockingClient):
             options["on_deserialization_error"] = partial(_call_in_thread, callback)
         self._consumer = AsyncioConsumer(*topics, bootstrap_servers=bootstrap_servers, **options)
         super().__init__(start=self._consumer.start, stop=self._consumer.stop)
+        self._handed = self._consumer.delivered_records = DeliveredToThread()
+
+    def _after_fork(self, refusal: ClientClosedError | None) -> None:
+        super()._after_fork(refusal)
+        # The records that were fetched are the parent's.
         self._handed = self._consumer.delivered_records = DeliveredToThread()
 
     def stop(self) -> None:

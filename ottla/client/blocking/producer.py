@@ -170,17 +170,8 @@ class Producer(BlockingClient):
                     timestamp_ms=timestamp_ms,
                 )
         except (BufferFullError, ClientClosedError, MessageTooLargeError) as error:
-            if isinstance(error, ClientClosedError):
-                session, queues = self._connected_anew(session, topic, error)
-            handle = self._call(
-                session.append_when_there_is_space,
-                queues,
-                key,
-                value,
-                headers=headers,
-                partition=partition,
-                timestamp_ms=timestamp_ms,
-            )
+            details = {"headers": headers, "partition": partition, "timestamp_ms": timestamp_ms}
+            handle = self._append_later(session, queues, error, key, value, **details)
         if end_span is not None:
             handle.add_done_callback(end_span)
         return handle
@@ -298,7 +289,7 @@ class Producer(BlockingClient):
     def _before_fork(self) -> None:
         """Disconnect until the next use, if all that was sent is settled within a moment."""
         thread = self._thread
-        if thread is None or self._is_stopped:
+        if thread is None or self._session is None or self._is_stopped:
             return
         with suppress(TimeoutError, OttlaError):
             self.flush(PAUSE_TIMEOUT_S)
@@ -323,14 +314,25 @@ class Producer(BlockingClient):
             raise session.failure.with_traceback(None)
         return session
 
-    def _connected_anew(
-        self, left: ProducerSession[DeliveryHandle], topic: str, error: ClientClosedError
-    ) -> tuple[ProducerSession[DeliveryHandle], TopicQueues]:
-        """Return what to use instead of a session that :meth:`pause` took from under a record."""
-        if self._is_stopped or self._session is left:
-            raise error
-        session = self._usable()
-        return session, self._call(session.load_topic, topic)
+    def _append_later(
+        self,
+        session: ProducerSession[DeliveryHandle],
+        queues: TopicQueues,
+        error: OttlaError,
+        *record: bytes | None,
+        **details: object,
+    ) -> DeliveryHandle:
+        """Wait for space, in a new session whenever :meth:`pause` has ended the current one."""
+        while True:
+            if isinstance(error, ClientClosedError):
+                if self._is_stopped or self._session is session:
+                    raise error
+                session = self._usable()
+                queues = self._call(session.load_topic, queues.topic)
+            try:
+                return self._call(session.append_when_there_is_space, queues, *record, **details)
+            except ClientClosedError as closed:
+                error = closed
 
     async def _open(self) -> None:
         self._session = await ProducerSession.start(self._settings, DeliveryHandle)
@@ -339,7 +341,7 @@ class Producer(BlockingClient):
     async def _leave_session(self) -> ProducerSession[DeliveryHandle] | None:
         """Take the session away; ``None``: another thread waits for it."""
         session = self._session
-        if session is None or session.failure is not None:
+        if session is None or session.failure is not None or self._callers:
             return None
         if session.transactions is not None and not session.transactions.is_idle:
             return None

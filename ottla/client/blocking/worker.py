@@ -13,6 +13,7 @@ from collections.abc import Iterable
 from contextlib import nullcontext
 from typing import Unpack
 
+from ottla.client import forks
 from ottla.client.blocking.client import BlockingClient
 from ottla.client.loop_thread import LoopThread
 from ottla.client.settings import BOOTSTRAP_DEFAULT, WorkerOptions
@@ -50,6 +51,7 @@ class Worker(BlockingClient):
 
     def run(self, *, handle_signals: bool = True) -> None:
         """Run jobs until the worker is stopped; see :meth:`ottla.client.Worker.run`."""
+        forks.check_usable()
         if self._refusal is not None:
             raise self._refusal.with_traceback(None)
         with stop_on_signals(self.request_stop) if handle_signals else nullcontext():

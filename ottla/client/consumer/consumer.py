@@ -21,6 +21,7 @@ from dataclasses import replace
 from types import TracebackType
 from typing import Final, Self, Unpack
 
+from ottla.client import forks
 from ottla.client.clock import monotonic_ms
 from ottla.client.consumer.delivered import DeliveredRecords
 from ottla.client.consumer.fetcher import Fetcher
@@ -100,6 +101,8 @@ class Consumer:
         self._spans = client_spans(self._settings.client_id, self._settings.group_id)
         self._session: ConsumerSession | None = None
         self._is_stopped = False
+        forks.session_owners.add(self)
+        forks.expect_lasting_connection()
 
     async def start(self) -> None:
         """Connect, and find the starting positions in the consumer's topics.
@@ -621,6 +624,7 @@ class Consumer:
     def _usable(self) -> Fetcher:
         session = self._session
         if session is None:
+            forks.check_usable()
             if self._is_stopped:
                 raise ClientClosedError("the consumer was stopped; create a new one")
             raise ClientClosedError(

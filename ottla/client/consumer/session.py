@@ -35,7 +35,7 @@ class ConsumerSession:
         self._handed = handed
         self._topics: tuple[str, ...] = ()
         self._is_started = False
-        self._connections = Connections(settings)
+        self._connections = Connections(settings, is_lasting=True)
         self.metadata = MetadataCache(
             self._connections,
             settings,

@@ -31,6 +31,7 @@ from contextlib import asynccontextmanager
 from types import TracebackType
 from typing import Any, Self, Unpack
 
+from ottla.client import forks
 from ottla.client.errors import BufferFullError, ClientClosedError, TopicNotLoadedError
 from ottla.client.group_offsets import ConsumerGroupMetadata, OffsetAndMetadata
 from ottla.client.producer.accumulator import ProducerStatistics
@@ -77,6 +78,7 @@ class Producer:
         self._spans = client_spans(self._settings.client_id)
         self._session: ProducerSession[RecordHandle] | None = None
         self._is_stopped = False
+        forks.session_owners.add(self)
 
     async def start(self) -> None:
         """Connect and, if idempotence is on, get a producer id from the cluster.
@@ -427,6 +429,7 @@ class Producer:
         return self._usable().transaction_manager()
 
     def _why_not(self) -> OttlaError:
+        forks.check_usable()
         if self._session is not None and self._session.failure is not None:
             return self._session.failure.with_traceback(None)
         if self._is_stopped:

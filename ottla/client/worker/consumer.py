@@ -93,7 +93,7 @@ class ShareConsumer:
         self._loop = asyncio.get_running_loop()
         self._capacity = 0
         self._is_draining = self._is_stopping = False
-        self._connections = Connections(settings)
+        self._connections = Connections(settings, is_lasting=True)
         self._changed = asyncio.Event()
         self._metadata = MetadataCache(
             self._connections, settings, create_topics=False, on_update=self._changed.set

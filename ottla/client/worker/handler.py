@@ -14,13 +14,15 @@ from __future__ import annotations
 import asyncio
 import inspect
 import logging
+import os
+import sys
 import traceback
 from collections.abc import Callable
 from concurrent.futures import CancelledError
 from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
 from types import SimpleNamespace
-from typing import Any, Final, get_type_hints
+from typing import Any, Final, NoReturn, get_type_hints
 
 from ottla.client.clock import monotonic_ms
 from ottla.client.consumer.rejections import REPEAT_MS
@@ -72,10 +74,17 @@ class Handler:
             if (plain := deserializer_for(kind, name)) is not None:
                 self._decode = TypedReader(kind, "value", plain, self._lookups)
         self._next_warning_ms = 0.0
+        self._pid = os.getpid()
         self._spans = client_spans(settings.client_id, settings.group_id or queue)
+
+    @property
+    def is_in_child(self) -> bool:
+        """Whether this process is a fork of the worker's."""
+        return os.getpid() != self._pid
 
     def start(self) -> None:
         """Load schemas on the running event loop from now on."""
+        self._pid = os.getpid()
         self._loop = asyncio.get_running_loop()
 
     async def stop(self) -> None:
@@ -95,8 +104,8 @@ class Handler:
             with self._span(delivery):
                 _check_finished(self._function(*arguments))
         except BaseException as error:  # noqa: BLE001 -- even sys.exit() fails only the job
-            return _outcome(delivery, arguments, error)
-        return _outcome(delivery, arguments, None)
+            return self._ended(delivery, arguments, error)
+        return self._ended(delivery, arguments, None)
 
     async def run_async(self, delivery: Delivery) -> Outcome:
         """Run a job in the current task."""
@@ -113,11 +122,17 @@ class Handler:
         except (KeyboardInterrupt, GeneratorExit):
             raise
         except BaseException as error:
-            task = asyncio.current_task()
-            if isinstance(error, asyncio.CancelledError) and task and task.cancelling():
+            if isinstance(error, asyncio.CancelledError) and _is_cancelling():
                 raise
-            return _outcome(delivery, arguments, error)
-        return _outcome(delivery, arguments, None)
+            return self._ended(delivery, arguments, error)
+        return self._ended(delivery, arguments, None)
+
+    def _ended(
+        self, delivery: Delivery, arguments: list[Any], error: BaseException | None
+    ) -> Outcome:
+        if self.is_in_child:
+            _exit_child(error)
+        return _outcome(delivery, arguments, error)
 
     def _wait_for_schema(self, schema_id: SchemaId) -> bool:
         if (loop := self._loop) is not None:
@@ -177,6 +192,25 @@ def _outcome(delivery: Delivery, arguments: list[Any], error: BaseException | No
         exc_info=error,
     )
     return released(_describe(error)).with_traceback(_traceback(error))
+
+
+def _is_cancelling() -> bool:
+    task = asyncio.current_task()
+    return task is not None and task.cancelling() > 0
+
+
+def _exit_child(error: BaseException | None) -> NoReturn:
+    """A job's fork that leaves the function would go on as a second worker, with the same jobs."""
+    status: object = error
+    try:
+        if isinstance(error, SystemExit):
+            status = error.code
+        elif error is not None:
+            traceback.print_exception(error)
+        sys.stdout.flush()
+        sys.stderr.flush()
+    finally:
+        os._exit(status % 256 if isinstance(status, int) else int(status is not None))
 
 
 def _describe(error: BaseException) -> str:

@@ -20,6 +20,7 @@ from contextlib import nullcontext, suppress
 from types import TracebackType
 from typing import Self, Unpack
 
+from ottla.client import forks
 from ottla.client.errors import ClientClosedError
 from ottla.client.settings import BOOTSTRAP_DEFAULT, WorkerOptions, WorkerSettings, read_settings
 from ottla.client.worker.dispatcher import Dispatcher
@@ -71,6 +72,7 @@ class Worker:
         self._serving: asyncio.Task[None] | None = None
         self._dispatcher: Dispatcher | None = None
         self._failure: OttlaError | None = None
+        forks.expect_lasting_connection()
 
     @property
     def is_async(self) -> bool:
@@ -122,7 +124,7 @@ class Worker:
     def request_stop(self) -> None:
         """Begin to stop, without waiting. Safe in any thread, in a job and in a signal handler."""
         self._is_stop_requested = True
-        if self._serving is not None:
+        if self._serving is not None and not self._handler.is_in_child:
             with suppress(RuntimeError):  # the loop is closed, so the worker has stopped
                 self._serving.get_loop().call_soon_threadsafe(self._stopping.set)
 
@@ -134,7 +136,7 @@ class Worker:
         Called from a job, it returns at once.
         """
         self.request_stop()
-        if self._serving is not None and not self.is_calling:
+        if self._serving is not None and not (self.is_calling or self._handler.is_in_child):
             await asyncio.shield(self._serving)
 
     async def __aenter__(self) -> Self:
@@ -150,7 +152,9 @@ class Worker:
         await self.stop()
 
     def _serve_once(self) -> asyncio.Task[None]:
+        forks.check_usable()
         if self._serving is None:
+            self._handler.start()
             self._serving = may_go_unretrieved(
                 asyncio.create_task(self._serve(), name=f"ottla-worker-{self._queue}")
             )
@@ -160,7 +164,6 @@ class Worker:
     async def _serve(self) -> None:
         if self._is_stop_requested:
             return
-        self._handler.start()
         dispatcher = self._dispatcher = Dispatcher(
             self._queue, self._handler, self._settings, self._crashed
         )
