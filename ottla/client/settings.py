@@ -168,6 +168,7 @@ class WorkerOptions(SchemaOptions, total=False):
 
     slots: int
     shutdown_timeout_ms: int
+    time_limit_ms: int | None
     blocked_timeout_ms: int
     value_type: object
     value_deserializer: Deserializer | None
@@ -642,9 +643,15 @@ class WorkerSettings(SchemaSettings):
     disconnect within the 30 s that Kubernetes allows.
     """
 
+    time_limit_ms: int | None = None
+    """How long one attempt may run. Then it is [interrupted](queues.md#time-limits), and fails
+    with ``TimeoutError``. ``None``: no limit.
+    """
+
     blocked_timeout_ms: int = 3_600_000
     """How long the worker's locks outlast their duration while it is connected but cannot renew
-    them, because a job holds the GIL or blocks the event loop. Brokers of 0.3.0 ignore it.
+    them, because a job holds the GIL or blocks the event loop. A shorter ``time_limit_ms``
+    replaces it. Brokers of 0.3.0 ignore it.
     """
 
     value_type: object = None
@@ -671,6 +678,8 @@ class WorkerSettings(SchemaSettings):
         if not isinstance(self.slots, int):
             raise InvalidConfigError(f"slots is {self.slots!r}; it takes a whole number")
         _check_range("shutdown_timeout_ms", self.shutdown_timeout_ms, 0, DAY_MS)
+        if self.time_limit_ms is not None:
+            _check_range("time_limit_ms", self.time_limit_ms, 1, 30 * DAY_MS)
         _check_range("blocked_timeout_ms", self.blocked_timeout_ms, 0, DAY_MS)
         if self.group_id is not None and not self.group_id:
             raise InvalidConfigError("group_id is empty; specify a name, or omit it")

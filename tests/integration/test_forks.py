@@ -199,7 +199,8 @@ asyncio.run(main())
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", ["def", "async def"])
-def test_fork_that_leaves_a_job_ends_with_its_status(shared_broker, kind):
+@pytest.mark.parametrize("limit_ms", [None, 60_000])
+def test_fork_that_leaves_a_job_ends_with_its_status(shared_broker, kind, limit_ms):
     output = run(
         CONNECTED
         + f"""
@@ -211,7 +212,7 @@ def test_fork_that_leaves_a_job_ends_with_its_status(shared_broker, kind):
     if job.record.offset == 2:
         worker.request_stop()
 
-worker = client.Worker(topic, job, bootstrap_servers=address)
+worker = client.Worker(topic, job, bootstrap_servers=address, time_limit_ms={limit_ms})
 asyncio.run(worker.run())
 """,
         shared_broker,

@@ -6,6 +6,7 @@ import asyncio
 import logging
 from collections.abc import Callable
 from contextlib import suppress
+from math import inf
 
 from ottla.client.clock import loop_time_ms
 from ottla.client.settings import WorkerSettings
@@ -42,7 +43,7 @@ class Dispatcher:
             crashed=crashed,
             waiting=lambda: len(self.slots.waiting),
             creates_queue=settings.allow_auto_create_topics and settings.group_id is None,
-            blocked_timeout_ms=int(settings.blocked_timeout_ms),
+            blocked_timeout_ms=int(min(settings.blocked_timeout_ms, settings.time_limit_ms or inf)),
         )
         self._prefetch = Prefetch(settings.slots)
         self._unsettled: set[Delivery] = set()

@@ -4,6 +4,7 @@
 | --------------------------- | ---------------------------------------------------------- |
 | returns                     | accepted                                                   |
 | raises                      | released, with the exception as the cause                  |
+| exceeds its time limit      | released, with a ``TimeoutError`` as the cause             |
 | calls ``retry``, ``reject`` | as it asked                                                |
 | cannot get a decoded value  | rejected without being called, because no retry would help |
 | cannot get the schema yet   | returned without being called, which uses no attempt       |
@@ -32,6 +33,7 @@ from ottla.client.settings import WorkerSettings
 from ottla.client.tracing import client_spans
 from ottla.client.worker.delivery import ACCEPTED, RETURNED, Delivery, Outcome, rejected, released
 from ottla.client.worker.job import Job, JobEnded, chosen_outcome
+from ottla.client.worker.time_limit import TimeLimit
 from ottla.model.errors import InvalidConfigError, OttlaError
 from ottla.record.builder import Headers
 from ottla.schemas.codec.framing import SchemaId
@@ -54,12 +56,23 @@ _log = logging.getLogger(__name__)
 class Handler:
     """See above. Raises :exc:`TypeError` or :exc:`InvalidConfigError` for an unusable function."""
 
-    def __init__(self, function: JobFunction, queue: str, settings: WorkerSettings) -> None:
+    def __init__(
+        self,
+        function: JobFunction,
+        queue: str,
+        settings: WorkerSettings,
+        crashed: Callable[[OttlaError], None] = lambda _: None,
+    ) -> None:
         target = _target(function)
         if inspect.isgeneratorfunction(target) or inspect.isasyncgenfunction(target):
             raise TypeError(f"{_name(target)} is a generator, so calling it would not run the job")
         self.is_async = inspect.iscoroutinefunction(target)
         self._function: Callable[..., Any] = function
+        if (limit_ms := settings.time_limit_ms) is not None:
+            limit = TimeLimit(
+                function, limit_ms, slots=settings.slots, left=self._left, crashed=crashed
+            )
+            self._function = limit.call_async if self.is_async else limit.call
         value, self._takes_job = _parameters(function)
         self._lookups = SchemaLookups(settings)
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -130,9 +143,12 @@ class Handler:
     def _ended(
         self, delivery: Delivery, arguments: list[Any], error: BaseException | None
     ) -> Outcome:
+        self._left(error)
+        return _outcome(delivery, arguments, error)
+
+    def _left(self, error: BaseException | None) -> None:
         if self.is_in_child:
             _exit_child(error)
-        return _outcome(delivery, arguments, error)
 
     def _wait_for_schema(self, schema_id: SchemaId) -> bool:
         if (loop := self._loop) is not None:
@@ -223,7 +239,7 @@ def _describe(error: BaseException) -> str:
 
 def _traceback(error: BaseException) -> str:
     frames = error.__traceback__
-    while frames is not None and frames.tb_frame.f_globals is globals():
+    while frames is not None and frames.tb_frame.f_globals.get("__package__") == __package__:
         frames = frames.tb_next
     parts = traceback.format_exception(type(error), error, frames)
     # A long message must not displace the frames before it.

@@ -19,9 +19,7 @@ from typing import Final
 
 from ottla.client.worker.delivery import RETURNED, Delivery, Outcome
 from ottla.client.worker.handler import Handler
-
-CANCEL_TIMEOUT_MS: Final = 1_000
-"""How long cancelled jobs may take to clean up."""
+from ottla.client.worker.time_limit import CANCEL_TIMEOUT_MS
 
 Finished = tuple[Delivery, Outcome, float]
 """A job, its outcome, and its duration in milliseconds."""

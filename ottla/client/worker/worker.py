@@ -65,7 +65,7 @@ class Worker:
         self._settings = read_settings(WorkerSettings, bootstrap_servers, options)
         check_topic_name(queue)
         self._queue = queue
-        self._handler = Handler(function, queue, self._settings)
+        self._handler = Handler(function, queue, self._settings, self._crashed)
         self._is_stop_requested = False
         self._stopping = asyncio.Event()
         self._started = asyncio.Event()

@@ -220,10 +220,11 @@ async def test_stop_waits_for_running_jobs_and_starts_no_others(cluster):
         await running.start()
 
 
-async def test_job_that_outlasts_the_shutdown_timeout_is_cancelled_and_released(cluster):
+@pytest.mark.parametrize("limit_ms", [None, 60_000])
+async def test_job_that_outlasts_the_shutdown_timeout_is_cancelled_and_released(cluster, limit_ms):
     gate = Gate()
     await send(cluster, [1])
-    async with worker(cluster, gate, shutdown_timeout_ms=1):
+    async with worker(cluster, gate, shutdown_timeout_ms=1, time_limit_ms=limit_ms):
         await until(lambda: gate.started)
 
     (release,) = cluster.share_group.of_type(Acknowledgement.RELEASE)
