@@ -91,8 +91,10 @@ GRPC_CALLS_MAX: Final = 10_000
 Further calls get a retriable error.
 """
 
-GRPC_KEEPALIVE_INTERVAL_MS: Final = 30_000
-"""The interval between the broker's keepalive pings on a gRPC connection."""
+GRPC_KEEPALIVE_INTERVAL_MS: Final = 10_000
+"""The interval between the broker's keepalive pings on a gRPC connection. A vanished worker keeps
+its locks until a ping times out, which should take no longer than the default lock duration.
+"""
 
 WAITERS_MAX: Final = 100_000
 """Requests that wait in one broker for an offset or a deadline: about 100 MB with their futures."""
