@@ -8,6 +8,7 @@ from typing import Protocol
 from ottla.cluster.partitions.partition import Partition
 from ottla.model.ids import BrokerId, Offset, TopicPartition
 from ottla.model.image import ClusterImage, PartitionImage
+from ottla.model.topic_names import CONSUMER_OFFSETS
 from ottla.replication.leader import PartitionLeader
 from ottla.simulation.checker import check_compacted_partition, check_partition, read_whole_log
 from ottla.simulation.history import History
@@ -86,7 +87,8 @@ def _missing_of_partition(
     end_offset = statistics.log_end_offset
     if statistics.high_watermark < end_offset:
         return f"not all is committed: {leader}"
-    for replica in replicas:
+    # Groups continue to commit, so the followers of their logs always have rounds to append.
+    for replica in replicas if partition.topic != CONSUMER_OFFSETS else ():
         if replica.log.log_end_offset != end_offset:
             return f"{replica} does not end at {end_offset}"
     for consumer in consumers:
