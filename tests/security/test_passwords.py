@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -30,18 +31,23 @@ def test_user_that_does_not_exist_has_the_same_salt_each_time() -> None:
     assert passwords.decoy("ben", SHA_256).salt != passwords.decoy("ann", SHA_256).salt
 
 
+class CountingExecutor(ThreadPoolExecutor):
+    calls = 0
+
+    def submit(self, *arguments):
+        self.calls += 1
+        return super().submit(*arguments)
+
+
 async def test_password_is_hashed_outside_the_event_loop_and_only_once():
     kept = {UserMechanism("ann", SHA_256): credential_for("secret", SHA_256)}
     passwords = Passwords(lambda: kept)
+    asyncio.get_running_loop().set_default_executor(threads := CountingExecutor())
 
-    async def is_done_at_once():
-        checking = asyncio.ensure_future(passwords.first_match_in_thread([("ann", "secret")]))
-        await asyncio.sleep(0)
-        is_done = checking.done()
-        assert await checking == "ann"
-        return is_done
+    for _ in range(2):
+        assert await passwords.first_match_in_thread([("ann", "secret")]) == "ann"
 
-    assert [await is_done_at_once(), await is_done_at_once()] == [False, True]
+    assert threads.calls == 1
     kept[UserMechanism("ann", SHA_256)] = credential_for("changed", SHA_256)
     with pytest.raises(AuthenticationError):
         await passwords.first_match_in_thread([("ann", "secret")])
