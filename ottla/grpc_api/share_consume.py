@@ -60,7 +60,10 @@ UNCONFIRMED_REQUESTS_MAX: Final = 1_000
 RECORDS_PER_RESPONSE_MAX: Final = 2_000
 """So that a client with many free slots can start before it has received all their records."""
 
-_Pending = tuple[int, asyncio.Future[list[PartitionAcknowledged]]]
+RESULTS_LINGER_MS: Final = 100
+"""How long results that the client does not wait for may wait for records to travel with."""
+
+_Pending = tuple[int, bool, asyncio.Future[list[PartitionAcknowledged]]]
 
 
 class ShareConsumeMethods:
@@ -123,6 +126,10 @@ class _ConsumeStream:
         """The topics of the last response and any added since; the next waits for their quotas."""
         self._pending: asyncio.Queue[_Pending | None] = asyncio.Queue(UNCONFIRMED_REQUESTS_MAX)
         self._writing = asyncio.Lock()
+        self._results = pb.ShareConsumeResponse()
+        """Those that the next response carries."""
+        self._results_due_s = 0.0
+        self._has_results = asyncio.Event()
         self._wants_records = False
         self._is_ending = False
 
@@ -135,6 +142,7 @@ class _ConsumeStream:
                 self._read(first),
                 self._deliver(structured=first.structured),
                 self._confirm(),
+                self._write_lingering_results(),
                 self._end_when_closing(end),
             )
         ]
@@ -159,6 +167,9 @@ class _ConsumeStream:
 
     async def _write(self, response: pb.ShareConsumeResponse) -> None:
         async with self._writing:
+            if self._results.results:
+                response.results.extend(self._results.results)
+                self._results.Clear()
             await self._context.write(response)
 
     # --- Requests ---
@@ -202,24 +213,47 @@ class _ConsumeStream:
             PartitionToAcknowledge(
                 TopicPartition(each.topic, each.partition),
                 [_acknowledgement(one) for one in each.ranges],
+                may_linger=request.may_linger,
             )
             for each in request.acknowledgements
         ]
-        return request.correlation_id, session.acknowledge(partitions)
+        return request.correlation_id, request.may_linger, session.acknowledge(partitions)
 
     async def _confirm(self) -> None:
-        pending = await self._pending.get()
-        while pending is not None:
-            await pending[1]
-            response = pb.ShareConsumeResponse()
-            has_next = True
-            while has_next and pending is not None and pending[1].done():
-                _add_results(response, pending[0], pending[1].result())
-                if has_next := not self._pending.empty():
-                    pending = self._pending.get_nowait()
-            await self._write(response)
-            if not has_next:
-                pending = await self._pending.get()
+        """Gather the results in order, and write them unless all of them may linger."""
+        loop, is_urgent = asyncio.get_running_loop(), False
+        while (pending := await self._pending.get()) is not None:
+            correlation_id, may_linger, acknowledged = pending
+            if is_urgent and not acknowledged.done():
+                await self._write_results()
+                is_urgent = False
+            results = await acknowledged
+            if not self._results.results:
+                self._results_due_s = loop.time() + RESULTS_LINGER_MS / 1000
+            _add_results(self._results, correlation_id, results)
+            is_urgent = is_urgent or not may_linger
+            if is_urgent and self._pending.empty():
+                await self._write_results()
+                is_urgent = False
+            self._has_results.set()
+        await self._write_results()
+
+    async def _write_lingering_results(self) -> None:
+        loop = asyncio.get_running_loop()
+        while True:
+            while not self._results.results:
+                self._has_results.clear()
+                await self._has_results.wait()
+            due_s = self._results_due_s
+            await asyncio.sleep(due_s - loop.time())
+            if self._results_due_s == due_s:
+                await self._write_results()
+
+    async def _write_results(self) -> None:
+        async with self._writing:
+            response, self._results = self._results, pb.ShareConsumeResponse()
+            if response.results:
+                await self._context.write(response)
 
     # --- Records ---
 

@@ -99,7 +99,7 @@ class PartitionAcknowledgements(_message.Message):
     def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., ranges: _Optional[_Iterable[_Union[Acknowledgement, _Mapping]]] = ...) -> None: ...
 
 class ShareConsumeRequest(_message.Message):
-    __slots__ = ("group_id", "member_id", "structured", "add", "remove", "max_records_held", "acknowledgements", "correlation_id", "lock_grace_ms")
+    __slots__ = ("group_id", "member_id", "structured", "add", "remove", "max_records_held", "acknowledgements", "correlation_id", "lock_grace_ms", "may_linger")
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
     MEMBER_ID_FIELD_NUMBER: _ClassVar[int]
     STRUCTURED_FIELD_NUMBER: _ClassVar[int]
@@ -109,6 +109,7 @@ class ShareConsumeRequest(_message.Message):
     ACKNOWLEDGEMENTS_FIELD_NUMBER: _ClassVar[int]
     CORRELATION_ID_FIELD_NUMBER: _ClassVar[int]
     LOCK_GRACE_MS_FIELD_NUMBER: _ClassVar[int]
+    MAY_LINGER_FIELD_NUMBER: _ClassVar[int]
     group_id: str
     member_id: str
     structured: bool
@@ -118,7 +119,8 @@ class ShareConsumeRequest(_message.Message):
     acknowledgements: _containers.RepeatedCompositeFieldContainer[PartitionAcknowledgements]
     correlation_id: int
     lock_grace_ms: int
-    def __init__(self, group_id: _Optional[str] = ..., member_id: _Optional[str] = ..., structured: _Optional[bool] = ..., add: _Optional[_Iterable[_Union[SharePartition, _Mapping]]] = ..., remove: _Optional[_Iterable[_Union[SharePartition, _Mapping]]] = ..., max_records_held: _Optional[int] = ..., acknowledgements: _Optional[_Iterable[_Union[PartitionAcknowledgements, _Mapping]]] = ..., correlation_id: _Optional[int] = ..., lock_grace_ms: _Optional[int] = ...) -> None: ...
+    may_linger: bool
+    def __init__(self, group_id: _Optional[str] = ..., member_id: _Optional[str] = ..., structured: _Optional[bool] = ..., add: _Optional[_Iterable[_Union[SharePartition, _Mapping]]] = ..., remove: _Optional[_Iterable[_Union[SharePartition, _Mapping]]] = ..., max_records_held: _Optional[int] = ..., acknowledgements: _Optional[_Iterable[_Union[PartitionAcknowledgements, _Mapping]]] = ..., correlation_id: _Optional[int] = ..., lock_grace_ms: _Optional[int] = ..., may_linger: _Optional[bool] = ...) -> None: ...
 
 class AcquiredRange(_message.Message):
     __slots__ = ("first_offset", "end_offset", "delivery_count")

@@ -18,7 +18,16 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain
 
 from ottla.client.consumer.record import ConsumerRecord
-from ottla.client.worker.delivery import GAP, RENEWED, RETURNED, Delivery, Origin, Outcome, released
+from ottla.client.worker.delivery import (
+    ACCEPTED,
+    GAP,
+    RENEWED,
+    RETURNED,
+    Delivery,
+    Origin,
+    Outcome,
+    released,
+)
 from ottla.model.errors import CorruptMessageError, InvalidRecordError
 from ottla.model.ids import TopicPartition
 from ottla.record.batch import RecordBatch, crc_matches
@@ -114,6 +123,7 @@ class Locks:
         """Move the unsent acknowledgements into a request."""
         request.correlation_id = self._next_request
         self._next_request += 1
+        request.may_linger = True
         for (topic, number), outcomes in self._unsent.items():
             ranges = request.acknowledgements.add(topic=topic, partition=number).ranges
             for first_offset, end_offset, outcome in _ranges(outcomes):
@@ -125,6 +135,8 @@ class Locks:
                     traceback=outcome.traceback,
                     retry_after_ms=outcome.retry_after_ms,
                 )
+                if outcome != ACCEPTED:
+                    request.may_linger = False
                 if outcome.reclaims is not None:
                     reclaim = added.reclaim
                     reclaim.delivery_count, origin = outcome.reclaims

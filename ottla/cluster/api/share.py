@@ -37,6 +37,8 @@ class PartitionToAcknowledge(Struct, frozen=True):
     is_atomic: bool = False
     """Apply none unless the session holds all records. Kafka's protocol needs that, because it has
     one error code for all of them."""
+    may_linger: bool = False
+    """They may be stored a little later, together with others."""
 
 
 class PartitionAcknowledged(Struct, frozen=True):

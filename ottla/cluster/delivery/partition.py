@@ -292,7 +292,7 @@ class SharePartition:
             if self.hosted.log.log_start_offset != self._log_start_offset:
                 self._log_start_offset = self.hosted.log.log_start_offset
                 machine.delete_before(self._log_start_offset)
-            if machine.has_changes:
+            if machine.has_changes and not self.state.is_lingering:
                 self.state.request()
             if machine.archiving_records:
                 self.dead_letters.start()

@@ -365,7 +365,8 @@ class BrokerShareSession(Member):
             partition.state.request(
                 lambda error: done(
                     result if error is None else PartitionAcknowledged(topic_partition, error)
-                )
+                ),
+                may_linger=requested.may_linger,
             )
         if partition in self._reading:
             partition.changed()

@@ -39,6 +39,11 @@ from ottla.runtime.logging import Event, Severity, emit
 STORE_RETRY_MS: Final = 100
 """The pause after a failed call. The store itself has already retried for a while."""
 
+STORE_LINGER_MS: Final = 50
+"""The interval between writes that nobody waits for. Each costs as much as producing a batch, and
+delays the next jobs on their way through the same brokers.
+"""
+
 HISTORY_EPOCHS_MAX: Final = 1_000
 """The latest epochs of the log that a read brings. Progress that is older is not compared."""
 
@@ -94,6 +99,10 @@ class StoredState:
         self._in_call: list[Stored] | None = None
         self._is_pausing = False
         self._pause = DeadlineTimer(self._clock, self._end_pause)
+        self.is_lingering = False
+        """Whether a write of all changes is scheduled."""
+        self._linger = DeadlineTimer(self._clock, self.request)
+        self._linger_until_ms = 0
         self._closed_by: OttlaError | None = None
 
     @property
@@ -108,7 +117,7 @@ class StoredState:
         is_stored = machine is None or (self.is_current and not machine.has_changes)
         return is_stored and self._in_call is None and not self._waiting
 
-    def request(self, done: Stored | None = None) -> None:
+    def request(self, done: Stored | None = None, *, may_linger: bool = False) -> None:
         """Read the state, or store all changes so far; ``done`` gets the outcome."""
         if self._closed_by is not None:
             if done is not None:
@@ -116,6 +125,11 @@ class StoredState:
             return
         if done is not None:
             self._waiting.append(done)
+        if may_linger and self._clock.now_ms() < self._linger_until_ms:
+            self.is_lingering = True
+            self._linger.ring_by(self._linger_until_ms)
+            return
+        self._end_linger()
         if not self._is_pausing:
             self._group.request_call(self)
 
@@ -131,6 +145,7 @@ class StoredState:
         self._closed_by = error
         self.machine, self.is_current = None, False
         self._pause.stop()
+        self._end_linger()
         self._report(error, with_waiting=True)
 
     async def initial_offset(self) -> Offset:
@@ -185,6 +200,8 @@ class StoredState:
         self._in_call, self._waiting = self._waiting, []
         self._sequence += 1
         now_ms, wall_ms = self._clock.now_ms(), self._clock.wall_ms()
+        self._end_linger()
+        self._linger_until_ms = now_ms + STORE_LINGER_MS
         return ShareStateWrite(
             self._id,
             self._leader_epoch,
@@ -293,6 +310,10 @@ class StoredState:
             ),
             with_waiting=True,
         )
+
+    def _end_linger(self) -> None:
+        self.is_lingering = False
+        self._linger.stop()
 
     def _end_pause(self) -> None:
         self._is_pausing = False

@@ -4,7 +4,7 @@ import pytest
 
 from ottla.client import TopicPartition
 from ottla.client.worker.credit import divide
-from ottla.client.worker.delivery import ACCEPTED, Origin
+from ottla.client.worker.delivery import ACCEPTED, Origin, released
 from ottla.client.worker.locks import Locks
 from ottla.client.worker.prefetch import JOBS_MAX, Prefetch
 from ottla.model.limits import MIB
@@ -160,3 +160,12 @@ def test_stall_halves_the_prefetch_only_while_jobs_still_finish(is_moving, expec
     prefetch.stalled(is_moving=is_moving)
 
     assert prefetch.jobs == expected
+
+
+@pytest.mark.parametrize(("outcome", "may_linger"), [(ACCEPTED, True), (released("no"), False)])
+def test_only_accepted_records_may_be_stored_later(outcome, may_linger):
+    locks, request = Locks(), ShareConsumeRequest()
+    locks.settle(acquire(locks, 0, 1)[0], outcome)
+    locks.write_into(request)
+
+    assert request.may_linger == may_linger

@@ -176,9 +176,10 @@ class Member:
         await settle()
         return task
 
-    def begin(self, first, end, kind, partition=JOBS, **details):
+    def begin(self, first, end, kind, partition=JOBS, *, may_linger=False, **details):
         ranges = [Acknowledgement(first, end, kind, **details)]
-        return self.session.acknowledge([PartitionToAcknowledge(partition, ranges)])
+        requested = PartitionToAcknowledge(partition, ranges, may_linger=may_linger)
+        return self.session.acknowledge([requested])
 
     async def acknowledge(self, *arguments, **details):
         (result,) = await self.begin(*arguments, **details)

@@ -466,3 +466,24 @@ async def test_sessions_need_metadata_level_3(sharing):
     await sharing.publish(metadata_level=2)
     with pytest.raises(UnsupportedVersionError, match="finish-upgrade"):
         sharing.member()
+
+
+@pytest.mark.parametrize("is_hurried", [False, True])
+async def test_lingering_acknowledgements_share_a_later_write_or_that_of_an_urgent_one(
+    sharing, is_hurried
+):
+    await sharing.send(jobs(3))
+    member = sharing.member()
+    await member.take()
+    writes = len(sharing.store.writes)
+    lingering = []
+    for offset in range(2):
+        lingering.append(member.begin(offset, offset + 1, ACCEPT, may_linger=True))
+        await settle()
+    assert len(sharing.store.writes) == writes
+
+    if is_hurried:
+        await member.acknowledge(2, 3, ACCEPT)
+        assert all(each.done() for each in lingering)
+    assert [result.error for (result,) in await asyncio.gather(*lingering)] == [None, None]
+    assert len(sharing.store.writes) == writes + 1
