@@ -11,7 +11,8 @@ is the one whose last record has the latest epoch and, among those, the highest 
 sound holder has all committed records. So only a log that ends later in the same epoch surpasses
 it: both are prefixes of what that epoch's leader wrote. It then does not matter which replica is
 faulty, or whether the winner was in sync according to the metadata. A log with a later epoch counts
-only if a holder has it, because a later leader may have committed older records that it lacks.
+only if a holder has it, because a later leader may have committed older records that it lacks. A
+suspect holder may be such a log from an old backup, so it must also contain the sound holder's.
 
 A log that was not in sync may have missed a deletion. The election then notes where the sound
 holders begin (``deleted_before``), so that the deleted records do not come back with it.
@@ -220,9 +221,19 @@ def most_complete(partition: PartitionImage, reports: Reports) -> BrokerId | Non
         replica
         for replica in reports
         # Every log continues one that has never had a record.
-        if reports[reference].end_offset == 0 or ends[replica].epoch == ends[reference].epoch
+        if reports[reference].end_offset == 0
+        or ends[replica].epoch == ends[reference].epoch
+        or (replica in holders and _had_earlier(reports[replica], ends[reference]))
     }
     return max(sound | continuing, key=completeness)
+
+
+def _had_earlier(log: LogReport, end: _End) -> bool:
+    """Whether ``log`` contains one that ends at ``end``, in an epoch before its last."""
+    return any(
+        earlier.epoch == end.epoch and earlier.end_offset >= end.offset
+        for earlier in log.earlier_epochs
+    )
 
 
 def _sound_holders(partition: PartitionImage, reports: Reports) -> set[BrokerId]:

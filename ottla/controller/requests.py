@@ -304,6 +304,13 @@ class AlterPartitions(TypedRequest["tuple[PartitionResult, ...]"], frozen=True, 
     partitions: tuple[AlterPartition, ...]
 
 
+class EarlierEpoch(Struct, frozen=True):
+    """A leader epoch of a log other than its last, and the offset at which its records end."""
+
+    epoch: LeaderEpoch
+    end_offset: Offset
+
+
 class LogReport(Struct, frozen=True, kw_only=True):
     """What a replica has of one partition."""
 
@@ -323,6 +330,8 @@ class LogReport(Struct, frozen=True, kw_only=True):
     """Where a damaged log ended when the broker's previous run stopped cleanly; 0: unknown."""
     stopped_last_epoch: int = 0
     """The leader epoch of its last record at that time."""
+    earlier_epochs: tuple[EarlierEpoch, ...] = ()
+    """Of a suspect log, the most recent ones: they show whether it contains another log."""
 
 
 class ReportLogs(TypedRequest[None], frozen=True, kw_only=True):

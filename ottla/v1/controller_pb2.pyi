@@ -254,7 +254,7 @@ class ControllerRequest(_message.Message):
     class ReportLogs(_message.Message):
         __slots__ = ("broker_id", "broker_epoch", "logs")
         class Log(_message.Message):
-            __slots__ = ("topic_id", "partition", "leader_epoch", "last_epoch", "end_offset", "high_watermark", "condition", "waited_ms", "start_offset", "stopped_end_offset", "stopped_last_epoch")
+            __slots__ = ("topic_id", "partition", "leader_epoch", "last_epoch", "end_offset", "high_watermark", "condition", "waited_ms", "start_offset", "stopped_end_offset", "stopped_last_epoch", "earlier_epochs")
             TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
             PARTITION_FIELD_NUMBER: _ClassVar[int]
             LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -266,6 +266,7 @@ class ControllerRequest(_message.Message):
             START_OFFSET_FIELD_NUMBER: _ClassVar[int]
             STOPPED_END_OFFSET_FIELD_NUMBER: _ClassVar[int]
             STOPPED_LAST_EPOCH_FIELD_NUMBER: _ClassVar[int]
+            EARLIER_EPOCHS_FIELD_NUMBER: _ClassVar[int]
             topic_id: bytes
             partition: int
             leader_epoch: int
@@ -277,7 +278,15 @@ class ControllerRequest(_message.Message):
             start_offset: int
             stopped_end_offset: int
             stopped_last_epoch: int
-            def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., last_epoch: _Optional[int] = ..., end_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., condition: _Optional[int] = ..., waited_ms: _Optional[int] = ..., start_offset: _Optional[int] = ..., stopped_end_offset: _Optional[int] = ..., stopped_last_epoch: _Optional[int] = ...) -> None: ...
+            earlier_epochs: _containers.RepeatedCompositeFieldContainer[ControllerRequest.ReportLogs.EarlierEpoch]
+            def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., last_epoch: _Optional[int] = ..., end_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., condition: _Optional[int] = ..., waited_ms: _Optional[int] = ..., start_offset: _Optional[int] = ..., stopped_end_offset: _Optional[int] = ..., stopped_last_epoch: _Optional[int] = ..., earlier_epochs: _Optional[_Iterable[_Union[ControllerRequest.ReportLogs.EarlierEpoch, _Mapping]]] = ...) -> None: ...
+        class EarlierEpoch(_message.Message):
+            __slots__ = ("epoch", "end_offset")
+            EPOCH_FIELD_NUMBER: _ClassVar[int]
+            END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+            epoch: int
+            end_offset: int
+            def __init__(self, epoch: _Optional[int] = ..., end_offset: _Optional[int] = ...) -> None: ...
         BROKER_ID_FIELD_NUMBER: _ClassVar[int]
         BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
         LOGS_FIELD_NUMBER: _ClassVar[int]

@@ -10,6 +10,7 @@ from ottla.controller.log_reports import (
     UNCLEAN_WAIT_MS,
 )
 from ottla.controller.requests import (
+    EarlierEpoch,
     ElectLeaders,
     FenceBroker,
     ListReportedLogs,
@@ -308,6 +309,24 @@ def test_holder_that_ends_before_what_another_knows_to_be_committed_is_not_sound
     cluster.report(holder, cluster.held(10, epoch=1))
 
     assert cluster.report(other, cluster.held(41, SUSPECT, epoch=2, high_watermark=14)) == other
+
+
+@pytest.mark.parametrize(
+    ("earlier", "is_elected"),
+    [((1, 19), True), ((1, 20), True), ((1, 18), False), ((2, 19), False)],
+)
+def test_suspect_holder_with_a_later_epoch_leads_if_it_contains_the_sound_log(earlier, is_elected):
+    cluster = Cluster()
+    cluster.begin_all()
+    sound, suspect = cluster.holders
+    (third,) = {1, 2, 3} - {sound, suspect}
+    cluster.report(third, cluster.held(5, epoch=0))
+    cluster.report(sound, cluster.held(19, epoch=1, high_watermark=15))
+    held = cluster.held(22, SUSPECT, epoch=4, high_watermark=12)
+
+    leader = cluster.report(suspect, replace(held, earlier_epochs=(EarlierEpoch(*earlier),)))
+
+    assert leader == (suspect if is_elected else sound)
 
 
 def test_log_that_has_never_had_a_record_is_continued_by_every_other() -> None:

@@ -14,7 +14,6 @@ from ottla.model.errors import NotControllerError
 from ottla.model.ids import (
     NO_BROKER,
     BrokerEpoch,
-    LeaderEpoch,
     MetadataOffset,
     TopicId,
     TopicPartition,
@@ -22,7 +21,7 @@ from ottla.model.ids import (
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.log_condition import LogCondition, StoppedLog
 from ottla.model.replacing import replace
-from ottla.storage.log.leader_epochs import EpochStart
+from ottla.storage.log.leader_epochs import EpochStart, LeaderEpochs
 from tests.cluster.world import ME, OTHER, ManualClock, broker, partition
 
 WEB = TopicPartition("web", 0)
@@ -43,7 +42,7 @@ class HeldLog:
         return SimpleNamespace(
             log_start_offset=3,
             log_end_offset=self.end,
-            leader_epochs=SimpleNamespace(latest=EpochStart(LeaderEpoch(3), 0)),
+            leader_epochs=LeaderEpochs([EpochStart(0, 0), EpochStart(1, 10), EpochStart(3, 25)]),
             recovery=SimpleNamespace(clean=self.clean, condition=self.condition),
         )
 
@@ -109,6 +108,14 @@ def test_what_has_no_leader_is_reported_with_its_end() -> None:
     (report,) = due(Hosted({WEB: HeldLog()}, leaderless={WEB}), image_of(leader=NO_BROKER))
 
     assert (report.last_epoch, report.end_offset, report.high_watermark) == (3, 40, 30)
+
+
+def test_suspect_log_reports_where_its_earlier_epochs_end() -> None:
+    hosted = Hosted({WEB: HeldLog(condition=LogCondition.SUSPECT)}, leaderless={WEB})
+
+    (report,) = due(hosted, image_of(leader=NO_BROKER))
+
+    assert [(each.epoch, each.end_offset) for each in report.earlier_epochs] == [(0, 10), (1, 25)]
 
 
 def test_damaged_log_reports_what_it_held_only_if_that_stop_ended_the_previous_run() -> None:

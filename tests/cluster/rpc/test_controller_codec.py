@@ -43,6 +43,7 @@ from ottla.controller.requests import (
     DeleteSchemaVersions,
     DeleteTopics,
     DescribeMoves,
+    EarlierEpoch,
     ElectLeaders,
     EstablishCluster,
     FenceBroker,
@@ -246,6 +247,7 @@ REQUESTS: dict[type, st.SearchStrategy[object]] = {
                 waited_ms=INT64,
                 stopped_end_offset=INT64,
                 stopped_last_epoch=INT32,
+                earlier_epochs=st.tuples(st.builds(EarlierEpoch, INT32, INT32)),
             )
         ),
     ),
