@@ -459,6 +459,7 @@ class SimulatedServer:
         """Serve nothing yet; each call is one of ``tasks``."""
         self._tasks = tasks
         self._ends: list[LinkEnd] = []
+        self._is_closed = False
         self._methods: dict[str, grpc.RpcMethodHandler[Any, Any]] = {}
 
     def add_generic_rpc_handlers(self, handlers: object) -> None:
@@ -471,7 +472,10 @@ class SimulatedServer:
         self._methods |= {f"/{service}/{name}": handler for name, handler in handlers.items()}
 
     def accept(self, end: LinkEnd) -> None:
-        """Serve the calls of one more connection."""
+        """Serve the calls of one more connection, unless the server has stopped."""
+        if self._is_closed:
+            end.close()
+            return
         calls: dict[int, tuple[SimulatedContext, asyncio.Task[None]]] = {}
         self._ends.append(end)
 
@@ -497,7 +501,8 @@ class SimulatedServer:
         end.on_end = ended
 
     def close(self) -> None:
-        """End all connections."""
+        """End all connections, and accept no more."""
+        self._is_closed = True
         for end in self._ends:
             end.close()
 
