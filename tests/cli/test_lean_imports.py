@@ -35,8 +35,10 @@ def test_operators_choice_of_grpc_experiments_is_kept():
 
 
 def test_grpc_knows_the_experiments_that_it_is_given():
+    program = f"{PROGRAM}import os; assert os.environ['GRPC_EXPERIMENTS']"
+
     result = subprocess.run(
-        [sys.executable, "-c", PROGRAM], capture_output=True, timeout=50, check=True
+        [sys.executable, "-c", program], capture_output=True, timeout=50, check=False
     )
 
-    assert result.stderr == b""
+    assert (result.returncode, result.stderr) == (0, b"")

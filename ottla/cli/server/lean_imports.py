@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import gc
 import os
+import re
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from importlib import import_module
-from importlib.metadata import version
+from importlib.util import find_spec
+from pathlib import Path
 from typing import Final
 
 GRPC_EXPERIMENTS: Final = "-event_engine_client,-event_engine_listener"
@@ -26,13 +28,22 @@ def lean_imports() -> Iterator[None]:
     """For the import of a broker: collecting garbage meanwhile would be a tenth of the start."""
     gc.disable()
     try:
-        if tuple(map(int, version("grpcio").split(".")[:2])) <= GRPC_EXPERIMENTS_VERSION_MAX:
+        if _has_grpc_experiments():
             os.environ.setdefault("GRPC_EXPERIMENTS", GRPC_EXPERIMENTS)
         _import_raft_alone()
         yield
     finally:
         gc.freeze()  # or each full collection stops all requests to go through every class
         gc.enable()
+
+
+def _has_grpc_experiments() -> bool:
+    """Read grpcio's version from its directory's name; ``importlib.metadata`` would take 15 ms."""
+    spec = find_spec("grpc")
+    assert spec is not None, "grpcio is a dependency"
+    names = (path.name for path in Path(spec.origin or "").parent.parent.glob("grpcio-*"))
+    found = re.search(r"grpcio-(\d+)\.(\d+)", " ".join(names))
+    return found is not None and (int(found[1]), int(found[2])) <= GRPC_EXPERIMENTS_VERSION_MAX
 
 
 def _import_raft_alone() -> None:
