@@ -117,7 +117,9 @@ def _in_rounds(what: str, machinery: Machinery, *faults: str) -> PlantedFault:
         interval_ms=(500, 1_000),
         pause_max_ms=(20, 60),
     )
-    found_by = frozenset({"AcknowledgedIsDurable", "DurableSurvives", "RoundsAreApplied"})
+    found_by = frozenset(
+        {"AcknowledgedIsDurable", "DurableSurvives", "LeaderCompleteness", "RoundsAreApplied"}
+    )
     return PlantedFault(what=what, profile=profile, found_by=found_by, seeds_max=150)
 
 
