@@ -172,7 +172,7 @@ class Acquisition:
         end_offset = taken.partition.deliverable_end()
         if end_offset is None or not self._is_valid(taken):
             return None
-        machine, log_start_offset = taken.machine, taken.partition.hosted.log.log_start_offset
+        machine, log_start_offset = taken.machine, taken.partition.hosted.start_offset
         offer = machine.offer(end_offset, with_suspects=not self._member.suspects)
         if offer is None or offer.first_offset >= log_start_offset:
             return offer

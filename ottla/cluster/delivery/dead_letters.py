@@ -241,8 +241,8 @@ class DeadLetterWriter:
 
     async def _originals(self, first: int, end: int) -> tuple[dict[int, Record], int]:
         """Return the records that still exist from ``first`` up to the returned offset."""
-        if first < self._hosted.log.log_start_offset:
-            return {}, min(end, self._hosted.log.log_start_offset)
+        if first < self._hosted.start_offset:
+            return {}, min(end, self._hosted.start_offset)
         window = await self._source.window_at(
             first, read_bytes=_READ_BYTES, is_first=True, reservation=None
         )

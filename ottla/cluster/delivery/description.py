@@ -68,7 +68,7 @@ async def _describe(partition: SharePartition, context: DeliveryContext) -> Deli
         return found
 
     async def count_from(offset: int) -> OffsetFound:
-        first = max(Offset(offset), partition.hosted.log.log_start_offset)
+        first = max(Offset(offset), partition.hosted.start_offset)
         with_aborted = not partition.group.settings.read_committed
         return await find(FirstFrom(first, partition.committed_end(), with_aborted))
 
@@ -86,7 +86,7 @@ async def _describe(partition: SharePartition, context: DeliveryContext) -> Deli
     dead, error = machine.dead_records, partition.dead_letters.error
     oldest = fresh = await count_from(fresh_offset)
     if start < fresh_offset:
-        oldest = await find(FirstFrom(max(Offset(start), partition.hosted.log.log_start_offset)))
+        oldest = await find(FirstFrom(max(Offset(start), partition.hosted.start_offset)))
     return DeliveryDescription(
         start_offset=start,
         waiting=ready + (fresh.records or 0),

@@ -36,7 +36,7 @@ async def list_jobs(
     if (error := await verify(partition)) is not None:
         raise error
     machine, clock = partition.state.machine, partition.group.context.clock
-    first, ranges = max(first, partition.hosted.log.log_start_offset), []
+    first, ranges = max(first, partition.hosted.start_offset), []
     if machine is None:
         fresh_offset: int = await partition.state.initial_offset()
     else:
@@ -56,7 +56,7 @@ async def change_jobs(partition: SharePartition, action: JobAction, offsets: Seq
         raise LeaderNotAvailableError(
             f"the leader of {partition.topic_partition} cannot deliver records yet; retry"
         )
-    machine.delete_before(partition.hosted.log.log_start_offset)
+    machine.delete_before(partition.hosted.start_offset)
     fresh = range(0)
     if action is JobAction.PURGE:
         fresh = range(machine.fresh_offset, end_offset)

@@ -289,8 +289,8 @@ class SharePartition:
         if not self.check_leadership():
             return
         if machine is not None:
-            if self.hosted.log.log_start_offset != self._log_start_offset:
-                self._log_start_offset = self.hosted.log.log_start_offset
+            if self.hosted.start_offset != self._log_start_offset:
+                self._log_start_offset = self.hosted.start_offset
                 machine.delete_before(self._log_start_offset)
             if machine.has_changes and not self.state.is_lingering:
                 self.state.request()

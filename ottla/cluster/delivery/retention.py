@@ -43,7 +43,7 @@ class QueueRetention:
     def first_needed(self) -> dict[TopicPartition, Offset]:
         return {
             hosted.topic_partition: max(
-                hosted.log.log_start_offset,
+                hosted.start_offset,
                 Offset(0) if shared is None else shared.state.finished_before,
             )
             for hosted, shared in self._kept()

@@ -133,7 +133,7 @@ class LagMeter:
             return None
         log, end_offset = partition.log, partition.high_watermark
         # Records that retention has deleted do not count.
-        first = position._replace(offset=max(position.offset, log.log_start_offset))
+        first = position._replace(offset=max(position.offset, partition.start_offset))
         return _Backlog((first, log.cuts), end_offset, log.last_stable_offset(end_offset), log)
 
     def _knows(self, backlog: _Backlog) -> bool:

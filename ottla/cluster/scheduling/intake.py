@@ -145,7 +145,7 @@ class Intake:
         log = partition.log
         base_offset = max(0, log.log_end_offset - sum(b.header.record_count for b in part.batches))
         appended = PartitionAppended(
-            Offset(base_offset), log.log_end_offset, NO_TIMESTAMP_MS, log.log_start_offset
+            Offset(base_offset), log.log_end_offset, NO_TIMESTAMP_MS, partition.start_offset
         )
         return Accepted(appended, schedule.leadership)
 

@@ -103,7 +103,7 @@ class BrokerOffsetsService:
 
     def log_start_here(self, topic_partition: TopicPartition) -> Offset | None:
         partition = self._partitions.partitions.get(topic_partition)
-        return None if partition is None else partition.log.log_start_offset
+        return None if partition is None else partition.start_offset
 
     def end_offsets_of_epochs(
         self, queries: Sequence[EpochToFind]
@@ -128,9 +128,9 @@ class BrokerOffsetsService:
         current_epoch = partition.leader.leader_epoch
         if position is SpecialPosition.EARLIEST:
             # Known even to a new leader that does not know yet how much is committed.
-            epoch = log.leader_epochs.epoch_at(log.log_start_offset)
+            epoch = log.leader_epochs.epoch_at(partition.start_offset)
             return OffsetFound(
-                log.log_start_offset, NO_TIMESTAMP_MS, current_epoch if epoch is None else epoch
+                partition.start_offset, NO_TIMESTAMP_MS, current_epoch if epoch is None else epoch
             )
         end_offset = partition.served_high_watermark
         if query.read_committed:
@@ -246,13 +246,12 @@ class BrokerOffsetsService:
             high_watermark = partition.served_high_watermark
             if offset == HIGH_WATERMARK:
                 offset = high_watermark
-            log = partition.log
             if not 0 <= offset <= high_watermark:
                 raise OffsetOutOfRangeError(
                     f"{topic_partition}: offset {offset} is not committed; specify an offset from "
-                    f"{log.log_start_offset} to {high_watermark} to delete the records before it"
+                    f"{partition.start_offset} to {high_watermark} to delete the records before it"
                 )
-            if offset > log.log_start_offset:
+            if offset > partition.start_offset:
                 removed = partition.delete_records_before(offset)
                 if removed:
                     self._remove_later(removed, partition.settings.log.file_delete_delay_ms)
@@ -279,4 +278,4 @@ class BrokerOffsetsService:
                     )
         except OttlaError as error:
             return error
-        return partition.log.log_start_offset
+        return partition.start_offset

@@ -237,7 +237,7 @@ class ConsumerReader:
             high_watermark = partition.high_watermark
         log = partition.log
         last_stable_offset = log.last_stable_offset(high_watermark)
-        log_start_offset = log.log_start_offset
+        log_start_offset = partition.start_offset
         diverging: EpochEnd | None = None
         if requested.last_fetched_epoch is not None and offset == requested.offset:
             diverging = divergence(

@@ -172,7 +172,7 @@ def _described(
         topic_partition=name,
         size_bytes=log.size_bytes,
         segments=log.segment_count,
-        log_start_offset=log.log_start_offset,
+        log_start_offset=partition.start_offset,
         log_end_offset=log.log_end_offset,
         durable_end_offset=log.durable_end_offset,
         high_watermark=partition.high_watermark,
@@ -186,7 +186,7 @@ def _sampled(partition: Partition) -> PartitionSample:
     return PartitionSample(
         topic=partition.topic_partition.topic,
         partition=partition.topic_partition.partition,
-        log_start_offset=log.log_start_offset,
+        log_start_offset=partition.start_offset,
         log_end_offset=log.log_end_offset,
         durable_end_offset=log.durable_end_offset,
         high_watermark=partition.high_watermark,

@@ -1,0 +1,57 @@
+"""Code that serves clients never takes this broker's log for the whole partition.
+
+The records below a log's start may be in the archive. A reader that takes them for deleted skips
+them in silence, so it must use ``Partition.start_offset``.
+"""
+
+import ast
+from pathlib import Path
+
+PACKAGE = Path(__file__).resolve().parents[2] / "ottla"
+
+LOCAL_ONLY = {"log_start_offset"}
+
+MAY_USE_THE_LOCAL_LOG = (
+    "storage/",
+    "replication/",
+    "simulation/",
+    "cluster/archive/",
+    "cluster/compaction/",
+    "cluster/replication/",
+    "cluster/partitions/follower.py",
+    "cluster/partitions/maintenance.py",
+    "cluster/partitions/partition.py",
+    "cluster/partitions/truncation.py",
+    "cluster/partitions/verifier.py",
+    "cluster/controller/log_reporter.py",  # elections compare disks
+    "cluster/coordinator/",  # internal topics are never archived
+    "cluster/services/read_ahead.py",  # of the local log only
+    "backup/restore_cluster.py",  # writes logs
+)
+
+
+def local_uses(source):
+    """Return the lines that use a name of ``LOCAL_ONLY`` on something that is called a log."""
+    return [
+        node.lineno
+        for node in ast.walk(ast.parse(source))
+        if isinstance(node, ast.Attribute)
+        and node.attr in LOCAL_ONLY
+        and ast.unparse(node.value).endswith("log")
+    ]
+
+
+def test_only_storage_and_replication_use_the_local_log_start():
+    found = [
+        f"{name}:{line}"
+        for path in sorted(PACKAGE.rglob("*.py"))
+        if not (name := path.relative_to(PACKAGE).as_posix()).startswith(MAY_USE_THE_LOCAL_LOG)
+        and "log." in (source := path.read_text())
+        for line in local_uses(source)
+    ]
+    assert found == []
+
+
+def test_the_search_finds_a_local_start_but_not_the_field_of_a_response():
+    source = "a = self.hosted.log.log_start_offset\nb = log.log_start_offset\n"
+    assert local_uses(source + "c = response.log_start_offset") == [1, 2]
