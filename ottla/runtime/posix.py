@@ -281,6 +281,14 @@ class PosixFileSystem:
         else:
             path.unlink()
 
+    def remove_if_empty(self, directory: Path) -> bool:
+        """See :class:`ottla.runtime.directory_store.SharedFileSystem`."""
+        try:
+            directory.rmdir()
+        except OSError:
+            return False
+        return True
+
     def sync_directory(self, path: Path) -> None:
         descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:

@@ -33,6 +33,9 @@ class ReadOnlyFileSystem(PosixFileSystem):
     def remove(self, path: Path) -> None:
         raise _refused(path)
 
+    def remove_if_empty(self, directory: Path) -> bool:
+        raise _refused(directory)
+
     def lock(self, directory: Path) -> PosixDirectoryLock:
         raise _refused(directory)
 

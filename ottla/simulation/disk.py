@@ -254,6 +254,14 @@ class SimulatedDisk:
             self._begin("remove", path)
             self._change(Unlink(parent, path.name, entry))
 
+    def remove_if_empty(self, directory: Path) -> bool:
+        """See :class:`ottla.runtime.directory_store.SharedFileSystem`."""
+        with self._mutex:
+            is_empty = self.exists(directory) and not self.list(directory)
+            if is_empty:
+                self.remove(directory)
+            return is_empty
+
     def sync_directory(self, path: Path) -> None:
         with self._mutex:
             self._refuse_after_crash()

@@ -1,0 +1,61 @@
+"""A directory store survives power failures, and classifies the errors of its disk."""
+
+from pathlib import Path
+
+import pytest
+
+from ottla.runtime.directory_store import DirectoryStore
+from ottla.runtime.objects import StoreRejectedError, StoreUnavailableError
+from ottla.runtime.stores import open_blocking_store
+from ottla.simulation.disk import SimulatedCrash, SimulatedDisk
+
+ROOT = Path("/new/store")
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_a_crash_keeps_completed_writes_and_leaves_no_partial_object(seed):
+    for operation in range(1, 100):
+        disk = SimulatedDisk(seed, crash_at_operation=operation)
+        store, done = DirectoryStore(ROOT, disk), set()
+        try:
+            store.put("a/b/one", b"1" * 2000)
+            done.add("a/b/one")
+            store.create("a/c/two", b"2" * 2000)
+            done.add("a/c/two")
+        except SimulatedCrash:
+            pass
+        disk.crash()
+        found = {e.name: e.size_bytes for e in store.list() if not e.name.endswith(".tmp")}
+        assert done <= found.keys()
+        assert all(len(set(store.get(name))) == 1 and found[name] == 2000 for name in found)
+    assert len(done) == 2
+
+
+def test_a_deleted_object_stays_deleted_after_a_crash():
+    for seed in range(10):
+        disk = SimulatedDisk(seed)
+        store = DirectoryStore(ROOT, disk)
+        store.put("a/b", b"1")
+        store.delete(["a/b"])
+        disk.crash()
+        assert store.list() == []
+
+
+def test_delete_removes_empty_subdirectories_but_not_the_store(tmp_path):
+    store = open_blocking_store(tmp_path)
+    store.put("a/b/c", b"1")
+    store.delete(["a/b/c"])
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_a_full_disk_is_transient_and_leaves_no_file():
+    store = DirectoryStore(ROOT, SimulatedDisk(0, capacity_bytes=10))
+    with pytest.raises(StoreUnavailableError, match="is full"):
+        store.put("a", b"1" * 100)
+    assert store.list() == []
+
+
+def test_a_file_in_place_of_the_directory_is_rejected(tmp_path):
+    (tmp_path / "file").touch()
+    with pytest.raises(StoreRejectedError, match="Not a directory"):
+        open_blocking_store(tmp_path / "file").check()
