@@ -142,7 +142,7 @@ class DirectoryStore:
             try:
                 self._write(temporary, content)
                 yield temporary
-            except Exception:
+            except (OSError, StoreUnavailableError, StoreRejectedError):
                 with suppress(OSError):
                     self._files.remove(temporary)
                 raise
