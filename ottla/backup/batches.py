@@ -1,12 +1,13 @@
 """Turns the stored batches of a partition into those of a restored log. No I/O.
 
-A backup has the batches as the leader had them. Three steps follow, each a generator:
+A backup has the batches as the leader had them. Two steps follow, each a generator:
 
 * :func:`up_to` ends the log, and leaves no transaction open. For a restore up to a point in time,
   it also aborts transactions with a later commit marker. All markers of a transaction have the same
   time, so the outcome is the same in all partitions.
 * :func:`committed`, only for a running cluster, removes aborted records, markers and producer ids.
-* :func:`contiguous` fills the missing offsets with empty batches, as compaction does.
+
+Then :func:`ottla.storage.chunks.batches.contiguous` fills the missing offsets with empty batches.
 
 Records are decoded only in markers, and in a batch that is divided by the start or end of the log.
 """
@@ -15,12 +16,11 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import pairwise
 from typing import Final
 
 from msgspec import Struct
 
-from ottla.backup.manifest import Chunk, PartitionBackup
+from ottla.backup.manifest import PartitionBackup
 from ottla.model.ids import NO_PRODUCER_ID
 from ottla.model.limits import MIB, RESTORED_OFFSETS_PER_REQUEST_MAX
 from ottla.model.replacing import replace
@@ -33,10 +33,11 @@ from ottla.record.batch import (
     with_header,
 )
 from ottla.record.compression import Buffer
-from ottla.record.keys import record_ends
-from ottla.record.records import iterate_records, record_bytes
-from ottla.record.rewriting import gap, with_records
+from ottla.record.records import iterate_records
+from ottla.record.rewriting import gap
 from ottla.record.transaction_markers import MarkerRecord, marker_batch, read_marker
+from ottla.storage.chunks.batches import batches_in, commit_time_ms, only_offsets
+from ottla.storage.chunks.chunk import Chunk
 
 RUN_BYTES_MAX: Final = 4 * MIB
 """Bytes that are appended at a time, unless one batch is larger."""
@@ -57,41 +58,6 @@ class Cut(Struct, frozen=True, kw_only=True):
     end_offset: int
     unknown_outcomes: tuple[range, ...] = ()
     """Skipped offsets that may have had markers. Transactions that are open there are aborted."""
-
-
-def batches_in(content: Buffer) -> Iterator[RecordBatch]:
-    """Yield batches one at a time; a list of small ones would be many times their size."""
-    view, position = memoryview(content), 0
-    while position < len(view):
-        batch = RecordBatch.at(view, position)
-        yield batch
-        position += batch.view.nbytes
-
-
-def commit_time_ms(batch: RecordBatch) -> int | None:
-    """Return when the transaction of a commit marker was decided; ``None`` for any other batch."""
-    header = batch.header
-    if not header.is_control or read_marker(batch).aborted:
-        return None
-    # LogAppendTime replaces the maximum timestamp. Compaction, much later, replaces the base.
-    return header.max_timestamp if header.has_delete_horizon else header.base_timestamp
-
-
-def only_offsets(batch: RecordBatch, offsets: range) -> RecordBatch | None:
-    """Return a batch without its records outside ``offsets``; ``None`` if none is left."""
-    records = record_bytes(batch)
-    spans = pairwise([0, *record_ends(records, batch.header.record_count)])
-    kept = [
-        span
-        for span, record in zip(spans, iterate_records(batch), strict=True)
-        if record.offset in offsets
-    ]
-    if not kept:
-        return None
-    shorter = with_records(batch, records, kept, horizon_ms=None)
-    header = shorter.header
-    delta = min(header.last_offset, offsets.stop - 1) - header.base_offset
-    return with_header(replace(header, last_offset_delta=delta), shorter.records)
 
 
 def find_cut(
@@ -239,26 +205,6 @@ def _without_producer(batch: RecordBatch) -> RecordBatch:
         base_sequence=NO_SEQUENCE,
     )
     return with_header(header, batch.records)
-
-
-def contiguous(batches: Iterable[RecordBatch], offsets: range) -> Iterator[RecordBatch]:
-    """Yield the batches, and empty ones for those of ``offsets`` that they do not cover."""
-    position = offsets.start
-    leader_epoch: int | None = None
-    for batch in batches:
-        header = batch.header
-        if position < header.base_offset:
-            epoch = header.partition_leader_epoch if leader_epoch is None else leader_epoch
-            yield from _gaps(position, header.base_offset, epoch)
-        yield batch
-        position, leader_epoch = header.next_offset, header.partition_leader_epoch
-    yield from _gaps(position, offsets.stop, leader_epoch or 0)
-
-
-def _gaps(offset: int, end_offset: int, leader_epoch: int) -> Iterator[RecordBatch]:
-    for start in range(offset, end_offset, RESTORED_OFFSETS_PER_REQUEST_MAX):
-        end = min(end_offset, start + RESTORED_OFFSETS_PER_REQUEST_MAX)
-        yield gap(start, end, leader_epoch=leader_epoch)
 
 
 def runs(batches: Iterable[RecordBatch]) -> Iterator[list[RecordBatch]]:

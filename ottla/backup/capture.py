@@ -23,7 +23,7 @@ from ottla.backup.cut import ClusterCut, Cutter, Metadata
 from ottla.backup.errors import BackupError
 from ottla.backup.leaders import Leaders, for_each
 from ottla.backup.maintenance import Advance
-from ottla.backup.manifest import Manifest, PartitionBackup, StoredFile, TopicBackup
+from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
 from ottla.backup.store import BackupStore
 from ottla.client.admin.admin import Admin
 from ottla.model.errors import OffsetOutOfRangeError, OttlaError
@@ -32,6 +32,7 @@ from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
 from ottla.model.topic_names import TRANSACTION_STATE
 from ottla.model.wording import named
+from ottla.storage.chunks.chunk import StoredFile
 
 ROUNDS_MAX: Final = 10
 """Rounds of one backup. Each is shorter than the previous one, so a third is already rare."""

@@ -23,19 +23,22 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from ottla.backup.batches import batches_in
-from ottla.backup.chunks import BackupFiles, ChunkWriter, identity_of
+from ottla.backup.chunks import BackupFiles, NewFile
 from ottla.backup.cut import Counted
+from ottla.backup.errors import BackupError
 from ottla.backup.leaders import Leaders
 from ottla.backup.maintenance import Advance
-from ottla.backup.manifest import Chunk, PartitionBackup
+from ottla.backup.manifest import PartitionBackup
 from ottla.backup.store import BackupStore
 from ottla.client.addresses import Address
 from ottla.client.rpc import error_from_message
 from ottla.grpc_common.fields import take_field
-from ottla.model.errors import OffsetNotAvailableError, OffsetOutOfRangeError
+from ottla.model.errors import CorruptMessageError, OffsetNotAvailableError, OffsetOutOfRangeError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import FETCH_RESPONSE_BYTES_MAX
+from ottla.storage.chunks.batches import batches_in
+from ottla.storage.chunks.chunk import Chunk
+from ottla.storage.chunks.writer import ChunkWriter, identity_of
 from ottla.v1 import log_pb2
 
 SMALL_CHUNK_RATIO: Final = 1 / 8
@@ -136,7 +139,7 @@ class PartitionCopier:
         return identity_of(next(batches_in(content)).header) == last
 
     async def _copy_range(
-        self, partition: TopicPartition, offsets: range, writer: ChunkWriter
+        self, partition: TopicPartition, offsets: range, writer: ChunkWriter[NewFile]
     ) -> None:
         """Fetch the next response while the previous one is written."""
         fetch = partial(self._fetch, partition, max_bytes=FETCH_RESPONSE_BYTES_MAX)
@@ -152,6 +155,11 @@ class PartitionCopier:
         except OffsetOutOfRangeError:
             await self._files.run(writer.abandon)
             raise
+        except CorruptMessageError as error:
+            raise BackupError(
+                f"{partition}: {error}, so it was damaged on its way from the broker; check the "
+                "network and the memory of both machines, and retry"
+            ) from error
         finally:
             fetching.cancel()
             await asyncio.gather(fetching, return_exceptions=True)

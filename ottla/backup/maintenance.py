@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from ottla.backup.errors import BackupError, DamagedBackupError
-from ottla.backup.manifest import StoredFile
 from ottla.backup.store import BackupStore
+from ottla.storage.chunks.chunk import StoredFile
 
 Advance = Callable[[int, int], None]
 """Called with the records and the bytes that were processed since the last call."""

@@ -11,45 +11,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from hashlib import sha256
-from typing import Annotated, Final
+from typing import Final
 from uuid import UUID
 
 import msgspec
-from msgspec import Meta, Struct
+from msgspec import Struct
+
+from ottla.storage.chunks.chunk import Chunk, LastBatch, StoredFile
 
 FORMAT_VERSION: Final = 1
-
-_FileName = Annotated[str, Meta(pattern=r"^[0-9]+/[0-9]+\.(log|metadata)$")]
-
-
-class StoredFile(Struct, frozen=True, kw_only=True):
-    """A file below ``data/``. It never changes."""
-
-    name: _FileName
-    size_bytes: int
-    crc32c: int
-
-
-class Chunk(Struct, frozen=True, kw_only=True):
-    """The batches in a range of offsets, except those without records."""
-
-    file: StoredFile
-    start_offset: int
-    end_offset: int
-    records: int
-    """Including aborted records, but not transaction markers."""
-    max_timestamp_ms: int
-    has_transactions: bool
-    first_commit_ms: int | None
-    """The earliest time of its commit markers."""
-
-
-class LastBatch(Struct, frozen=True):
-    """Identifies a batch. If the cluster no longer has it, the logs may differ before it too."""
-
-    last_offset: int
-    leader_epoch: int
-    crc32c: int
 
 
 class PartitionBackup(Struct, frozen=True, kw_only=True):

@@ -23,7 +23,7 @@ from uuid import UUID, uuid5
 
 from msgspec import Struct
 
-from ottla.backup.manifest import Manifest, StoredFile
+from ottla.backup.manifest import Manifest
 from ottla.controller.placement import place
 from ottla.controller.snapshot import decode_snapshot
 from ottla.controller.state import MetadataState
@@ -40,6 +40,7 @@ from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicIm
 from ottla.model.metadata_levels import SCHEMAS
 from ottla.model.registry import NUMBER_MAX, Registry
 from ottla.model.replacing import replace
+from ottla.storage.chunks.chunk import StoredFile
 from ottla.storage.uuid_text import uuid_to_text
 
 PRODUCER_IDS_SKIPPED: Final = 10**9

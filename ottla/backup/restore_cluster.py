@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Final, NoReturn
 from uuid import UUID
 
-from ottla.backup.batches import contiguous, records_in, runs
+from ottla.backup.batches import records_in, runs
 from ottla.backup.errors import BackupError, using_files
 from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import PartitionBackup, TopicBackup
@@ -37,6 +37,7 @@ from ottla.model.image import ClusterImage
 from ottla.model.limits import MIB
 from ottla.model.wording import named
 from ottla.runtime.files import FileSystem
+from ottla.storage.chunks.batches import contiguous
 from ottla.storage.directory.claim import make_directory_durably
 from ottla.storage.directory.log_creation import NewLog
 from ottla.storage.directory.log_manager import LogManager

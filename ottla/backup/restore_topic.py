@@ -20,7 +20,7 @@ from typing import Final, TypeVar
 
 from msgspec import Struct
 
-from ottla.backup.batches import Cut, committed, contiguous, outcomes_of, records_in, runs
+from ottla.backup.batches import Cut, committed, outcomes_of, records_in, runs
 from ottla.backup.errors import BackupError
 from ottla.backup.leaders import PARTITIONS_AT_ONCE, Leaders, for_each
 from ottla.backup.maintenance import Advance
@@ -41,6 +41,7 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.record.batch import RecordBatch
+from ottla.storage.chunks.batches import contiguous
 from ottla.v1.backups_pb2 import RestoreBatchesRequest
 
 CLEAN_UP_TIMEOUT_S: Final = 5.0

@@ -7,10 +7,10 @@ from concurrent.futures import Executor, Future
 from contextlib import contextmanager
 from itertools import dropwhile
 
-from ottla.backup.batches import Cut, batches_in, find_cut, up_to
+from ottla.backup.batches import Cut, find_cut, up_to
 from ottla.backup.errors import BackupError, DamagedBackupError
 from ottla.backup.maintenance import Advance
-from ottla.backup.manifest import Chunk, Manifest, PartitionBackup, StoredFile, TopicBackup
+from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
 from ottla.backup.metadata import decode_metadata
 from ottla.backup.store import BackupStore
 from ottla.config.settings import SETTINGS
@@ -19,6 +19,8 @@ from ottla.model.replacing import replace
 from ottla.model.topic_names import CONSUMER_OFFSETS, INTERNAL_TOPICS
 from ottla.model.wording import duration, named
 from ottla.record.batch import RecordBatch
+from ottla.storage.chunks.batches import batches_in
+from ottla.storage.chunks.chunk import Chunk, StoredFile
 
 
 class Selection:

@@ -21,17 +21,12 @@ from pathlib import Path
 from typing import Final
 
 from ottla.backup.errors import BackupError, DamagedBackupError, using_files
-from ottla.backup.manifest import (
-    FORMAT_VERSION,
-    Manifest,
-    StoredFile,
-    decode_manifest,
-    encode_manifest,
-)
+from ottla.backup.manifest import FORMAT_VERSION, Manifest, decode_manifest, encode_manifest
 from ottla.model.limits import MIB
 from ottla.model.wording import named
 from ottla.record.checksum import crc32c
 from ottla.runtime.files import FileSystem
+from ottla.storage.chunks.chunk import StoredFile
 from ottla.storage.directory.claim import make_directory_durably
 
 FORMAT_FILE: Final = "ottla-backup"

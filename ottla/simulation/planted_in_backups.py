@@ -8,11 +8,12 @@ from uuid import UUID
 from ottla.backup.capture import Capture
 from ottla.backup.copying import Copied, PartitionCopier, Wanted
 from ottla.backup.cut import ClusterCut, Cutter, Metadata
-from ottla.backup.manifest import Chunk, Manifest, StoredFile
+from ottla.backup.manifest import Manifest
 from ottla.client.offset_lookup import LATEST
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
+from ottla.storage.chunks.chunk import Chunk, StoredFile
 
 
 class _IgnoresCommits(Cutter):

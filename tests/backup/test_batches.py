@@ -2,22 +2,16 @@
 
 import pytest
 
-from ottla.backup.batches import (
-    commit_time_ms,
-    committed,
-    contiguous,
-    find_cut,
-    outcomes_of,
-    runs,
-    up_to,
-)
-from ottla.backup.manifest import Chunk, PartitionBackup, StoredFile
+from ottla.backup.batches import committed, find_cut, outcomes_of, runs, up_to
+from ottla.backup.manifest import PartitionBackup
 from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, crc_matches, with_header, with_log_append_time
 from ottla.record.builder import BatchBuilder
 from ottla.record.compression import Codec
 from ottla.record.records import iterate_records
 from ottla.record.transaction_markers import MarkerRecord, marker_batch, read_marker
+from ottla.storage.chunks.batches import commit_time_ms, contiguous
+from ottla.storage.chunks.chunk import Chunk, StoredFile
 
 BACKUP_MS = 1_000
 

@@ -12,7 +12,7 @@ from typing import Final
 
 from ottla.backup import maintenance
 from ottla.backup.errors import DamagedBackupError
-from ottla.backup.manifest import Chunk, Manifest
+from ottla.backup.manifest import Manifest
 from ottla.backup.store import BackupStore
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
@@ -23,6 +23,7 @@ from ottla.model.wording import as_size, counted, named, plural
 from ottla.runtime.memory import keep_freed_memory
 from ottla.runtime.posix import PosixFileSystem
 from ottla.runtime.read_only import ReadOnlyFileSystem
+from ottla.storage.chunks.chunk import Chunk
 
 _ONLY_THE_OWNER: Final = 0o077
 

@@ -1,0 +1,162 @@
+"""Cuts a range of a partition's batches into chunks, and checks every batch on the way."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Generic, Protocol, TypeVar
+
+from ottla.model.errors import CorruptMessageError
+from ottla.model.ids import NO_TIMESTAMP_MS
+from ottla.record.batch import BatchHeader, RecordBatch, crc_matches
+from ottla.runtime.files import Buffer
+from ottla.storage.chunks.batches import batches_in, commit_time_ms, only_offsets
+from ottla.storage.chunks.chunk import Chunk, LastBatch, StoredFile
+
+
+class ChunkFile(Protocol):
+    """A chunk that is being written."""
+
+    @property
+    def size_bytes(self) -> int:
+        """The bytes written so far."""
+
+    def append(self, buffers: Sequence[Buffer]) -> None:
+        """Write at the end."""
+
+
+F = TypeVar("F", bound=ChunkFile)
+
+
+class ChunkFiles(Protocol[F]):
+    """Where chunks are written."""
+
+    @property
+    def chunk_bytes(self) -> int:
+        """A chunk ends once it has this size."""
+
+    def create(self, suffix: str) -> F:
+        """Begin a file."""
+
+    def finish(self, new: F) -> StoredFile:
+        """End a file."""
+
+    def discard(self, new: F) -> None:
+        """Give up a file."""
+
+
+def identity_of(header: BatchHeader) -> LastBatch:
+    """Return what identifies a batch in its log."""
+    return LastBatch(header.last_offset, header.partition_leader_epoch, header.crc)
+
+
+class ChunkWriter(Generic[F]):
+    """Writes one range of a partition's offsets as chunks."""
+
+    def __init__(
+        self,
+        files: ChunkFiles[F],
+        offsets: range,
+        *,
+        new_from: int = 0,
+        leaves_out: Callable[[BatchHeader], bool] = lambda _header: False,
+    ) -> None:
+        """Records at and after offset ``new_from`` are counted separately."""
+        self.chunks: list[Chunk] = []
+        self.last_batch: LastBatch | None = None
+        self.old_records = 0
+        """Records before ``new_from``, without markers."""
+        self.new_records = 0
+        """Records from ``new_from`` on, with markers."""
+        self._files = files
+        self._offsets = offsets
+        self._new_from = new_from
+        self._leaves_out = leaves_out
+        self._file: F | None = None
+        self._begin_chunk(offsets.start)
+
+    def _begin_chunk(self, start_offset: int) -> None:
+        self._start_offset = start_offset
+        self._records = 0
+        self._max_timestamp_ms = NO_TIMESTAMP_MS
+        self._has_transactions = False
+        self._first_commit_ms: int | None = None
+
+    def add(self, content: memoryview, next_offset: int) -> tuple[int, int]:
+        """Store the batches before ``next_offset``; return how many records and bytes were stored.
+
+        Raises:
+            CorruptMessageError: a batch is damaged.
+        """
+        records_before = self._records
+        buffers = self._kept(content)
+        file = self._file = self._file or self._files.create("log")
+        if buffers:
+            file.append(buffers)
+        stored = self._records - records_before, sum(map(len, buffers))
+        if next_offset >= self._offsets.stop or file.size_bytes >= self._files.chunk_bytes:
+            self._end_chunk(file, min(next_offset, self._offsets.stop))
+        return stored
+
+    def abandon(self) -> None:
+        """Give up the unfinished chunk."""
+        if self._file is not None:
+            self._files.discard(self._file)
+            self._file = None
+
+    def _kept(self, view: memoryview) -> list[Buffer]:
+        """Check and count the batches, and return the bytes of those to store."""
+        kept: list[Buffer] = []
+        start = position = 0
+        last: BatchHeader | None = None
+        for batch in batches_in(view):
+            header = batch.header
+            if header.base_offset >= self._offsets.stop:
+                break
+            if not crc_matches(batch):
+                raise CorruptMessageError(
+                    f"the batch at offset {header.base_offset} does not match its checksum"
+                )
+            end = position + batch.view.nbytes
+            is_wanted = header.record_count and not self._leaves_out(header)
+            if is_wanted and header.base_offset >= self._offsets.start:
+                self._count(batch)
+            else:
+                kept.append(view[start:position])
+                start = end
+                # Records before the log start offset were deleted.
+                if is_wanted and (rest := only_offsets(batch, self._offsets)):
+                    self._count(rest)
+                    kept.append(rest.view)
+            position, last = end, header if header.record_count else last
+        if last is not None:
+            self.last_batch = identity_of(last)
+        return [buffer for buffer in (*kept, view[start:position]) if buffer]
+
+    def _count(self, batch: RecordBatch) -> None:
+        header = batch.header
+        records = header.record_count
+        self._max_timestamp_ms = max(self._max_timestamp_ms, header.max_timestamp)
+        if header.base_offset >= self._new_from:
+            self.new_records += records
+        if header.is_transactional:
+            self._has_transactions = True
+        if not header.is_control:
+            self._records += records
+            self.old_records += records if header.base_offset < self._new_from else 0
+        elif (at_ms := commit_time_ms(batch)) is not None:
+            self._first_commit_ms = min(at_ms, self._first_commit_ms or at_ms)
+
+    def _end_chunk(self, file: F, end_offset: int) -> None:
+        self._file = None
+        self.chunks.append(
+            Chunk(
+                file=self._files.finish(file),
+                start_offset=self._start_offset,
+                end_offset=end_offset,
+                records=self._records,
+                max_timestamp_ms=self._max_timestamp_ms,
+                has_transactions=self._has_transactions,
+                first_commit_ms=self._first_commit_ms,
+            )
+        )
+        self._begin_chunk(end_offset)
