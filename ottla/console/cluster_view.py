@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import Count
-from ottla.client.admin.sizes import with_sizes
+from ottla.client.admin.sizes import archived_bytes, uploads_behind, with_sizes
 from ottla.client.admin.stalled_brokers import describe_if_stalled
 from ottla.client.admin.values import (
     BrokerAddress,
@@ -38,6 +38,8 @@ class TopicRow(NamedTuple):
     """``None``: not counted, or a partition is unavailable."""
     offline: int
     under_replicated: int
+    archived_bytes: int = 0
+    uploads_behind: str = ""
 
 
 class BrokerRow(NamedTuple):
@@ -96,6 +98,8 @@ def topic_row(topic: TopicDescription, records: Count | None) -> TopicRow:
         records=records,
         offline=sum(part.leader == NO_BROKER for part in parts),
         under_replicated=sum(map(is_under_replicated, parts)),
+        archived_bytes=archived_bytes(topic),
+        uploads_behind=uploads_behind(topic),
     )
 
 

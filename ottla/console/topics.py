@@ -63,7 +63,11 @@ COLUMNS: Final[Mapping[str, Callable[[Listed], Any]]] = {
     "size": lambda each: each.topic.amount.bytes,
     "rate": lambda each: (each.rate or NOTHING).records,
     "bytes": lambda each: (each.rate or NOTHING).bytes,
-    "trouble": lambda each: (each.topic.offline, each.topic.under_replicated),
+    "trouble": lambda each: (
+        each.topic.offline,
+        each.topic.under_replicated,
+        bool(each.topic.uploads_behind),
+    ),
 }
 """The sort keys. A leading ``-`` in the address reverses the order."""
 
@@ -190,6 +194,7 @@ async def partitions_page(page: Page) -> Response:
         rows=rows,
         counts={each.partition: count for each, count in (await logs.count(bounds)).items()},
         count=len(topic.partitions),
+        is_archived=any(each.archive for each in topic.partitions),
     )
 
 
@@ -216,6 +221,8 @@ def status_of(partition: PartitionDescription, least_in_sync: int) -> tuple[str,
         return "bad", "under-replicated", f"{not_in_sync}: writes with acks=all are rejected"
     if is_under_replicated(partition):
         return "warn", "under-replicated", not_in_sync
+    if partition.archive is not None and partition.archive.is_behind:
+        return "warn", "archiving behind", partition.archive.backlog
     if partition.adding_replicas or partition.removing_replicas:
         adding = partition.adding_replicas
         return "warn", "reassigning", f"to broker {named(adding)}" if adding else ""

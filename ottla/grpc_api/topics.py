@@ -2,18 +2,25 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
 from typing import TYPE_CHECKING
 
 from ottla.cluster.api.services import Services, TopicDescription
 from ottla.controller.requests import NewPartitions, NewTopic
 from ottla.grpc_api.calls import Calls
 from ottla.grpc_common.errors import to_message
+from ottla.model.administration import ArchiveStatus
 from ottla.model.errors import OttlaError, Result
 from ottla.v1 import topics_pb2, topics_pb2_grpc
 from ottla.wire.schema import NO_UUID
 
 if TYPE_CHECKING:
     from ottla.grpc_common.errors import Context
+
+
+def archive_message(status: ArchiveStatus | None) -> topics_pb2.ArchiveStatus | None:
+    """Convert the status of a partition's archive, if it has one."""
+    return None if status is None else topics_pb2.ArchiveStatus(**asdict(status))
 
 
 def describe(
@@ -41,6 +48,7 @@ def describe(
                 adding_replicas=part.image.adding_replicas,
                 removing_replicas=part.image.removing_replicas,
                 offline_reason=part.offline_reason,
+                archive=archive_message(part.archive),
             )
             for part in result.partitions
         ],

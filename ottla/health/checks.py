@@ -24,6 +24,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     cluster_checks.check_partitions,
     cluster_checks.check_placement,
     cluster_checks.check_kept_records,
+    cluster_checks.check_archive,
     machine_checks.check_addresses,
     machine_checks.check_disks,
     machine_checks.check_shared_disks,

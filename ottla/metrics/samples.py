@@ -7,6 +7,8 @@ from typing import NamedTuple
 
 from msgspec import Struct, field
 
+from ottla.model.administration import ArchiveStatus
+
 
 class PartitionSample(Struct, frozen=True, kw_only=True):
     """One hosted partition at the moment of looking."""
@@ -22,6 +24,7 @@ class PartitionSample(Struct, frozen=True, kw_only=True):
     is_leader: bool
     is_under_replicated: bool
     is_under_min_insync: bool = False
+    archive: ArchiveStatus | None = None
 
 
 class DirectorySample(Struct, frozen=True, kw_only=True):

@@ -46,6 +46,7 @@ def state_gauges(sample: BrokerSample) -> Iterable[Metric]:
     yield from _cluster_gauges(sample.cluster)
     yield from _partition_totals(sample.partitions)
     yield from _partition_gauges(sample.partitions)
+    yield from _archive_gauges(sample.partitions)
     yield from _directory_gauges(sample.directories)
     yield from _group_gauges(sample.groups)
     yield from _lag_gauges(sample.groups)
@@ -109,6 +110,24 @@ def _partition_gauges(partitions: Sequence[PartitionSample]) -> Iterable[Metric]
         )
         for label, partition in zip(labels, partitions, strict=True):
             family.add_metric(label, getattr(partition, name))
+        yield family
+
+
+_ARCHIVE_GAUGES: Final = (
+    ("archived_bytes", "archived_bytes", "Size of the partition's archive, from its leader."),
+    ("upload_waiting_bytes", "waiting_bytes", "Size of the segments that wait to be archived."),
+    ("upload_is_behind", "is_behind", "1 if archiving fails, or a segment has waited 10 minutes."),
+)
+
+
+def _archive_gauges(partitions: Sequence[PartitionSample]) -> Iterable[Metric]:
+    archived = [((p.topic, str(p.partition)), p.archive) for p in partitions if p.archive]
+    for name, attribute, help_text in _ARCHIVE_GAUGES:
+        family = GaugeMetricFamily(
+            f"ottla_partition_{name}", help_text, labels=("topic", "partition")
+        )
+        for label, status in archived:
+            family.add_metric(label, getattr(status, attribute))
         yield family
 
 

@@ -197,7 +197,7 @@ class KeptTruncation(_message.Message):
     def __init__(self, path: _Optional[str] = ..., partition: _Optional[str] = ..., first_offset: _Optional[int] = ..., size_bytes: _Optional[int] = ...) -> None: ...
 
 class HostedPartition(_message.Message):
-    __slots__ = ("topic", "partition", "size_bytes", "segments", "log_start_offset", "log_end_offset", "durable_end_offset", "high_watermark", "compaction")
+    __slots__ = ("topic", "partition", "size_bytes", "segments", "log_start_offset", "log_end_offset", "durable_end_offset", "high_watermark", "compaction", "archive")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -207,6 +207,7 @@ class HostedPartition(_message.Message):
     DURABLE_END_OFFSET_FIELD_NUMBER: _ClassVar[int]
     HIGH_WATERMARK_FIELD_NUMBER: _ClassVar[int]
     COMPACTION_FIELD_NUMBER: _ClassVar[int]
+    ARCHIVE_FIELD_NUMBER: _ClassVar[int]
     topic: str
     partition: int
     size_bytes: int
@@ -216,7 +217,8 @@ class HostedPartition(_message.Message):
     durable_end_offset: int
     high_watermark: int
     compaction: CompactionProgress
-    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., size_bytes: _Optional[int] = ..., segments: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., log_end_offset: _Optional[int] = ..., durable_end_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., compaction: _Optional[_Union[CompactionProgress, _Mapping]] = ...) -> None: ...
+    archive: _topics_pb2.ArchiveStatus
+    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., size_bytes: _Optional[int] = ..., segments: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., log_end_offset: _Optional[int] = ..., durable_end_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., compaction: _Optional[_Union[CompactionProgress, _Mapping]] = ..., archive: _Optional[_Union[_topics_pb2.ArchiveStatus, _Mapping]] = ...) -> None: ...
 
 class CompactionProgress(_message.Message):
     __slots__ = ("clean_bytes", "cleanable_bytes", "finished_at_ms")

@@ -19,7 +19,9 @@ from ottla.health.checks import examine
 from ottla.health.facts import Answered, Backlog, Endpoint, Facts
 from ottla.health.finding import Finding, Severity
 from ottla.model.administration import (
+    ArchiveStatus,
     BrokerDescription,
+    HostedPartition,
     LogDirectory,
     Machine,
     QuorumDescription,
@@ -422,3 +424,32 @@ def test_full_disk_is_not_predicted_from_minutes_of_data() -> None:
 
 def test_broker_that_the_user_may_not_describe_is_not_reported_as_down() -> None:
     assert examine(replace(SOUND, answers={}, hidden_brokers=frozenset(range(3)))) == []
+
+
+def archiving(*, free=500 * GB, **changes):
+    """Broker 0 leads web-0, which is archived."""
+    status = replace(ArchiveStatus(9 * GB, 900, 800, 2 * GB, 5_000, ""), **changes)
+    hosted = HostedPartition(TopicPartition("web", 0), 3 * GB, 3, 0, 999, 999, 999, archive=status)
+    answer = answered(0)
+    directory = LogDirectory("/data", None, 1000 * GB, free, (hosted,))
+    answer = replace(answer, broker=replace(answer.broker, log_directories=(directory,)))
+    return replace(SOUND, answers={**SOUND.answers, 0: answer})
+
+
+def test_an_upload_in_progress_is_not_a_finding():
+    assert examine(archiving()) == []
+
+
+def test_a_segment_that_has_waited_ten_minutes_for_its_upload_is_a_warning():
+    finding = only(archiving(waiting_ms=600_000))
+
+    assert (finding.check, finding.topics) == ("archive", ("web",))
+    assert finding.problem.startswith("Archiving of web-0 is behind (2.0 GB waiting for 10 min")
+
+
+def test_a_failed_upload_is_reported_at_once_with_its_reason():
+    assert "no such bucket" in only(archiving(upload_error="no such bucket")).problem
+
+
+def test_advice_for_a_full_disk_does_not_shorten_the_retention_of_an_archive():
+    assert "--config local.retention.ms=" in only(archiving(free=50 * GB)).command

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import asdict
 from datetime import UTC, datetime
 from typing import Final, TypeAlias
 
@@ -13,9 +14,10 @@ from ottla.cli.output import ByteCount, print_facts, print_json, print_table, sa
 from ottla.client.admin import consequences
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import Count, records_of_topics
-from ottla.client.admin.sizes import compaction_of, with_sizes
+from ottla.client.admin.sizes import archived_bytes, compaction_of, uploads_behind, with_sizes
 from ottla.client.admin.values import CreatedTopic, NewTopic, PartitionDescription, TopicDescription
 from ottla.model.administration import (
+    ArchiveStatus,
     CompactionProgress,
     ConfigChange,
     ConfigEntry,
@@ -33,6 +35,8 @@ Progress: TypeAlias = Mapping[TopicPartition, CompactionProgress]
 PARTITION_COLUMNS: Final = ("partition", "leader", "replicas", "in sync", "start", "end", "size")
 COMPACTION_COLUMNS: Final = ("dirty", "cleanable", "compacted")
 """The uncompacted part as a ratio and a size, and when the last compaction finished."""
+ARCHIVE_COLUMNS: Final = ("archived", "local from", "to upload")
+"""The archive's size, the first offset on the leader's disk, and the closed segments that wait."""
 
 
 def create(
@@ -100,11 +104,15 @@ def list_(connection: Connection, *, internal: bool, as_json: bool) -> None:
             "offsets"
         )
     records = {name: count.records for name, count in counts.items() if count is not None}
-    rows = [
+    topics.sort(key=lambda topic: topic.name)
+    rows: list[tuple[object, ...]] = [
         (t.name, len(t.partitions), _replicas(t), records.get(t.name), _size_bytes(t))
-        for t in sorted(topics, key=lambda topic: topic.name)
+        for t in topics
     ]
-    columns = ("topic", "partitions", "replicas", "records", "bytes")
+    columns: tuple[str, ...] = ("topic", "partitions", "replicas", "records", "bytes")
+    if any(archived := [archived_bytes(topic) for topic in topics]):
+        columns += ("archived",)
+        rows = [(*row, ByteCount(each)) for row, each in zip(rows, archived, strict=True)]
     if as_json:
         print_json([dict(zip(columns, row, strict=True)) for row in rows])
     else:
@@ -140,7 +148,15 @@ def describe(connection: Connection, names: Sequence[str], *, as_json: bool) -> 
                 (*row, *_compaction_cells(progress.get(TopicPartition(topic.name, each.partition))))
                 for row, each in zip(rows, topic.partitions, strict=True)
             ]
+        elif any(each.archive for each in topic.partitions):
+            columns = (*PARTITION_COLUMNS[:-1], "local", *ARCHIVE_COLUMNS)
+            rows = [
+                (*row, *_archive_cells(each.archive))
+                for row, each in zip(rows, topic.partitions, strict=True)
+            ]
         print_table(columns, rows)
+        if behind := uploads_behind(topic):
+            say(f"warning: {behind}")
 
 
 def alter(
@@ -258,6 +274,17 @@ def _compaction_cells(progress: CompactionProgress | None) -> Sequence[object]:
     )
 
 
+def _archive_cells(status: ArchiveStatus | None) -> Sequence[object]:
+    """Return what belongs under :data:`ARCHIVE_COLUMNS`."""
+    if status is None:
+        return "?", "?", "?"
+    return (
+        ByteCount(status.archived_bytes),
+        status.local_start_offset,
+        ByteCount(status.waiting_bytes),
+    )
+
+
 def _replica(partition: PartitionDescription, broker_id: int) -> str:
     """Return a replica's broker, with a sign where a reassignment brings it or takes it away."""
     if broker_id in partition.adding_replicas:
@@ -288,6 +315,8 @@ def _as_document(
                 "compaction": _compaction_document(
                     progress.get(TopicPartition(topic.name, each.partition))
                 ),
+                "archive": each.archive
+                and {**asdict(each.archive), "is_behind": each.archive.is_behind},
             }
             for each in topic.partitions
         ],

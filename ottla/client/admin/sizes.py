@@ -11,9 +11,15 @@ from dataclasses import replace
 from typing import Protocol
 
 from ottla.client.admin.values import PartitionDescription, TopicDescription
-from ottla.model.administration import BrokerDescription, CompactionProgress, HostedPartition
+from ottla.model.administration import (
+    ArchiveStatus,
+    BrokerDescription,
+    CompactionProgress,
+    HostedPartition,
+)
 from ottla.model.errors import OttlaError
 from ottla.model.ids import NO_BROKER, TopicPartition
+from ottla.model.wording import named
 
 Hosted = dict[TopicPartition, HostedPartition]
 
@@ -52,6 +58,28 @@ async def with_sizes(
         )
         for topic in topics
     ]
+
+
+def archived_bytes(topic: TopicDescription) -> int:
+    """Return the size of a topic's archive, as far as :func:`with_sizes` has learned it."""
+    return sum(each.archive.archived_bytes for each in topic.partitions if each.archive)
+
+
+def uploads_behind(topic: TopicDescription) -> str:
+    """Describe the uploads of a topic that are behind; empty if there are none."""
+    return describe_uploads(
+        {TopicPartition(topic.name, each.partition): each.archive for each in topic.partitions}
+    )
+
+
+def describe_uploads(statuses: Mapping[TopicPartition, ArchiveStatus | None]) -> str:
+    """Name the partitions whose uploads are behind, and the worst backlog; empty if none is."""
+    behind = {name: status for name, status in statuses.items() if status and status.is_behind}
+    if not behind:
+        return ""
+    name, worst = max(behind.items(), key=lambda it: (bool(it[1].upload_error), it[1].waiting_ms))
+    which = "" if len(behind) == 1 else f"{name} has "
+    return f"archiving of {named(sorted(behind))} is behind ({which}{worst.backlog})"
 
 
 async def compaction_of(
@@ -96,4 +124,5 @@ def _completed(topic: str, partition: PartitionDescription, hosted: Hosted) -> P
         log_start_offset=found.log_start_offset,
         high_watermark=found.high_watermark,
         size_bytes=found.size_bytes,
+        archive=found.archive,
     )

@@ -40,7 +40,7 @@ from ottla.cluster.api.transactions import TransactionMarkersService, Transactio
 from ottla.controller.requests import CreatedTopic, NewPartitions, NewTopic
 from ottla.coordinator.requests import GroupListing, GroupRequest, ListGroups
 from ottla.metrics.history import History
-from ottla.model.administration import BrokerDescription, RecentChange
+from ottla.model.administration import ArchiveStatus, BrokerDescription, RecentChange
 from ottla.model.errors import OttlaError, Result
 from ottla.model.ids import (
     BrokerId,
@@ -200,6 +200,8 @@ class PartitionFetched(Struct, frozen=True):
     """For readers of committed records: those in :attr:`records`, by their first offsets."""
     has_empty_batches: bool = False
     """False if all batches that were read have records."""
+    is_downloading: bool = False
+    """The next records are on their way from the archive; their arrival wakes the reader."""
 
 
 class FetchFailed(Struct, frozen=True):
@@ -317,6 +319,9 @@ class SpecialPosition(Enum):
     EARLIEST = "earliest"
     LATEST = "latest"
     MAX_TIMESTAMP = "max timestamp"
+    EARLIEST_LOCAL = "earliest local"
+    LATEST_ARCHIVED = "latest archived"
+    EARLIEST_UNARCHIVED = "earliest unarchived"
 
 
 class FirstFrom(Struct, frozen=True):
@@ -424,6 +429,7 @@ class PartitionDescription(Struct, frozen=True):
     size_bytes: int
     offline_reason: str = ""
     """Why it has no leader, if that is for the log that this broker has."""
+    archive: ArchiveStatus | None = None
 
 
 class TopicDescription(Struct, frozen=True):

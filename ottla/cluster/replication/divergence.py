@@ -19,7 +19,7 @@ from __future__ import annotations
 
 from ottla.model.errors import OffsetOutOfRangeError
 from ottla.model.ids import LeaderEpoch, Offset
-from ottla.storage.log.leader_epochs import EpochEnd
+from ottla.storage.log.leader_epochs import EpochEnd, LeaderEpochs
 from ottla.storage.log.log import PartitionLog
 
 
@@ -54,14 +54,21 @@ def divergence(
         )
     if last_fetched_epoch is None:
         return None
-    latest = log.leader_epochs.latest
+    return epoch_divergence(log.leader_epochs, end_offset, fetch_offset, last_fetched_epoch)
+
+
+def epoch_divergence(
+    epochs: LeaderEpochs, end_offset: Offset, fetch_offset: Offset, last_fetched_epoch: LeaderEpoch
+) -> EpochEnd | None:
+    """Compare as :func:`divergence` does, with a log that ``epochs`` wrote up to ``end_offset``."""
+    latest = epochs.latest
     if latest is None:
         # Nothing is left of what was written here. Below our start nothing is compared any more.
         ours = EpochEnd(last_fetched_epoch, end_offset)
     elif last_fetched_epoch > latest.epoch:
         ours = EpochEnd(latest.epoch, end_offset)
     else:
-        found = log.leader_epochs.end_offset_for(last_fetched_epoch, end_offset)
+        found = epochs.end_offset_for(last_fetched_epoch, end_offset)
         assert found is not None, (last_fetched_epoch, latest)
         ours = found
     if ours.epoch == last_fetched_epoch and fetch_offset <= ours.end_offset:

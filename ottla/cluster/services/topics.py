@@ -149,6 +149,7 @@ class BrokerTopicsService:
             Offset(hosted.log_start_offset),
             Offset(hosted.high_watermark),
             hosted.size_bytes,
+            archive=hosted.archive,
         )
 
     def _why_nowhere(self) -> StorageError | None:

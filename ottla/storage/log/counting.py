@@ -193,23 +193,8 @@ class _Counter:
         if batches:
             end = min(end, batches[-1][1].next_offset)
         aborted = AbortedTransactions(self._aborted(batches, start, end))
-        records, first_offset = 0, None
-        for position, header in batches:
-            if header.is_control or not header.record_count or aborted.has(header):
-                continue
-            offsets: Sequence[int] = range(
-                max(start, header.base_offset), min(end, header.next_offset)
-            )
-            count = len(offsets) if _is_dense(header) else header.record_count
-            if not _is_dense(header) and len(offsets) <= header.last_offset_delta:
-                content = memoryview(read_bytes(segment.log, position, header.size_bytes))
-                kept = iterate_records(RecordBatch.of(header, content))
-                offsets = [record.offset for record in kept if start <= record.offset < end]
-                count = len(offsets)
-            records += count
-            if first_offset is None and count:
-                first_offset = offsets[0]
-        return CountedRun(end, records, first_offset)
+        wanted = [(position, header) for position, header in batches if not aborted.has(header)]
+        return count_batches(segment, wanted, start, end)
 
     def _aborted(self, batches: _Batches, start: int, end: int) -> Iterator[Aborted]:
         if self._with_aborted or not any(header.is_transactional for _, header in batches):
@@ -222,6 +207,25 @@ class _Counter:
                 first_offset=each.first_offset,
                 last_offset=each.last_offset,
             )
+
+
+def count_batches(segment: Segment, batches: _Batches, start: int, end: int) -> CountedRun:
+    """Count the records of ``batches`` from offset ``start`` to before ``end``."""
+    records, first_offset = 0, None
+    for position, header in batches:
+        if header.is_control or not header.record_count:
+            continue
+        offsets: Sequence[int] = range(max(start, header.base_offset), min(end, header.next_offset))
+        count = len(offsets) if _is_dense(header) else header.record_count
+        if not _is_dense(header) and len(offsets) <= header.last_offset_delta:
+            content = memoryview(read_bytes(segment.log, position, header.size_bytes))
+            kept = iterate_records(RecordBatch.of(header, content))
+            offsets = [record.offset for record in kept if start <= record.offset < end]
+            count = len(offsets)
+        records += count
+        if first_offset is None and count:
+            first_offset = offsets[0]
+    return CountedRun(end, records, first_offset)
 
 
 def _is_dense(header: BatchHeader) -> bool:

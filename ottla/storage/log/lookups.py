@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset
@@ -23,10 +23,11 @@ from ottla.storage.segment.transaction_index import AbortedTransaction
 
 
 def offset_for_timestamp(
-    state: LogState, timestamp_ms: int, *, end_offset: Offset
+    state: LogState, timestamp_ms: int, *, start_offset: int = 0, end_offset: Offset
 ) -> FoundRecord | None:
     """Find a record; see :meth:`ottla.storage.log.log.PartitionLog.offset_for_timestamp`."""
-    start_offset, end_offset = state.log_start_offset, min(end_offset, Offset(state.log_end_offset))
+    start_offset = max(start_offset, state.log_start_offset)
+    end_offset = min(end_offset, Offset(state.log_end_offset))
     *closed, active = state.segments.from_offset(start_offset)
     try:
         for segment in (*closed, active):
@@ -68,42 +69,47 @@ def first_record_from(state: LogState, offset: int, *, end_offset: Offset) -> Fo
     return None
 
 
-def record_with_max_timestamp(state: LogState, *, end_offset: Offset) -> FoundRecord | None:
+def record_with_max_timestamp(
+    state: LogState, *, start_offset: int = 0, end_offset: Offset
+) -> FoundRecord | None:
     """Find a record; see :meth:`ottla.storage.log.log.PartitionLog.record_with_max_timestamp`."""
-    start_offset: int = state.log_start_offset
-    end_offset = min(end_offset, state.log_end_offset)
-    best: tuple[TimestampOffset, Segment] | None = None
+    offsets = range(
+        max(start_offset, state.log_start_offset), min(end_offset, state.log_end_offset)
+    )
     try:
-        first, *others = state.segments.from_offset(start_offset)
-        left, start_offset = latest_of_cut_batch(
-            first, start_offset=start_offset, end_offset=end_offset, closed=bool(others)
-        )
-        *closed, active = first, *others
-        for segment in (*closed, active):
-            if segment.base_offset >= end_offset:
-                break
-            largest = largest_timestamp(
-                segment,
-                start_offset=max(start_offset, segment.base_offset),
-                end_offset=end_offset,
-                closed=segment is not active,
-            )
-            if largest is not None and (
-                best is None or largest.timestamp_ms > best[0].timestamp_ms
-            ):
-                best = largest, segment
-        if best is None or (left is not None and left.timestamp_ms >= best[0].timestamp_ms):
-            return left
-        largest, segment = best
-        return record_with(
-            segment,
-            largest,
-            start_offset=max(start_offset, segment.base_offset),
-            end_offset=end_offset,
-            closed=segment is not active,
-        )
+        return latest_record(state.segments.from_offset(offsets.start), offsets)
     except OSError as error:
         raise reading_failed(state, error) from error
+
+
+def latest_record(segments: Sequence[Segment], offsets: range) -> FoundRecord | None:
+    """Find the record with the largest timestamp; the first segment has the first offset."""
+    end_offset, last = offsets.stop, segments[-1]
+    best: tuple[TimestampOffset, Segment] | None = None
+    left, start_offset = latest_of_cut_batch(
+        segments[0], start_offset=offsets.start, end_offset=end_offset, closed=len(segments) > 1
+    )
+    for segment in segments:
+        if segment.base_offset >= end_offset:
+            break
+        largest = largest_timestamp(
+            segment,
+            start_offset=max(start_offset, segment.base_offset),
+            end_offset=end_offset,
+            closed=segment is not last,
+        )
+        if largest is not None and (best is None or largest.timestamp_ms > best[0].timestamp_ms):
+            best = largest, segment
+    if best is None or (left is not None and left.timestamp_ms >= best[0].timestamp_ms):
+        return left
+    largest, segment = best
+    return record_with(
+        segment,
+        largest,
+        start_offset=max(start_offset, segment.base_offset),
+        end_offset=end_offset,
+        closed=segment is not last,
+    )
 
 
 def aborted_transactions(
