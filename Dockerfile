@@ -6,7 +6,7 @@ WORKDIR /build
 RUN python -m venv --without-pip /opt/ottla
 # What it depends on changes less often than it does itself: a layer of its own.
 COPY pyproject.toml constraints.txt ./
-RUN python -c "import tomllib; project = tomllib.load(open('pyproject.toml', 'rb'))['project']; print(*project['dependencies'], *project['optional-dependencies']['schemas'], sep='\n')" > requirements.txt \
+RUN python -c "import tomllib; project = tomllib.load(open('pyproject.toml', 'rb'))['project']; print(*project['dependencies'], *project['optional-dependencies']['buckets'], *project['optional-dependencies']['schemas'], sep='\n')" > requirements.txt \
  && pip --python /opt/ottla/bin/python install --no-cache-dir --no-compile -c constraints.txt -r requirements.txt
 COPY README.md LICENSE ./
 COPY ottla ottla

@@ -13,7 +13,7 @@ SITE := .venv/.site
 # A skipped test is reported as "not run", with exit status 77.
 PYTEST := $(PY) -m pytest -q --no-skips
 # These have targets of their own.
-APART := browser comparison containers deploy monitoring streams tidy
+APART := browser buckets comparison containers deploy monitoring streams tidy
 IN_TESTS := $(APART:%=--ignore=tests/%) tests
 
 # Tests start hundreds of processes. Where images set this, each would compile the package anew.
@@ -102,6 +102,15 @@ containers: $(READY) ## docker-compose.yml as it is, plain and with TLS, and a b
 deploy: $(READY)     ## the Helm chart in a real API server, and three servers under systemd; needs root and micromamba
 	@scripts/setup-deploy || [ $$? = 77 ]
 	@$(PYTEST) tests/deploy
+
+.PHONY: buckets seaweedfs
+buckets: $(READY)    ## backups and the archive in SeaweedFS and Azurite; needs micromamba and npm
+	@scripts/setup-buckets azurite || [ $$? = 77 ]
+	@$(PYTEST) tests/buckets
+
+seaweedfs: $(READY)  ## an S3 store on loopback to try buckets with, until Ctrl-C; needs micromamba
+	@scripts/setup-buckets
+	@$(PY) -m compat.object_stores
 
 fuzz: $(READY)       ## damaged frames for the codec of Kafka's protocol
 	@$(PY) -m tests.wire.fuzz --seconds 15

@@ -17,14 +17,17 @@ from ottla.model.errors import InvalidConfigError
 
 SCHEMES: Final = ("s3", "gs", "az")
 
+_PORT: Final = r"(:([0-5]?[0-9]{1,4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5]))?"
+ENDPOINT: Final = re.compile(
+    rf"https?://(\w[\w.-]*|\[[0-9a-fA-F:.]+\]){_PORT}(/[\w./-]*)?", re.ASCII
+)
+
 _URL: Final = re.compile(r"([A-Za-z][A-Za-z0-9+.-]*)://([^/?]*)([^?]*)(?:\?(.*))?", re.DOTALL)
 _MISTYPED: Final = re.compile(r"(s3|gs|az):", re.IGNORECASE)
 _BUCKET: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*")
 _PREFIX_PART: Final = re.compile(r"(?!\.\.?$)[A-Za-z0-9._=+,:!()-]+")
 _OPTIONS: Final = {
-    "endpoint": re.compile(
-        r"https?://([\w.-]+|\[[0-9a-fA-F:.]+\])(:[0-9]{1,5})?(/[\w./-]*)?", re.ASCII
-    ),
+    "endpoint": ENDPOINT,
     "region": re.compile(r"[A-Za-z0-9_-]+"),
     "credentials": re.compile(r"machine"),
 }

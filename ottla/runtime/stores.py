@@ -5,8 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 
 from ottla.model.store_location import parse_location
+from ottla.runtime.bucket_store import BucketStore
 from ottla.runtime.directory_store import DirectoryStore
-from ottla.runtime.objects import BlockingStore, ObjectStore, StoreRejectedError
+from ottla.runtime.objects import BlockingStore, ObjectStore
 from ottla.runtime.posix import PosixFileSystem
 from ottla.runtime.read_only import ReadOnlyFileSystem
 from ottla.runtime.threaded_store import ThreadedStore
@@ -22,4 +23,4 @@ def open_blocking_store(location: str | Path, *, read_only: bool = False) -> Blo
     parsed = location if isinstance(location, Path) else parse_location(location)
     if isinstance(parsed, Path):
         return DirectoryStore(parsed, ReadOnlyFileSystem() if read_only else PosixFileSystem())
-    raise StoreRejectedError(f"{parsed} is a bucket, which is not supported; specify a directory")
+    return BucketStore(parsed)

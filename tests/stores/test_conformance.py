@@ -1,4 +1,7 @@
-"""Every kind of object store keeps the contract of ottla.runtime.objects."""
+"""Every kind of object store keeps the contract of ottla.runtime.objects.
+
+tests/buckets runs the same tests against real servers.
+"""
 
 import asyncio
 import random
@@ -11,14 +14,16 @@ from ottla.runtime.stores import open_store
 from ottla.simulation.store import SimulatedStore
 
 
-@pytest.fixture(params=["directory", "simulated"])
+@pytest.fixture(params=["directory", "simulated", "s3", "gs"])
 def store(request, tmp_path):
     if request.param == "simulated":
         simulated = SimulatedStore()
         simulated.now_ms = int(time.time() * 1000) - simulated.wall_ms()
         opened = simulated.client()
-    else:
+    elif request.param == "directory":
         opened = open_store(tmp_path / "new" / "store")
+    else:
+        opened = open_store(request.getfixturevalue("bucket").url("a/b", scheme=request.param))
     yield opened
     opened.close()
 
