@@ -51,6 +51,7 @@ class DropsWhatItCannotApply(WatchedFollowing):
     def _append_parts(self, parts: Sequence[memoryview]) -> StorageError | None:
         machine, batches = self.machine, split_batches(b"".join(parts))
         try:
+            self._shared.directory.check_writable(sum(map(len, parts)))
             self._log.append_replicated(batches, now_ms=self._shared.clock.wall_ms())
             self._log.write_behind()
         except StorageError as error:
