@@ -12,6 +12,8 @@ from uuid import UUID
 import grpc
 from msgspec import Struct, field
 
+from ottla.cluster.archive.archiver import Archiver, ArchiveSizes
+from ottla.cluster.archive.process import UploadProcess, UploadRunner
 from ottla.cluster.compaction.process import CompactionProcess, CompactionRunner
 from ottla.cluster.controller.catch_up import MetadataCatchUp
 from ottla.cluster.controller.log_reporter import DueReports
@@ -27,6 +29,8 @@ from ottla.delivery.machine import DeliveryMachine
 from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.runtime.clock import Clock
 from ottla.runtime.files import FileSystem
+from ottla.runtime.objects import ObjectStore
+from ottla.runtime.stores import open_store
 from ottla.runtime.worker import Worker, WorkerThread
 from ottla.schemas.model import SchemaChecker
 from ottla.security.certificate_files import CertificateFiles, Current
@@ -74,6 +78,12 @@ class BrokerEnvironment(Struct, frozen=True, kw_only=True):
     producer_expiry_interval_ms: int = PRODUCER_EXPIRY_INTERVAL_MS
     compactions: Callable[[], CompactionRunner] = CompactionProcess
     """Makes what compacts logs."""
+    object_store: Callable[[str], ObjectStore] = open_store
+    """Opens the store at a location."""
+    uploads: Callable[[str], UploadRunner] = UploadProcess
+    """Makes what uploads segments to a location."""
+    archive_sizes: ArchiveSizes = ArchiveSizes()
+    archiver: type[Archiver] = Archiver
     schema_checker: Callable[[], SchemaChecker] = _schema_checker
     engine: Callable[..., RaftEngine] = RaftEngine
     partition: type[Partition] = Partition

@@ -23,6 +23,7 @@ from typing import Final
 from msgspec import Struct
 
 from ottla.config.access_settings import ACCESS_ROWS
+from ottla.config.archive_settings import ARCHIVE_ROWS
 from ottla.config.broker_setting import BrokerSetting, Section, canonical_text
 from ottla.config.compaction_settings import COMPACTION_ROWS
 from ottla.config.fill_settings import FILL_ROWS
@@ -561,6 +562,7 @@ SETTINGS: Final[Mapping[str, BrokerSetting]] = {
         *HTTP_API_ROWS,
         *REGISTRY_ROWS,
         *COMPACTION_ROWS,
+        *ARCHIVE_ROWS,
         *GROUP_ROWS,
         *SHARE_ROWS,
         *TRANSACTION_ROWS,

@@ -22,6 +22,7 @@ from ottla.config.listeners import (
     write_listeners,
 )
 from ottla.config.topic_settings import INT64_MAX, TopicSetting, canonical_value
+from ottla.model.store_location import parse_location
 
 TEXT_CHARACTERS_MAX: Final = 256
 """The name of a rack travels with every answer to a request for metadata."""
@@ -124,6 +125,18 @@ class Text(Struct, frozen=True):
 
     def canonical(self, text: str) -> str | None:
         return text if text.isprintable() and len(text) <= self.characters_max else None
+
+
+class Location(Struct, frozen=True):
+    """An object store, or nothing. An invalid one may contain a secret."""
+
+    @property
+    def takes(self) -> str:
+        return "a directory, or a URL that begins with s3://, gs:// or az://"
+
+    def canonical(self, text: str) -> str | None:
+        """Raises :exc:`InvalidConfigError` itself, because a caller would quote ``text``."""
+        return str(parse_location(text)) if text else ""
 
 
 class Secrets(Struct, frozen=True):

@@ -17,6 +17,7 @@ from msgspec import Struct, field
 
 from ottla.model.acls import Acl, AclFilter
 from ottla.model.administration import ConfigChange, PlannedMove
+from ottla.model.archive import Archive
 from ottla.model.errors import OttlaError
 from ottla.model.ids import (
     BrokerEpoch,
@@ -635,6 +636,40 @@ class ReserveSchemaIds(TypedRequest[RegistryResult], frozen=True, kw_only=True):
 
 RegistryRequest = RegisterSchema | DeleteSchemaVersions | ConfigureRegistry | ReserveSchemaIds
 
+
+# --- The archive --------------------------------------------------------------------
+
+
+class ChangeArchive(TypedRequest[None], frozen=True, kw_only=True):
+    """A leader commits the next version of an archive.
+
+    Rejected: ``UNKNOWN_TOPIC_ID``, ``FENCED_LEADER_EPOCH``, ``INVALID_UPDATE_VERSION``.
+    """
+
+    topic_id: TopicId
+    partition: int
+    leader_epoch: LeaderEpoch
+    archive: Archive
+
+
+class AdvanceArchiveStart(TypedRequest[None], frozen=True, kw_only=True):
+    """A leader deletes the archived records before an offset, or begins an archive there."""
+
+    topic_id: TopicId
+    partition: int
+    leader_epoch: LeaderEpoch
+    start_offset: Offset
+
+
+class RenewArchiveClaim(TypedRequest[None], frozen=True, kw_only=True):
+    """Record a new claim; the first one also fixes the prefix."""
+
+    prefix: str
+    claim: str
+
+
+ArchiveRequest = ChangeArchive | AdvanceArchiveStart | RenewArchiveClaim
+
 Request = (
     CreateTopics
     | DeleteTopics
@@ -669,4 +704,5 @@ Request = (
     | AlterUserCredentials
     | CatchUp
     | RegistryRequest
+    | ArchiveRequest
 )

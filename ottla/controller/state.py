@@ -19,6 +19,7 @@ from typing import Final
 
 from msgspec import Struct, field
 
+from ottla.controller.archive_records import archive_in, cluster_archive_in
 from ottla.controller.records import (
     acl_in,
     broker_in,
@@ -103,6 +104,7 @@ class Replay:
         self._group_configs = state.image.group_configs
         self._acls = state.image.acls
         self._move_goals = state.image.move_goals
+        self._archive = state.image.archive
         self._user_credentials = state.image.user_credentials
         self._client_quotas: dict[QuotaEntity, Mapping[str, float]] | None = None
         self._registry: RegistryReplay | None = None
@@ -126,6 +128,8 @@ class Replay:
             "partition_changed": self._partition_changed,
             "topic_config_changed": self._topic_config_changed,
             "topic_deleted": self._topic_deleted,
+            "archive_changed": self._archive_changed,
+            "cluster_archive_changed": self._cluster_archive_changed,
             "producer_ids_allocated": self._producer_ids_allocated,
             "feature_level": self._feature_level,
         }
@@ -170,6 +174,7 @@ class Replay:
             ),
             acls=self._acls,
             move_goals=self._move_goals,
+            archive=self._archive,
             user_credentials=self._user_credentials,
             registry=self._image.registry if self._registry is None else self._registry.registry(),
             metadata_level=self._features.get(METADATA_FEATURE, FIRST_LEVEL),
@@ -344,7 +349,19 @@ class Replay:
         assert partition.partition_epoch > before.partition_epoch, (record, before)
         new_controller_term = partition.leader != before.leader
         assert partition.leader_epoch >= before.leader_epoch + new_controller_term, (record, before)
+        if before.archive is not None:
+            partition = replace(partition, archive=before.archive)
         partitions[record.partition] = partition
+
+    def _archive_changed(self, whole: pb.MetadataRecord) -> None:
+        record = whole.archive_changed
+        partitions, archive = self._draft(record.topic_id).partitions, archive_in(record.archive)
+        assert self._archive is not None, record
+        assert archive.start_offset <= archive.end_offset, record
+        partitions[record.partition] = replace(partitions[record.partition], archive=archive)
+
+    def _cluster_archive_changed(self, whole: pb.MetadataRecord) -> None:
+        self._archive = cluster_archive_in(whole.cluster_archive_changed)
 
     def _topic_config_changed(self, whole: pb.MetadataRecord) -> None:
         record = whole.topic_config_changed

@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from ottla.model.acls import Acl
+from ottla.model.archive import Archive, ClusterArchive
 from ottla.model.ids import (
     NO_BROKER,
     NO_BROKER_EPOCH,
@@ -132,7 +133,7 @@ class PartitionImage:
     leader_epoch: LeaderEpoch
     """Rises with every change of leader."""
     partition_epoch: PartitionEpoch
-    """Rises with every change of anything here."""
+    """Rises with every change of anything here, except the archive."""
     adding_replicas: tuple[BrokerId, ...] = ()
     """Those of ``replicas`` that a reassignment under way brings."""
     removing_replicas: tuple[BrokerId, ...] = ()
@@ -146,6 +147,8 @@ class PartitionImage:
     deleted_before: int = 0
     """Records below were deleted, and a replica that an election took into the in-sync set missed
     that. Whoever leads deletes them first."""
+    archive: Archive | None = None
+    """Changes without the partition epoch; ``None`` if the partition was never archived."""
 
     @property
     def is_reassigning(self) -> bool:
@@ -235,6 +238,8 @@ class ClusterImage:
     """Schemas and their subjects."""
     move_goals: tuple[MoveGoal, ...] = ()
     """The goals that the controller moves replicas towards, sorted by key."""
+    archive: ClusterArchive | None = None
+    """``None`` until the cluster has a store and a topic to archive."""
     metadata_level: int = FIRST_LEVEL
     """What the log may hold, and brokers say to each other: :mod:`ottla.model.metadata_levels`."""
 

@@ -47,7 +47,36 @@ class SessionAnswer(_message.Message):
     def __init__(self, controller_epoch: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., fenced: _Optional[bool] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., controller_id: _Optional[int] = ..., positions: _Optional[_Iterable[_Union[SessionAnswer.Position, _Mapping]]] = ...) -> None: ...
 
 class ControllerRequest(_message.Message):
-    __slots__ = ("timeout_ms", "sender_id", "create_topics", "delete_topics", "create_partitions", "alter_topic_configs", "alter_broker_configs", "register_broker", "fence_broker", "unfence_broker", "begin_shutdown", "unregister_broker", "allocate_producer_ids", "set_feature_level", "alter_partitions", "reassign", "elect_leaders", "set_draining", "readmit_voter", "establish_cluster", "alter_client_quotas", "report_logs", "list_reported_logs", "start_moves", "cancel_moves", "describe_moves", "advance_moves", "alter_group_configs", "create_acls", "delete_acls", "alter_user_credentials", "add_voter", "remove_voter", "register_schema", "delete_schema_versions", "configure_registry", "reserve_schema_ids", "catch_up")
+    __slots__ = ("timeout_ms", "sender_id", "create_topics", "delete_topics", "create_partitions", "alter_topic_configs", "alter_broker_configs", "register_broker", "fence_broker", "unfence_broker", "begin_shutdown", "unregister_broker", "allocate_producer_ids", "set_feature_level", "alter_partitions", "reassign", "elect_leaders", "set_draining", "readmit_voter", "establish_cluster", "alter_client_quotas", "report_logs", "list_reported_logs", "start_moves", "cancel_moves", "describe_moves", "advance_moves", "alter_group_configs", "create_acls", "delete_acls", "alter_user_credentials", "add_voter", "remove_voter", "register_schema", "delete_schema_versions", "configure_registry", "reserve_schema_ids", "catch_up", "change_archive", "advance_archive_start", "renew_archive_claim")
+    class ChangeArchive(_message.Message):
+        __slots__ = ("topic_id", "partition", "leader_epoch", "archive")
+        TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+        PARTITION_FIELD_NUMBER: _ClassVar[int]
+        LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+        ARCHIVE_FIELD_NUMBER: _ClassVar[int]
+        topic_id: bytes
+        partition: int
+        leader_epoch: int
+        archive: _metadata_record_pb2.Archive
+        def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., archive: _Optional[_Union[_metadata_record_pb2.Archive, _Mapping]] = ...) -> None: ...
+    class AdvanceArchiveStart(_message.Message):
+        __slots__ = ("topic_id", "partition", "leader_epoch", "start_offset")
+        TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+        PARTITION_FIELD_NUMBER: _ClassVar[int]
+        LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+        START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+        topic_id: bytes
+        partition: int
+        leader_epoch: int
+        start_offset: int
+        def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., start_offset: _Optional[int] = ...) -> None: ...
+    class RenewArchiveClaim(_message.Message):
+        __slots__ = ("prefix", "claim")
+        PREFIX_FIELD_NUMBER: _ClassVar[int]
+        CLAIM_FIELD_NUMBER: _ClassVar[int]
+        prefix: str
+        claim: str
+        def __init__(self, prefix: _Optional[str] = ..., claim: _Optional[str] = ...) -> None: ...
     class CreateTopics(_message.Message):
         __slots__ = ("topics", "validate_only")
         class NewTopic(_message.Message):
@@ -494,6 +523,9 @@ class ControllerRequest(_message.Message):
     CONFIGURE_REGISTRY_FIELD_NUMBER: _ClassVar[int]
     RESERVE_SCHEMA_IDS_FIELD_NUMBER: _ClassVar[int]
     CATCH_UP_FIELD_NUMBER: _ClassVar[int]
+    CHANGE_ARCHIVE_FIELD_NUMBER: _ClassVar[int]
+    ADVANCE_ARCHIVE_START_FIELD_NUMBER: _ClassVar[int]
+    RENEW_ARCHIVE_CLAIM_FIELD_NUMBER: _ClassVar[int]
     timeout_ms: int
     sender_id: int
     create_topics: ControllerRequest.CreateTopics
@@ -532,7 +564,10 @@ class ControllerRequest(_message.Message):
     configure_registry: ControllerRequest.ConfigureRegistry
     reserve_schema_ids: ControllerRequest.ReserveSchemaIds
     catch_up: ControllerRequest.CatchUp
-    def __init__(self, timeout_ms: _Optional[int] = ..., sender_id: _Optional[int] = ..., create_topics: _Optional[_Union[ControllerRequest.CreateTopics, _Mapping]] = ..., delete_topics: _Optional[_Union[ControllerRequest.DeleteTopics, _Mapping]] = ..., create_partitions: _Optional[_Union[ControllerRequest.CreatePartitions, _Mapping]] = ..., alter_topic_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., alter_broker_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., register_broker: _Optional[_Union[ControllerRequest.RegisterBroker, _Mapping]] = ..., fence_broker: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., unfence_broker: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., begin_shutdown: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., unregister_broker: _Optional[_Union[ControllerRequest.UnregisterBroker, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., set_feature_level: _Optional[_Union[ControllerRequest.SetFeatureLevel, _Mapping]] = ..., alter_partitions: _Optional[_Union[ControllerRequest.AlterPartitions, _Mapping]] = ..., reassign: _Optional[_Union[ControllerRequest.Reassign, _Mapping]] = ..., elect_leaders: _Optional[_Union[ControllerRequest.ElectLeaders, _Mapping]] = ..., set_draining: _Optional[_Union[ControllerRequest.SetDraining, _Mapping]] = ..., readmit_voter: _Optional[_Union[ControllerRequest.ReadmitVoter, _Mapping]] = ..., establish_cluster: _Optional[_Union[ControllerRequest.EstablishCluster, _Mapping]] = ..., alter_client_quotas: _Optional[_Union[ControllerRequest.AlterClientQuotas, _Mapping]] = ..., report_logs: _Optional[_Union[ControllerRequest.ReportLogs, _Mapping]] = ..., list_reported_logs: _Optional[_Union[ControllerRequest.ListReportedLogs, _Mapping]] = ..., start_moves: _Optional[_Union[_cluster_pb2.StartMovesRequest, _Mapping]] = ..., cancel_moves: _Optional[_Union[_cluster_pb2.CancelMovesRequest, _Mapping]] = ..., describe_moves: _Optional[_Union[_cluster_pb2.DescribeMovesRequest, _Mapping]] = ..., advance_moves: _Optional[_Union[ControllerRequest.AdvanceMoves, _Mapping]] = ..., alter_group_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., create_acls: _Optional[_Union[ControllerRequest.CreateAcls, _Mapping]] = ..., delete_acls: _Optional[_Union[ControllerRequest.DeleteAcls, _Mapping]] = ..., alter_user_credentials: _Optional[_Union[ControllerRequest.AlterUserCredentials, _Mapping]] = ..., add_voter: _Optional[_Union[ControllerRequest.ChangeVoter, _Mapping]] = ..., remove_voter: _Optional[_Union[ControllerRequest.ChangeVoter, _Mapping]] = ..., register_schema: _Optional[_Union[ControllerRequest.RegisterSchema, _Mapping]] = ..., delete_schema_versions: _Optional[_Union[ControllerRequest.DeleteSchemaVersions, _Mapping]] = ..., configure_registry: _Optional[_Union[ControllerRequest.ConfigureRegistry, _Mapping]] = ..., reserve_schema_ids: _Optional[_Union[ControllerRequest.ReserveSchemaIds, _Mapping]] = ..., catch_up: _Optional[_Union[ControllerRequest.CatchUp, _Mapping]] = ...) -> None: ...
+    change_archive: ControllerRequest.ChangeArchive
+    advance_archive_start: ControllerRequest.AdvanceArchiveStart
+    renew_archive_claim: ControllerRequest.RenewArchiveClaim
+    def __init__(self, timeout_ms: _Optional[int] = ..., sender_id: _Optional[int] = ..., create_topics: _Optional[_Union[ControllerRequest.CreateTopics, _Mapping]] = ..., delete_topics: _Optional[_Union[ControllerRequest.DeleteTopics, _Mapping]] = ..., create_partitions: _Optional[_Union[ControllerRequest.CreatePartitions, _Mapping]] = ..., alter_topic_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., alter_broker_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., register_broker: _Optional[_Union[ControllerRequest.RegisterBroker, _Mapping]] = ..., fence_broker: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., unfence_broker: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., begin_shutdown: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., unregister_broker: _Optional[_Union[ControllerRequest.UnregisterBroker, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., set_feature_level: _Optional[_Union[ControllerRequest.SetFeatureLevel, _Mapping]] = ..., alter_partitions: _Optional[_Union[ControllerRequest.AlterPartitions, _Mapping]] = ..., reassign: _Optional[_Union[ControllerRequest.Reassign, _Mapping]] = ..., elect_leaders: _Optional[_Union[ControllerRequest.ElectLeaders, _Mapping]] = ..., set_draining: _Optional[_Union[ControllerRequest.SetDraining, _Mapping]] = ..., readmit_voter: _Optional[_Union[ControllerRequest.ReadmitVoter, _Mapping]] = ..., establish_cluster: _Optional[_Union[ControllerRequest.EstablishCluster, _Mapping]] = ..., alter_client_quotas: _Optional[_Union[ControllerRequest.AlterClientQuotas, _Mapping]] = ..., report_logs: _Optional[_Union[ControllerRequest.ReportLogs, _Mapping]] = ..., list_reported_logs: _Optional[_Union[ControllerRequest.ListReportedLogs, _Mapping]] = ..., start_moves: _Optional[_Union[_cluster_pb2.StartMovesRequest, _Mapping]] = ..., cancel_moves: _Optional[_Union[_cluster_pb2.CancelMovesRequest, _Mapping]] = ..., describe_moves: _Optional[_Union[_cluster_pb2.DescribeMovesRequest, _Mapping]] = ..., advance_moves: _Optional[_Union[ControllerRequest.AdvanceMoves, _Mapping]] = ..., alter_group_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., create_acls: _Optional[_Union[ControllerRequest.CreateAcls, _Mapping]] = ..., delete_acls: _Optional[_Union[ControllerRequest.DeleteAcls, _Mapping]] = ..., alter_user_credentials: _Optional[_Union[ControllerRequest.AlterUserCredentials, _Mapping]] = ..., add_voter: _Optional[_Union[ControllerRequest.ChangeVoter, _Mapping]] = ..., remove_voter: _Optional[_Union[ControllerRequest.ChangeVoter, _Mapping]] = ..., register_schema: _Optional[_Union[ControllerRequest.RegisterSchema, _Mapping]] = ..., delete_schema_versions: _Optional[_Union[ControllerRequest.DeleteSchemaVersions, _Mapping]] = ..., configure_registry: _Optional[_Union[ControllerRequest.ConfigureRegistry, _Mapping]] = ..., reserve_schema_ids: _Optional[_Union[ControllerRequest.ReserveSchemaIds, _Mapping]] = ..., catch_up: _Optional[_Union[ControllerRequest.CatchUp, _Mapping]] = ..., change_archive: _Optional[_Union[ControllerRequest.ChangeArchive, _Mapping]] = ..., advance_archive_start: _Optional[_Union[ControllerRequest.AdvanceArchiveStart, _Mapping]] = ..., renew_archive_claim: _Optional[_Union[ControllerRequest.RenewArchiveClaim, _Mapping]] = ...) -> None: ...
 
 class QuotaEntity(_message.Message):
     __slots__ = ("user", "client_id", "ip", "topic_prefix")

@@ -43,7 +43,7 @@ class MetadataAnswer(_message.Message):
     def __init__(self, outcome: _Optional[_Union[MetadataAnswer.Outcome, str]] = ..., version: _Optional[int] = ..., metadata_offset: _Optional[int] = ...) -> None: ...
 
 class MetadataRecord(_message.Message):
-    __slots__ = ("controller_elected", "broker_registered", "broker_fencing_changed", "topic_created", "partition_changed", "topic_deleted", "topic_config_changed", "producer_ids_allocated", "feature_level", "cluster_created", "voter_admitted", "broker_shutting_down", "broker_draining_changed", "broker_unregistered", "broker_config_changed", "client_quota_changed", "move_goal_changed", "group_config_changed", "acl_changed", "scram_credential_changed", "schema_added", "schema_retired", "schema_version_changed", "schema_settings_changed", "schema_ids_changed", "voters_changed")
+    __slots__ = ("controller_elected", "broker_registered", "broker_fencing_changed", "topic_created", "partition_changed", "topic_deleted", "topic_config_changed", "producer_ids_allocated", "feature_level", "cluster_created", "voter_admitted", "broker_shutting_down", "broker_draining_changed", "broker_unregistered", "broker_config_changed", "client_quota_changed", "move_goal_changed", "group_config_changed", "acl_changed", "scram_credential_changed", "schema_added", "schema_retired", "schema_version_changed", "schema_settings_changed", "schema_ids_changed", "voters_changed", "archive_changed", "cluster_archive_changed")
     CONTROLLER_ELECTED_FIELD_NUMBER: _ClassVar[int]
     BROKER_REGISTERED_FIELD_NUMBER: _ClassVar[int]
     BROKER_FENCING_CHANGED_FIELD_NUMBER: _ClassVar[int]
@@ -70,6 +70,8 @@ class MetadataRecord(_message.Message):
     SCHEMA_SETTINGS_CHANGED_FIELD_NUMBER: _ClassVar[int]
     SCHEMA_IDS_CHANGED_FIELD_NUMBER: _ClassVar[int]
     VOTERS_CHANGED_FIELD_NUMBER: _ClassVar[int]
+    ARCHIVE_CHANGED_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_ARCHIVE_CHANGED_FIELD_NUMBER: _ClassVar[int]
     controller_elected: ControllerElected
     broker_registered: BrokerRegistered
     broker_fencing_changed: BrokerFencingChanged
@@ -96,7 +98,9 @@ class MetadataRecord(_message.Message):
     schema_settings_changed: SchemaSettingsChanged
     schema_ids_changed: SchemaIdsChanged
     voters_changed: VotersChanged
-    def __init__(self, controller_elected: _Optional[_Union[ControllerElected, _Mapping]] = ..., broker_registered: _Optional[_Union[BrokerRegistered, _Mapping]] = ..., broker_fencing_changed: _Optional[_Union[BrokerFencingChanged, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., topic_config_changed: _Optional[_Union[TopicConfigChanged, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., feature_level: _Optional[_Union[FeatureLevel, _Mapping]] = ..., cluster_created: _Optional[_Union[ClusterCreated, _Mapping]] = ..., voter_admitted: _Optional[_Union[VoterAdmitted, _Mapping]] = ..., broker_shutting_down: _Optional[_Union[BrokerShuttingDown, _Mapping]] = ..., broker_draining_changed: _Optional[_Union[BrokerDrainingChanged, _Mapping]] = ..., broker_unregistered: _Optional[_Union[BrokerUnregistered, _Mapping]] = ..., broker_config_changed: _Optional[_Union[BrokerConfigChanged, _Mapping]] = ..., client_quota_changed: _Optional[_Union[ClientQuotaChanged, _Mapping]] = ..., move_goal_changed: _Optional[_Union[MoveGoalChanged, _Mapping]] = ..., group_config_changed: _Optional[_Union[GroupConfigChanged, _Mapping]] = ..., acl_changed: _Optional[_Union[AclChanged, _Mapping]] = ..., scram_credential_changed: _Optional[_Union[ScramCredentialChanged, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_retired: _Optional[_Union[SchemaRetired, _Mapping]] = ..., schema_version_changed: _Optional[_Union[SchemaVersionChanged, _Mapping]] = ..., schema_settings_changed: _Optional[_Union[SchemaSettingsChanged, _Mapping]] = ..., schema_ids_changed: _Optional[_Union[SchemaIdsChanged, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ...) -> None: ...
+    archive_changed: ArchiveChanged
+    cluster_archive_changed: ClusterArchiveChanged
+    def __init__(self, controller_elected: _Optional[_Union[ControllerElected, _Mapping]] = ..., broker_registered: _Optional[_Union[BrokerRegistered, _Mapping]] = ..., broker_fencing_changed: _Optional[_Union[BrokerFencingChanged, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., topic_config_changed: _Optional[_Union[TopicConfigChanged, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., feature_level: _Optional[_Union[FeatureLevel, _Mapping]] = ..., cluster_created: _Optional[_Union[ClusterCreated, _Mapping]] = ..., voter_admitted: _Optional[_Union[VoterAdmitted, _Mapping]] = ..., broker_shutting_down: _Optional[_Union[BrokerShuttingDown, _Mapping]] = ..., broker_draining_changed: _Optional[_Union[BrokerDrainingChanged, _Mapping]] = ..., broker_unregistered: _Optional[_Union[BrokerUnregistered, _Mapping]] = ..., broker_config_changed: _Optional[_Union[BrokerConfigChanged, _Mapping]] = ..., client_quota_changed: _Optional[_Union[ClientQuotaChanged, _Mapping]] = ..., move_goal_changed: _Optional[_Union[MoveGoalChanged, _Mapping]] = ..., group_config_changed: _Optional[_Union[GroupConfigChanged, _Mapping]] = ..., acl_changed: _Optional[_Union[AclChanged, _Mapping]] = ..., scram_credential_changed: _Optional[_Union[ScramCredentialChanged, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_retired: _Optional[_Union[SchemaRetired, _Mapping]] = ..., schema_version_changed: _Optional[_Union[SchemaVersionChanged, _Mapping]] = ..., schema_settings_changed: _Optional[_Union[SchemaSettingsChanged, _Mapping]] = ..., schema_ids_changed: _Optional[_Union[SchemaIdsChanged, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., archive_changed: _Optional[_Union[ArchiveChanged, _Mapping]] = ..., cluster_archive_changed: _Optional[_Union[ClusterArchiveChanged, _Mapping]] = ...) -> None: ...
 
 class ControllerElected(_message.Message):
     __slots__ = ("broker_id", "controller_epoch")
@@ -458,3 +462,69 @@ class MetadataSnapshot(_message.Message):
     version: int
     applied: _containers.RepeatedCompositeFieldContainer[MetadataSnapshot.AppliedBatch]
     def __init__(self, metadata_offset: _Optional[int] = ..., records: _Optional[_Iterable[_Union[MetadataRecord, _Mapping]]] = ..., version: _Optional[int] = ..., applied: _Optional[_Iterable[_Union[MetadataSnapshot.AppliedBatch, _Mapping]]] = ...) -> None: ...
+
+class Archive(_message.Message):
+    __slots__ = ("version", "start_offset", "end_offset", "manifest", "epochs")
+    class Entry(_message.Message):
+        __slots__ = ("name", "size_bytes", "crc32c", "height", "start_offset", "end_offset", "records", "chunk_bytes", "max_timestamp_ms", "newest_ms", "first_record_ms")
+        NAME_FIELD_NUMBER: _ClassVar[int]
+        SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+        CRC32C_FIELD_NUMBER: _ClassVar[int]
+        HEIGHT_FIELD_NUMBER: _ClassVar[int]
+        START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+        END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+        RECORDS_FIELD_NUMBER: _ClassVar[int]
+        CHUNK_BYTES_FIELD_NUMBER: _ClassVar[int]
+        MAX_TIMESTAMP_MS_FIELD_NUMBER: _ClassVar[int]
+        NEWEST_MS_FIELD_NUMBER: _ClassVar[int]
+        FIRST_RECORD_MS_FIELD_NUMBER: _ClassVar[int]
+        name: str
+        size_bytes: int
+        crc32c: int
+        height: int
+        start_offset: int
+        end_offset: int
+        records: int
+        chunk_bytes: int
+        max_timestamp_ms: int
+        newest_ms: int
+        first_record_ms: int
+        def __init__(self, name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., crc32c: _Optional[int] = ..., height: _Optional[int] = ..., start_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., records: _Optional[int] = ..., chunk_bytes: _Optional[int] = ..., max_timestamp_ms: _Optional[int] = ..., newest_ms: _Optional[int] = ..., first_record_ms: _Optional[int] = ...) -> None: ...
+    class Epoch(_message.Message):
+        __slots__ = ("epoch", "start_offset")
+        EPOCH_FIELD_NUMBER: _ClassVar[int]
+        START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+        epoch: int
+        start_offset: int
+        def __init__(self, epoch: _Optional[int] = ..., start_offset: _Optional[int] = ...) -> None: ...
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    MANIFEST_FIELD_NUMBER: _ClassVar[int]
+    EPOCHS_FIELD_NUMBER: _ClassVar[int]
+    version: int
+    start_offset: int
+    end_offset: int
+    manifest: Archive.Entry
+    epochs: _containers.RepeatedCompositeFieldContainer[Archive.Epoch]
+    def __init__(self, version: _Optional[int] = ..., start_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., manifest: _Optional[_Union[Archive.Entry, _Mapping]] = ..., epochs: _Optional[_Iterable[_Union[Archive.Epoch, _Mapping]]] = ...) -> None: ...
+
+class ArchiveChanged(_message.Message):
+    __slots__ = ("topic_id", "partition", "archive")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    ARCHIVE_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    partition: int
+    archive: Archive
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., archive: _Optional[_Union[Archive, _Mapping]] = ...) -> None: ...
+
+class ClusterArchiveChanged(_message.Message):
+    __slots__ = ("prefix", "claims", "directory_ids")
+    PREFIX_FIELD_NUMBER: _ClassVar[int]
+    CLAIMS_FIELD_NUMBER: _ClassVar[int]
+    DIRECTORY_IDS_FIELD_NUMBER: _ClassVar[int]
+    prefix: str
+    claims: _containers.RepeatedScalarFieldContainer[str]
+    directory_ids: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, prefix: _Optional[str] = ..., claims: _Optional[_Iterable[str]] = ..., directory_ids: _Optional[_Iterable[bytes]] = ...) -> None: ...

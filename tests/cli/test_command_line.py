@@ -278,6 +278,8 @@ def test_settings_are_found_by_a_part_of_their_names(capsys: CaptureFixture) -> 
     lines = capsys.readouterr().out.splitlines()
     assert [line.split("\t")[:3] for line in lines] == [
         ["delete.retention.ms", "topic", "86400000"],
+        ["local.retention.bytes", "topic", "-2"],
+        ["local.retention.ms", "topic", "-2"],
         ["retention.bytes", "topic", "-1"],
         ["retention.ms", "topic", "604800000"],
     ]

@@ -40,6 +40,8 @@ def test_defaults_are_kafkas() -> None:
         "flush.messages": "9223372036854775807",
         "flush.ms": "9223372036854775807",
         "index.interval.bytes": "4096",
+        "local.retention.bytes": "-2",
+        "local.retention.ms": "-2",
         "max.compaction.lag.ms": "9223372036854775807",
         "max.message.bytes": "1048588",
         "message.timestamp.after.max.ms": "3600000",
@@ -48,6 +50,9 @@ def test_defaults_are_kafkas() -> None:
         "min.cleanable.dirty.ratio": "0.5",
         "min.compaction.lag.ms": "0",
         "min.insync.replicas": "1",
+        "remote.log.copy.disable": "false",
+        "remote.log.delete.on.disable": "false",
+        "remote.storage.enable": "false",
         "retention.bytes": "-1",
         "retention.ms": "604800000",
         "segment.bytes": "1073741824",
@@ -184,9 +189,7 @@ def test_setting_without_effect_takes_its_default(setting: TopicSetting) -> None
     ("key", "text"),
     [
         ("compression.zstd.level", "4"),
-        ("local.retention.ms", "1000"),
         ("preallocate", "true"),
-        ("remote.storage.enable", "true"),
         ("segment.jitter.ms", "1"),
         ("message.format.version", "3.0-IV1"),
         ("confluent.tier.enable", "true"),
@@ -238,7 +241,7 @@ def test_refusal_stays_short_whatever_was_sent() -> None:
     for key, text in (("x" * 10**6, "1"), ("retention.ms", "x" * 10**6)):
         with pytest.raises(InvalidConfigError) as refused:
             canonical_value(key, text)
-        assert len(str(refused.value)) < 600
+        assert len(str(refused.value)) < 800
 
 
 def test_first_bad_setting_in_alphabetical_order_is_the_one_reported() -> None:

@@ -19,6 +19,7 @@ MAY_USE_THE_LOCAL_LOG = (
     "cluster/compaction/",
     "cluster/replication/",
     "cluster/partitions/follower.py",
+    "cluster/partitions/image_change.py",
     "cluster/partitions/maintenance.py",
     "cluster/partitions/partition.py",
     "cluster/partitions/truncation.py",

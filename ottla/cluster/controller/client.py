@@ -36,6 +36,7 @@ from ottla.config.addresses import Address
 from ottla.controller.raft.consensus import Role, RoleChanged
 from ottla.controller.requests import (
     AddVoter,
+    AdvanceArchiveStart,
     AllocateProducerIds,
     BeginShutdown,
     CancelMoves,
@@ -96,6 +97,7 @@ REPEATABLE: Final[frozenset[type]] = frozenset(
         RegisterSchema,
         ConfigureRegistry,
         ReserveSchemaIds,
+        AdvanceArchiveStart,
     }
 )
 """Requests that do no more when they are served twice than when they are served once, and whose

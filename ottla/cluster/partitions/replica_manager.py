@@ -46,6 +46,7 @@ from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.partitions.image_change import (
     Assigned,
     ImageComparison,
+    continues_archive,
     same_partitions,
     serving_brokers,
 )
@@ -75,6 +76,7 @@ DAMAGED_REPLACED = Event("replica.damaged_replaced", Severity.WARNING)
 REPAIRED = Event("replica.repaired")
 NOT_FORGOTTEN = Event("replica.damaged_not_removed", Severity.WARNING)
 LOSS_ACCEPTED = Event("replica.loss_accepted", Severity.ERROR)
+RESTARTED = Event("replica.restarted_at_archive_end", Severity.WARNING)
 PARTITION_STRAY = Event("replica.partition_stray", Severity.WARNING)
 
 LOGS_MADE_AT_ONCE_MAX: Final = 64
@@ -126,6 +128,8 @@ class ReplicaManager:
         self._offline: dict[TopicPartition, StorageError] = {}
         self._postponed: set[TopicPartition] = set()
         """The offline partitions that wait for the end of a transient failure."""
+        self._unrestarted: set[TopicPartition] = set()
+        """The partitions that have no role, because their logs could not begin anew."""
         self._may_resume = False
         self._rebuilding: set[TopicPartition] = set()
         self._leaderless: set[TopicPartition] = set()
@@ -275,7 +279,8 @@ class ReplicaManager:
         new = iter(change.new)
         while some := list(islice(new, LOGS_MADE_AT_ONCE_MAX)):
             await self._make(some, image)
-        await self._give_roles(image, comparison.touched())
+        unrestarted, self._unrestarted = sorted(self._unrestarted), set()
+        await self._give_roles(image, dict.fromkeys([*comparison.touched(), *unrestarted]))
         self._is_first = False
 
     async def _compare_incarnation(self, me: BrokerImage | None) -> None:
@@ -508,6 +513,7 @@ class ReplicaManager:
                 instruments=self._instruments.topic(topic_partition.topic),
                 known_high_watermark=self._logs.known_high_watermark(topic_partition),
             )
+            partition.archive = assigned.image.archive
             self._partitions[topic_partition] = partition
             self._by_topic_id[partition.topic_id, topic_partition.partition] = partition
             if self._logs.keeps_damaged(topic_partition):
@@ -557,7 +563,10 @@ class ReplicaManager:
             settings = self._settings.of(image.topics[topic_partition.topic], image)
             if settings is not partition.settings:
                 partition.reconfigure(settings)
-            if partition.is_truncating:
+            if part.archive != partition.archive:
+                partition.archive = part.archive
+                partition.notify_readers()
+            if partition.is_truncating or self._must_restart(partition, part, image):
                 truncating.append(partition)
             else:
                 self._give_role(partition, part, image, serving)
@@ -566,7 +575,37 @@ class ReplicaManager:
             assert part is not None
             if partition.following is not None:
                 await partition.following.truncation_finished()
-            self._give_role(partition, part, image, serving)
+            if not self._must_restart(partition, part, image) or await self._restart(
+                partition, part
+            ):
+                self._give_role(partition, part, image, serving)
+
+    def _must_restart(
+        self, partition: Partition, part: PartitionImage, image: ClusterImage
+    ) -> bool:
+        """Whether this broker is about to lead with a log that does not continue the archive."""
+        return (
+            part.archive is not None
+            and part.leader == self._broker_id
+            and self._me(image) is not None
+            and not (partition.is_leader and partition.leader.leader_epoch == part.leader_epoch)
+            and not continues_archive(partition.log, part)
+        )
+
+    async def _restart(self, partition: Partition, part: PartitionImage) -> bool:
+        """Begin the log anew at the archive's end; return whether that succeeded."""
+        assert part.archive is not None
+        self._resign(partition, part)
+        partition.rest()
+        name, offset = partition.topic_partition, part.archive.end_offset
+        emit(RESTARTED, partition=name, log_end_offset=partition.log.log_end_offset, offset=offset)
+        try:
+            await partition.restart_at(offset)
+        except StorageError as error:
+            self._context.directory.fail(error)
+            self._unrestarted.add(name)
+            return False
+        return True
 
     def _give_role(
         self,

@@ -7,7 +7,8 @@ beforehand.
 
 Deleting a prefix raises the log start offset at once, which hides the records. The response is sent
 when no crash can bring them back: when the new offset is on the disks of this broker and all
-in-sync replicas. Whole segments below it are removed later, off the event loop.
+in-sync replicas. Whole segments below it are removed later, off the event loop. If the partition
+has an archive, the controller first commits the new start.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final, Protocol, TypeVar
 
 from ottla.cluster.api.services import (
     EpochToFind,
@@ -57,6 +58,12 @@ RemoveLater = Callable[[RemovedSegments, int], None]
 """Give back the files of removed segments, after that many milliseconds and off the event loop."""
 
 
+class DeleteArchived(Protocol):
+    """Commits a new start of a partition's archive."""
+
+    async def __call__(self, partition: Partition, offset: Offset, *, timeout_ms: int) -> None: ...
+
+
 class BrokerOffsetsService:
     """See :class:`~ottla.cluster.api.services.OffsetsService`."""
 
@@ -68,6 +75,7 @@ class BrokerOffsetsService:
         clock: Clock,
         readers: Executor,
         remove_later: RemoveLater,
+        delete_archived: DeleteArchived | None = None,
     ) -> None:
         """Wire it; ``readers`` are the threads for reads that may wait for the disk."""
         self._partitions = partitions
@@ -75,6 +83,7 @@ class BrokerOffsetsService:
         self._clock = clock
         self._readers = readers
         self._remove_later = remove_later
+        self._delete_archived = delete_archived
 
     async def list_offsets(self, queries: Sequence[OffsetToFind]) -> list[Result[OffsetFound]]:
         """Answer each query.
@@ -95,7 +104,7 @@ class BrokerOffsetsService:
         """Delete below each offset; raises as :meth:`list_offsets`."""
         check_partitions([topic_partition for topic_partition, _ in before])
         deadline_ms = self._clock.now_ms() + timeout_ms
-        begun = [self._delete(topic_partition, offset) for topic_partition, offset in before]
+        begun = [await self._delete(name, offset, deadline_ms) for name, offset in before]
         return [
             each if isinstance(each, OttlaError) else await self._deleted(*each, deadline_ms)
             for each in begun
@@ -226,8 +235,8 @@ class BrokerOffsetsService:
 
     # --- Deleting ---
 
-    def _delete(
-        self, topic_partition: TopicPartition, offset: Offset
+    async def _delete(
+        self, topic_partition: TopicPartition, offset: Offset, deadline_ms: int
     ) -> Result[tuple[Partition, Offset]]:
         """Hide what is below ``offset``; return what to wait for."""
         try:
@@ -251,7 +260,12 @@ class BrokerOffsetsService:
                     f"{topic_partition}: offset {offset} is not committed; specify an offset from "
                     f"{partition.start_offset} to {high_watermark} to delete the records before it"
                 )
-            if offset > partition.start_offset:
+            if partition.archive is not None and offset > partition.archive.start_offset:
+                assert self._delete_archived is not None
+                epoch, left_ms = partition.leader.leader_epoch, deadline_ms - self._clock.now_ms()
+                await self._delete_archived(partition, offset, timeout_ms=max(1, left_ms))
+                partition.check_leader_epoch(epoch)
+            if partition.archive is not None or offset > partition.start_offset:
                 removed = partition.delete_records_before(offset)
                 if removed:
                     self._remove_later(removed, partition.settings.log.file_delete_delay_ms)

@@ -19,6 +19,7 @@ from ottla.cluster.rpc.controller_messages import (
 from ottla.controller.requests import (
     AclResult,
     AddVoter,
+    AdvanceArchiveStart,
     AdvanceMoves,
     AllocateProducerIds,
     AlterBrokerConfigs,
@@ -28,10 +29,12 @@ from ottla.controller.requests import (
     AlterPartitions,
     AlterTopicConfigs,
     AlterUserCredentials,
+    ArchiveRequest,
     Assignment,
     BeginShutdown,
     CancelMoves,
     CatchUp,
+    ChangeArchive,
     ConfigChanges,
     ConfigureRegistry,
     CreateAcls,
@@ -64,6 +67,7 @@ from ottla.controller.requests import (
     RegistryRequest,
     RegistryResult,
     RemoveVoter,
+    RenewArchiveClaim,
     ReportedLog,
     ReportLogs,
     Request,
@@ -77,6 +81,7 @@ from ottla.controller.requests import (
 )
 from ottla.model.acls import Acl, AclFilter, Operation, PatternType, Permission, ResourceType
 from ottla.model.administration import ConfigChange, ConfigOperation, PlannedMove
+from ottla.model.archive import Archive, ArchivedEpoch, ArchiveEntry
 from ottla.model.errors import (
     ERRORS_BY_CODE,
     InvalidRequestError,
@@ -125,6 +130,20 @@ CHANGES = several(
         ),
         replaces=FLAG,
     )
+)
+
+ARCHIVES = st.builds(
+    Archive,
+    version=INT64,
+    start_offset=INT64,
+    end_offset=INT64,
+    manifest=st.none()
+    | st.builds(
+        ArchiveEntry,
+        **dict.fromkeys(ArchiveEntry.__struct_fields__, INT64)
+        | {"name": TEXT, "crc32c": st.integers(0, 2**32 - 1), "height": INT32},
+    ),
+    epochs=several(st.builds(ArchivedEpoch, INT32, INT64)),
 )
 
 ACLS = several(
@@ -290,6 +309,13 @@ REQUESTS: dict[type, st.SearchStrategy[object]] = {
     CreateAcls: st.builds(CreateAcls, acls=ACLS),
     DeleteAcls: st.builds(DeleteAcls, filters=several(st.builds(AclFilter))),
     CatchUp: st.builds(CatchUp),
+    ChangeArchive: st.builds(
+        ChangeArchive, topic_id=UUIDS, partition=INT32, leader_epoch=INT32, archive=ARCHIVES
+    ),
+    AdvanceArchiveStart: st.builds(
+        AdvanceArchiveStart, topic_id=UUIDS, partition=INT32, leader_epoch=INT32, start_offset=INT64
+    ),
+    RenewArchiveClaim: st.builds(RenewArchiveClaim, prefix=TEXT, claim=TEXT),
     RegisterSchema: st.builds(
         RegisterSchema,
         subject=TEXT,
@@ -385,6 +411,7 @@ ANSWERS: dict[type, st.SearchStrategy[object]] = {
     DeleteAcls: several(st.builds(AclResult, acls=ACLS)),
     AlterUserCredentials: several(st.builds(AclResult)),
     CatchUp: st.none(),
+    **dict.fromkeys(get_args(ArchiveRequest), st.none()),
     **dict.fromkeys(
         get_args(RegistryRequest),
         st.builds(RegistryResult, versions=several(INT32), error_code=INT32, message=TEXT),

@@ -14,6 +14,7 @@ import pytest
 from ottla.cluster.rpc.controller_messages import decode_request, encode_answer, encode_request
 from ottla.controller.requests import (
     AddVoter,
+    AdvanceArchiveStart,
     AdvanceMoves,
     AllocateProducerIds,
     AlterBrokerConfigs,
@@ -27,6 +28,7 @@ from ottla.controller.requests import (
     BeginShutdown,
     CancelMoves,
     CatchUp,
+    ChangeArchive,
     ConfigChanges,
     ConfigureRegistry,
     CreateAcls,
@@ -56,6 +58,7 @@ from ottla.controller.requests import (
     RegisterBroker,
     RegisterSchema,
     RemoveVoter,
+    RenewArchiveClaim,
     ReportedLog,
     ReportLogs,
     Request,
@@ -69,6 +72,7 @@ from ottla.controller.requests import (
 )
 from ottla.model.acls import Acl, AclFilter, Operation, PatternType, Permission, ResourceType
 from ottla.model.administration import ConfigChange, ConfigOperation
+from ottla.model.archive import Archive, ArchivedEpoch
 from ottla.model.errors import InvalidRequestError
 from ottla.model.ids import (
     BrokerEpoch,
@@ -104,6 +108,20 @@ ACL: Final = Acl(
 )
 
 REQUESTS: Final[list[tuple[Any, str]]] = [
+    (RenewArchiveClaim(prefix="p", claim="c"), "0807a00102e205060a0170120163"),
+    (
+        AdvanceArchiveStart(topic_id=UUID(int=1), partition=2, leader_epoch=3, start_offset=4),
+        "0807a00102da05180a1000000000000000000000000000000001100218032004",
+    ),
+    (
+        ChangeArchive(
+            topic_id=UUID(int=1),
+            partition=2,
+            leader_epoch=3,
+            archive=Archive(version=4, start_offset=5, end_offset=6, epochs=(ArchivedEpoch(3, 5),)),
+        ),
+        "0807a00102d205240a100000000000000000000000000000000110021803220c0804100518062a0408031005",
+    ),
     (CatchUp(), "0807a00102b20300"),
     (ReserveSchemaIds(next_id=3), "0807a00102aa03020803"),
     (

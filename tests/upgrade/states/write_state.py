@@ -61,6 +61,11 @@ SETTINGS = {
     "max.compaction.lag.ms": "1000000",
     "min.compaction.lag.ms": "1000",
     "min.cleanable.dirty.ratio": "0.25",
+    "local.retention.bytes": "1",
+    "local.retention.ms": "1",
+    "remote.log.copy.disable": "true",
+    "remote.log.delete.on.disable": "true",
+    "remote.storage.enable": "true",
 }
 """One topic has each."""
 

@@ -1,0 +1,277 @@
+"""Deletes the objects that no manifest names, ``archive.delete.delay.ms`` after finding them.
+
+===================================  ===============================================================
+garbage                              found by
+===================================  ===============================================================
+expired chunks, replaced pages       the leader that committed the change
+what a crash or a failure left       a *sweep*: the leader compares a listing with the manifest, one
+                                     delay after its election or a failure, and then rarely
+deleted topics                       the controller, which lists the cluster's directory
+===================================  ===============================================================
+
+Garbage never becomes named again (:mod:`ottla.storage.chunks.names`), so an old image or a lost
+leadership does no harm. Nothing is deleted without :meth:`Claims.may_delete`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+from ottla.cluster.archive.claims import Claims
+from ottla.cluster.archive.objects import ArchivedPartition, ArchiveObjects, DamagedObjectError
+from ottla.cluster.controller.catch_up import MetadataCatchUp
+from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.partitions.replica_manager import ReplicaManager
+from ottla.model.archive import Archive, ArchiveEntry
+from ottla.model.errors import OttlaError
+from ottla.model.ids import TopicId, TopicPartition
+from ottla.runtime.clock import Clock
+from ottla.runtime.logging import Event, Severity, emit
+from ottla.runtime.objects import ObjectMissingError, StoreError
+from ottla.storage.chunks.manifest import path_to
+from ottla.storage.chunks.names import parse_name, topic_in
+
+ROUNDS_PER_DELAY: Final = 5
+"""Claims are renewed in each round, so those of a copy are seen well within the delay."""
+
+DELAYS_PER_SWEEP: Final = 288
+"""Between the sweeps of a partition without failures: a day, by default."""
+
+WAITING_MAX: Final = 100_000
+"""Objects that wait for their deletion. Further ones are left to a later sweep."""
+
+DELETED_AT_ONCE: Final = 1_000
+"""What S3 accepts in one request."""
+
+DELETION_FAILED: Final = Event("archive.deletion_failed", Severity.WARNING)
+TOPIC_DELETED: Final = Event("archive.topic_deleted")
+
+
+class _Owner(NamedTuple):
+    topic_id: TopicId
+    topic_partition: TopicPartition
+
+
+class _Garbage(NamedTuple):
+    due_ms: int
+    owner: _Owner
+    name: str
+    page: ArchiveEntry | None
+    """If everything below it is garbage too."""
+
+
+class Collector:
+    """Used on one event loop."""
+
+    def __init__(
+        self,
+        hosted: ReplicaManager,
+        objects: ArchiveObjects,
+        claims: Claims,
+        catch_up: MetadataCatchUp,
+        *,
+        clock: Clock,
+        delay_ms: int,
+    ) -> None:
+        self.problem = ""
+        """Why the last round has failed; empty if it has not."""
+        self._hosted = hosted
+        self._objects = objects
+        self._claims = claims
+        self._catch_up = catch_up
+        self._clock = clock
+        self._delay_ms = delay_ms
+        self._waiting: deque[_Garbage] = deque()
+        self._sweeps: dict[Partition, tuple[int, int]] = {}
+        """The leader epoch of each led partition, and when its sweep is due."""
+        self._deleted_topics: dict[str, int] = {}
+        """Their directories, and when they are due."""
+
+    def discard(
+        self,
+        partition: Partition,
+        dropped: Sequence[ArchiveEntry],
+        replaced: Sequence[ArchiveEntry],
+    ) -> None:
+        """Delete the garbage of a committed change; see :class:`ArchiveChange`."""
+        for entry in dropped:
+            self._add(partition, entry.name, entry if entry.height else None)
+        for entry in replaced:
+            self._add(partition, entry.name)
+
+    def sweep_soon(self, partition: Partition) -> None:
+        """Look for the garbage of a partition, after late writes have completed."""
+        if (planned := self._sweeps.get(partition)) is not None:
+            soon_ms = self._clock.now_ms() + self._delay_ms
+            self._sweeps[partition] = planned[0], min(planned[1], soon_ms)
+
+    async def run(self) -> None:
+        """Do rounds, until cancelled."""
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._renew_claims())
+            while True:
+                await asyncio.sleep(self._delay_ms / ROUNDS_PER_DELAY / 1000)
+                await self.run_due()
+
+    async def _renew_claims(self) -> None:
+        """A long sweep must not delay this. :meth:`run_due` reports the store's failures."""
+        while True:
+            await asyncio.sleep(self._delay_ms / ROUNDS_PER_DELAY / 1000)
+            if self._claims.is_renewed_here:
+                with suppress(OttlaError):
+                    await self._claims.renew()
+
+    async def run_due(self) -> None:
+        """Do one round."""
+        if self._catch_up.image.archive is None:
+            return
+        self._plan_sweeps()
+        try:
+            await self._claims.settle_creation()
+            if await self._claims.may_delete():
+                await self._delete_due()
+                await self._delete_topics()
+                await self._sweep_due()
+        except StoreError as error:
+            if not self.problem:
+                emit(DELETION_FAILED, reason=str(error))
+            self.problem = str(error)
+        except OttlaError:
+            return  # There is no controller, which is reported elsewhere.
+        else:
+            self.problem = ""
+
+    # --- Known garbage ---
+
+    def _add(self, partition: Partition, name: str, page: ArchiveEntry | None = None) -> None:
+        if len(self._waiting) >= WAITING_MAX:
+            self.sweep_soon(partition)
+            return
+        owner = _Owner(partition.topic_id, partition.topic_partition)
+        self._waiting.append(_Garbage(self._clock.now_ms() + self._delay_ms, owner, name, page))
+
+    async def _delete_due(self) -> None:
+        waiting, now_ms = self._waiting, self._clock.now_ms()
+        while waiting and waiting[0].due_ms <= now_ms:
+            await self._open_first()
+            names: list[str] = []
+            for garbage in waiting:
+                if garbage.due_ms > now_ms or garbage.page or len(names) == DELETED_AT_ONCE:
+                    break
+                names.append(f"{self._objects.directory(garbage.owner)}/{garbage.name}")
+            await self._objects.store.delete(names)
+            for _ in names:
+                waiting.popleft()
+
+    async def _open_first(self) -> None:
+        """Replace a page at the front of the queue with its entries and its own name."""
+        while (page := (first := self._waiting[0]).page) is not None:
+            try:
+                entries = await self._objects.loader(first.owner)(page)
+            except (ObjectMissingError, DamagedObjectError):
+                entries = ()
+                if (
+                    partition := self._hosted.partitions.get(first.owner.topic_partition)
+                ) is not None:
+                    self.sweep_soon(partition)
+            self._waiting[0] = first._replace(page=None)
+            self._waiting.extendleft(
+                first._replace(name=each.name, page=each if each.height else None)
+                for each in entries
+            )
+
+    # --- Deleted topics ---
+
+    async def _delete_topics(self) -> None:
+        if not self._claims.is_renewed_here:
+            return
+        prefix, now_ms = self._objects.prefix, self._clock.now_ms()
+        listed = await self._objects.store.children(prefix)
+        await self._catch_up.wait()  # so it has every topic that existed during the listing
+        known = self._catch_up.image.topic_names
+        self._deleted_topics = {
+            name: self._deleted_topics.get(name, now_ms + self._delay_ms)
+            for name in listed
+            if (topic_id := topic_in(name)) is not None and topic_id not in known
+        }
+        for name, due_ms in self._deleted_topics.items():
+            if due_ms <= now_ms and (count := await self._delete_topic(f"{prefix}/{name[:-1]}")):
+                emit(TOPIC_DELETED, topic_id=name[:-1], objects=count)
+
+    async def _delete_topic(self, directory: str) -> int:
+        count = 0
+        for partition in await self._directories_in(directory):
+            for folder in await self._directories_in(partition):
+                names = [each.name for each in await self._objects.store.list(folder)]
+                for start in range(0, len(names), DELETED_AT_ONCE):
+                    await self._objects.store.delete(names[start : start + DELETED_AT_ONCE])
+                count += len(names)
+        return count
+
+    async def _directories_in(self, directory: str) -> list[str]:
+        names = await self._objects.store.children(directory)
+        return [f"{directory}/{name[:-1]}" for name in names if name.endswith("/")]
+
+    # --- Sweeps ---
+
+    def _plan_sweeps(self) -> None:
+        before, soon_ms = self._sweeps, self._clock.now_ms() + self._delay_ms
+        self._sweeps = {}
+        for partition in self._hosted.partitions.values():
+            if partition.archive is not None and partition.is_leader:
+                new = partition.leader.leader_epoch, soon_ms
+                planned = before.get(partition, new)
+                self._sweeps[partition] = planned if planned[0] == new[0] else new
+
+    async def _sweep_due(self) -> None:
+        """A partition whose manifest is damaged does not keep the others from their turn."""
+        failure: StoreError | None = None
+        for partition, (epoch, due_ms) in list(self._sweeps.items()):
+            now_ms = self._clock.now_ms()
+            if due_ms > now_ms:
+                continue
+            self._sweeps[partition] = epoch, now_ms + DELAYS_PER_SWEEP * self._delay_ms
+            try:
+                await self._sweep(partition)
+            except StoreError as error:
+                self.sweep_soon(partition)
+                if not isinstance(error, (ObjectMissingError, DamagedObjectError)):
+                    raise
+                failure = error
+        if failure is not None:
+            raise failure
+
+    async def _sweep(self, partition: Partition) -> None:
+        directory = self._objects.directory(partition)
+        for folder in await self._directories_in(directory):
+            listed = await self._objects.store.list(folder)
+            image = self._catch_up.image
+            current = image.partition(partition.topic_partition)
+            if partition.topic_id not in image.topic_names or not current or not current.archive:
+                return
+            for number, stored in enumerate(listed, start=1):
+                name = stored.name[len(directory) + 1 :]
+                if (parsed := parse_name(name)) is None:
+                    continue
+                if (
+                    parsed.version > current.archive.version
+                    and parsed.leader_epoch >= current.leader_epoch
+                ):
+                    # It may still be committed; if not, its attempt has asked for a sweep.
+                    continue
+                if not await self._is_named(partition, current.archive, name, parsed.start_offset):
+                    self._add(partition, name)
+                if number % 100 == 0:
+                    await asyncio.sleep(0)
+
+    async def _is_named(
+        self, partition: ArchivedPartition, archive: Archive, name: str, offset: int
+    ) -> bool:
+        if archive.manifest is None:
+            return False
+        path = await path_to(archive.manifest, offset, self._objects.loader(partition))
+        return any(entry.name == name for entry in path)

@@ -1,0 +1,190 @@
+"""Cuts closed segments into chunks, and uploads them. It blocks, so a broker has a process for it.
+
+Every batch is verified, and must follow the previous one. Batches of aborted transactions are left
+out, so the archive needs no transaction index.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
+from contextlib import closing
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct
+
+from ottla.model.archive import ArchiveEntry
+from ottla.model.errors import CorruptMessageError
+from ottla.model.ids import NO_TIMESTAMP_MS
+from ottla.model.limits import MIB
+from ottla.record.batch import HEADER_BYTES, BatchHeader, TimestampType, read_header, sound_prefix
+from ottla.record.checksum import crc32c
+from ottla.runtime.files import Buffer, FileSystem
+from ottla.runtime.futures import may_go_unretrieved
+from ottla.runtime.objects import ObjectStore
+from ottla.storage.chunks.chunk import Chunk, StoredFile
+from ottla.storage.chunks.names import ObjectNames
+from ottla.storage.chunks.writer import ChunkWriter
+from ottla.storage.compaction.aborted import AbortedTransactions
+from ottla.storage.compaction.rules import Aborted, SegmentToCompact
+from ottla.storage.format import LOG_SUFFIX, segment_file
+
+CHUNK_BYTES: Final = 8 * MIB
+"""A reader downloads a whole chunk for its first record; smaller ones would cost more requests."""
+
+READ_BYTES: Final = 1 * MIB
+"""Read at a time; a chunk may exceed its size by this much, or by one batch."""
+
+PUTS_AT_ONCE: Final = 4
+"""One connection to a cloud's store carries less than 100 MB/s."""
+
+
+class UploadJob(Struct, frozen=True, kw_only=True):
+    """The offsets from ``start_offset`` to the end of the last segment."""
+
+    log_directory: str
+    segments: tuple[SegmentToCompact, ...]
+    start_offset: int
+    aborted: tuple[Aborted, ...]
+    directory: str
+    """Of the partition in the store."""
+    version: int
+    leader_epoch: int
+    unique: str
+    wall_ms: int
+    chunk_bytes: int = CHUNK_BYTES
+
+
+class GatheredChunk:
+    """A chunk in memory."""
+
+    def __init__(self) -> None:
+        self.buffers: list[Buffer] = []
+        self.size_bytes = 0
+        self.crc32c = 0
+
+    def append(self, buffers: Sequence[Buffer]) -> None:
+        for buffer in buffers:
+            self.buffers.append(buffer)
+            self.size_bytes += len(buffer)
+            self.crc32c = crc32c(buffer, self.crc32c)
+
+
+class GatheredChunks:
+    """See :class:`~ottla.storage.chunks.writer.ChunkFiles`."""
+
+    def __init__(self, chunk_bytes: int = CHUNK_BYTES) -> None:
+        self.chunk_bytes = chunk_bytes
+        self._finished: deque[GatheredChunk] = deque()
+
+    def create(self, suffix: str) -> GatheredChunk:  # noqa: ARG002
+        return GatheredChunk()
+
+    def finish(self, new: GatheredChunk) -> StoredFile:
+        self._finished.append(new)
+        return StoredFile(name="", size_bytes=new.size_bytes, crc32c=new.crc32c)
+
+    def discard(self, new: GatheredChunk) -> None:
+        pass
+
+    def take(
+        self, writer: ChunkWriter[GatheredChunk], names: ObjectNames, *, wall_ms: int
+    ) -> Iterator[tuple[ArchiveEntry, list[Buffer]]]:
+        """Yield the entries and contents of the chunks that ``writer`` has finished."""
+        while self._finished:
+            chunk, buffers = writer.chunks.pop(0), self._finished.popleft().buffers
+            yield _entry(chunk, buffers, names, wall_ms), buffers
+
+
+def _entry(
+    chunk: Chunk, buffers: Sequence[Buffer], names: ObjectNames, wall_ms: int
+) -> ArchiveEntry:
+    first_record_ms = NO_TIMESTAMP_MS
+    first = read_header(buffers[0]) if buffers else None
+    if first is not None and first.base_offset == chunk.start_offset and not first.is_control:
+        is_stamped = first.timestamp_type is TimestampType.LOG_APPEND_TIME
+        is_replaced = is_stamped or first.has_delete_horizon
+        first_record_ms = first.max_timestamp if is_replaced else first.base_timestamp
+    has_no_time = first is not None and chunk.max_timestamp_ms == NO_TIMESTAMP_MS
+    return ArchiveEntry(
+        name=names.next(chunk.start_offset, "log"),
+        size_bytes=chunk.file.size_bytes,
+        crc32c=chunk.file.crc32c,
+        height=0,
+        start_offset=chunk.start_offset,
+        end_offset=chunk.end_offset,
+        records=chunk.records,
+        chunk_bytes=chunk.file.size_bytes,
+        max_timestamp_ms=chunk.max_timestamp_ms,
+        first_record_ms=first_record_ms,
+        newest_ms=wall_ms if has_no_time else chunk.max_timestamp_ms,
+    )
+
+
+async def upload(
+    job: UploadJob,
+    *,
+    file_system: FileSystem,
+    store: ObjectStore,
+    has_read: Callable[[int], None] = lambda _size_bytes: None,
+) -> AsyncGenerator[ArchiveEntry, None]:
+    """Yield the entries of the stored chunks, in order.
+
+    Raises:
+        StoreError: the store failed.
+        OSError: a segment cannot be read; it may have been deleted.
+        OttlaError: a segment is damaged, or was truncated.
+    """
+    aborted = AbortedTransactions(job.aborted)
+
+    def leaves_out(header: BatchHeader) -> bool:
+        return header.next_offset <= job.start_offset or aborted.has(header)
+
+    names = ObjectNames(job.version, job.leader_epoch, job.unique)
+    gathered = GatheredChunks(job.chunk_bytes)
+    offsets = range(job.start_offset, job.segments[-1].next_offset)
+    writer = ChunkWriter(gathered, offsets, leaves_out=leaves_out)
+    puts: deque[tuple[ArchiveEntry, asyncio.Future[None]]] = deque()
+    try:
+        for content, next_offset in _read(job, file_system):
+            has_read(len(content))
+            if next_offset > job.start_offset:
+                writer.add(content, next_offset)
+            for entry, buffers in gathered.take(writer, names, wall_ms=job.wall_ms):
+                put = asyncio.ensure_future(store.put(f"{job.directory}/{entry.name}", buffers))
+                puts.append((entry, may_go_unretrieved(put)))
+            await asyncio.sleep(0)
+            is_last = next_offset == offsets.stop
+            while puts and (is_last or len(puts) >= PUTS_AT_ONCE or puts[0][1].done()):
+                await puts[0][1]
+                yield puts.popleft()[0]
+    finally:
+        for _, unfinished in puts:
+            unfinished.cancel()
+
+
+def _read(job: UploadJob, file_system: FileSystem) -> Iterator[tuple[memoryview, int]]:
+    """Yield runs of verified batches, each with the offset after it."""
+    read_bytes = max(HEADER_BYTES, min(READ_BYTES, job.chunk_bytes))
+    for segment in job.segments:
+        path = segment_file(Path(job.log_directory), segment.base_offset, LOG_SUFFIX)
+        position, offset = 0, segment.base_offset
+        with closing(file_system.open(path)) as file:
+            while offset < segment.next_offset:
+                content = file.read_at(position, read_bytes)
+                if len(content) >= HEADER_BYTES and (
+                    len(content) < (size_bytes := read_header(content).size_bytes) <= file.size
+                ):
+                    content = file.read_at(position, size_bytes)
+                sound = sound_prefix(
+                    content,
+                    base_offset=offset,
+                    end_offset=segment.next_offset,
+                    batches_max=len(content),
+                )
+                if sound is None or not sound[0]:
+                    raise CorruptMessageError(f"{path} has no valid batch at offset {offset}")
+                position, offset = position + sound[0], sound[1]
+                yield memoryview(content)[: sound[0]], offset

@@ -1,0 +1,30 @@
+"""The broker's settings of the archive: their rows for the table."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from ottla.config.broker_setting import BrokerSetting, Section
+from ottla.config.values import Location, Number
+
+ARCHIVE_LOCATION: Final = "archive.location"
+ARCHIVE_DELETE_DELAY: Final = "archive.delete.delay.ms"
+
+ARCHIVE_ROWS: Final = (
+    BrokerSetting(
+        key=ARCHIVE_LOCATION,
+        section=Section.STORAGE,
+        kind=Location(),
+        default="",
+        documentation="The directory or bucket of the [archive](archive.md), for topics with "
+        "remote.storage.enable. All brokers must have the same one.",
+    ),
+    BrokerSetting(
+        key=ARCHIVE_DELETE_DELAY,
+        section=Section.STORAGE,
+        kind=Number(minimum=1_000, maximum=7 * 86_400_000, unit="ms"),
+        default="300000",
+        documentation="How long objects stay in the archive after their records were deleted, so "
+        "that reads in progress can finish, and a copy of the cluster is detected first.",
+    ),
+)

@@ -1,0 +1,164 @@
+"""Changes of the archive's metadata.
+
+A leader writes new objects first, and then asks to commit their manifest. The controller accepts it
+only in the partition's current leader epoch, and only as the successor of the current manifest. So
+a deposed leader, or an attempt that was given up, leaves nothing but unnamed objects.
+
+The start moves independently of the manifest, so that records can be deleted while the store is
+unavailable. It never falls.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from ottla.config.archive_settings import ARCHIVE_LOCATION
+from ottla.config.topic_settings import effective_value, split_list
+from ottla.controller import archive_records
+from ottla.controller.decisions import Decision, decided
+from ottla.controller.requests import (
+    AdvanceArchiveStart,
+    ArchiveRequest,
+    ChangeArchive,
+    RenewArchiveClaim,
+)
+from ottla.controller.state import MetadataState
+from ottla.model.archive import Archive, ClusterArchive
+from ottla.model.errors import (
+    FencedLeaderEpochError,
+    InvalidConfigError,
+    InvalidRequestError,
+    InvalidUpdateVersionError,
+    UnknownTopicIdError,
+)
+from ottla.model.ids import Offset
+from ottla.model.image import ClusterImage, PartitionImage, TopicImage
+from ottla.model.metadata_levels import ARCHIVE, VERSIONS
+from ottla.model.replacing import replace
+from ottla.model.topic_names import INTERNAL_TOPICS
+
+CLAIMS_MAX: Final = 16
+"""Claims that the cluster remembers; the write of one may complete long after it was given up."""
+
+_ENABLE: Final = "remote.storage.enable"
+_POLICY: Final = "cleanup.policy"
+
+
+def decide_on_archive(state: MetadataState, request: ArchiveRequest) -> Decision[None]:
+    """Decide on a request of a leader, or of the broker that is the controller."""
+    image = state.image
+    if image.metadata_level < ARCHIVE:
+        raise InvalidRequestError(f"the archive needs Ottla {VERSIONS[ARCHIVE]} on all brokers")
+    if isinstance(request, RenewArchiveClaim):
+        return decided(
+            state, None, (archive_records.cluster_archive_changed(_claimed(image, request)),)
+        )
+    if image.archive is None:
+        raise InvalidRequestError("the cluster has no archive yet")
+    topic, partition = _led(image, request)
+    before = partition.archive
+    if isinstance(request, ChangeArchive):
+        after = _changed(topic, before, request.archive)
+    else:
+        start = request.start_offset
+        after = _from(before or Archive(start_offset=start, end_offset=start), start)
+    if after == before:
+        return decided(state, None)
+    record = archive_records.archive_changed(topic.topic_id, request.partition, after)
+    return decided(state, None, (record,))
+
+
+def _led(
+    image: ClusterImage, request: ChangeArchive | AdvanceArchiveStart
+) -> tuple[TopicImage, PartitionImage]:
+    topic = image.topics.get(image.topic_names.get(request.topic_id, ""))
+    if topic is None or not 0 <= request.partition < len(topic.partitions):
+        raise UnknownTopicIdError(f"topic {request.topic_id} has no partition {request.partition}")
+    partition = topic.partitions[request.partition]
+    if request.leader_epoch != partition.leader_epoch:
+        raise FencedLeaderEpochError(
+            f"{topic.name}-{request.partition} is at leader epoch {partition.leader_epoch}, not "
+            f"{request.leader_epoch}; refresh the metadata"
+        )
+    return topic, partition
+
+
+def _changed(topic: TopicImage, before: Archive | None, wanted: Archive) -> Archive:
+    if before is None or wanted.version != before.version + 1:
+        raise InvalidUpdateVersionError(
+            f"version {wanted.version} does not follow the current version of an archive of "
+            f"topic {topic.name!r}"
+        )
+    if wanted.end_offset > before.end_offset and _is_compacted(topic.configs, {}):
+        raise InvalidRequestError(f"topic {topic.name!r} is compacted, so it cannot be archived")
+    return _from(wanted, before.start_offset)
+
+
+def _from(archive: Archive, start_offset: Offset) -> Archive:
+    """Return the archive without the records before ``start_offset``, which may pass its end."""
+    start_offset = max(archive.start_offset, start_offset)
+    end_offset = max(archive.end_offset, start_offset)
+    return replace(archive, start_offset=start_offset, end_offset=end_offset)
+
+
+def _claimed(image: ClusterImage, request: RenewArchiveClaim) -> ClusterArchive:
+    before = image.archive or ClusterArchive(prefix=request.prefix)
+    if before.prefix != request.prefix:
+        raise InvalidUpdateVersionError(f"the cluster's archive is already at {before.prefix}")
+    brokers = [image.brokers[broker_id] for broker_id in sorted(image.brokers)]
+    serving = {broker.directory_id for broker in brokers if not broker.fenced}
+    # On other data directories, the cluster may be a copy; the earlier claims are its source's.
+    is_original = not before.directory_ids or not serving.isdisjoint(before.directory_ids)
+    if not serving:
+        raise InvalidRequestError("no broker is serving yet")
+    claims = (*before.claims, request.claim) if is_original else (request.claim,)
+    directory_ids = tuple(broker.directory_id for broker in brokers)
+    return replace(before, claims=claims[-CLAIMS_MAX:], directory_ids=directory_ids)
+
+
+# --- Topic settings ---
+
+
+def check_archive_settings(
+    image: ClusterImage,
+    name: str,
+    configs: Mapping[str, str],
+    *,
+    altered: Mapping[str, str | None],
+    broker_configs: Mapping[str, str],
+) -> None:
+    """Raise :exc:`InvalidConfigError` if a topic with ``configs`` could not keep its promises.
+
+    Without a store, and for settings that are not ``altered``, everything is accepted, as it was
+    by the versions without an archive.
+    """
+    has_store = image.archive is not None or bool(broker_configs.get(ARCHIVE_LOCATION))
+    if (
+        image.metadata_level < ARCHIVE
+        or not has_store
+        or altered.keys().isdisjoint((_ENABLE, _POLICY))
+    ):
+        return
+    is_enabled = configs.get(_ENABLE) == "true"
+    if is_enabled and name in INTERNAL_TOPICS:
+        raise InvalidConfigError(f"{_ENABLE} cannot be true for the internal topic {name!r}")
+    if not _is_compacted(configs, broker_configs):
+        return
+    if is_enabled:
+        raise InvalidConfigError(
+            f"topic {name!r} cannot be both compacted and archived; set {_POLICY}=delete or "
+            f"{_ENABLE}=false"
+        )
+    partitions = image.topics[name].partitions if name in image.topics else ()
+    if _POLICY in altered and any(p.archive and not p.archive.is_empty for p in partitions):
+        raise InvalidConfigError(
+            f"topic {name!r} cannot be compacted while it has archived records; set "
+            f"{_ENABLE}=false, and either wait until they have expired, or delete them "
+            "with remote.log.delete.on.disable=true"
+        )
+
+
+def _is_compacted(configs: Mapping[str, str], broker_configs: Mapping[str, str]) -> bool:
+    policy = effective_value(_POLICY, topic_configs=configs, broker_configs=broker_configs)
+    return "compact" in split_list(policy)

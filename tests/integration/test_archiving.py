@@ -1,0 +1,130 @@
+"""Real brokers move old records to a directory, and delete from it only what they may."""
+
+import asyncio
+import shutil
+import time
+
+import pytest
+
+from ottla.client import EARLIEST, Admin, NewTopic, Producer, TopicPartition
+from ottla.model.limits import MIB
+from ottla.record.batch import split_batches
+from ottla.record.records import iterate_records
+from ottla.testing.cluster_processes import ClusterProcesses
+
+pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(120)]
+
+EVENTS = TopicPartition("events", 0)
+ARCHIVED = {
+    "remote.storage.enable": "true",
+    "local.retention.ms": "500",
+    "segment.bytes": str(MIB),
+    "file.delete.delay.ms": "0",
+}
+RECORDS = 4_000
+
+
+def cluster_in(directory, store, *, size=1):
+    settings = {
+        "archive.location": str(store),
+        "archive.delete.delay.ms": "1000",
+        "log.retention.check.interval.ms": "500",
+        "broker.session.timeout.ms": "2000",
+    }
+    return ClusterProcesses(size=size, data_directory=directory, settings=settings)
+
+
+async def until(condition):
+    deadline_s = time.monotonic() + 40
+    while not condition():
+        assert time.monotonic() < deadline_s
+        await asyncio.sleep(0.05)
+
+
+def local_bytes(cluster):
+    try:
+        return sum(each.stat().st_size for each in cluster.data_directory.glob("*/events-0/*.log"))
+    except FileNotFoundError:
+        return local_bytes(cluster)
+
+
+def chunks_in(store):
+    try:
+        return sorted(store.glob("*/*/*/*/*.log"), key=lambda each: each.name)
+    except FileNotFoundError:
+        return chunks_in(store)
+
+
+def archived_numbers(store):
+    batches = (batch for each in chunks_in(store) for batch in split_batches(each.read_bytes()))
+    return [int(record.value) for batch in batches for record in iterate_records(batch)]
+
+
+async def fill(cluster):
+    async with Admin(cluster.bootstrap) as admin, Producer(cluster.bootstrap) as producer:
+        await admin.create_topics([NewTopic("events", 1, cluster.size, ARCHIVED)])
+        for number in range(RECORDS):
+            await producer.send("events", b"%01000d" % number)
+        await producer.flush()
+
+
+async def test_records_move_to_the_store_and_leave_it_when_they_are_deleted(tmp_path):
+    store = tmp_path / "store"
+    with cluster_in(tmp_path / "data", store, size=3) as cluster:
+        await fill(cluster)
+        await until(lambda: local_bytes(cluster) == 0)
+        assert archived_numbers(store) == list(range(RECORDS))
+
+        async with Admin(cluster.bootstrap) as admin:
+            assert (await admin.list_offsets({EVENTS: EARLIEST}))[EVENTS].offset == 0
+            assert await admin.delete_records({EVENTS: RECORDS}) == {EVENTS: RECORDS}
+            await until(lambda: not chunks_in(store))
+
+
+async def test_objects_of_a_deleted_topic_leave_the_store(tmp_path):
+    store = tmp_path / "store"
+    with cluster_in(tmp_path / "data", store) as cluster:
+        await fill(cluster)
+        await until(lambda: local_bytes(cluster) == 0)
+        async with Admin(cluster.bootstrap) as admin:
+            await admin.delete_topics(["events"])
+
+        await until(
+            lambda: sorted(each.name for each in store.glob("*/*")) == ["claims", "identity"]
+        )
+
+
+async def test_copy_of_a_stopped_cluster_deletes_nothing_until_the_other_claim_is_removed(tmp_path):
+    store = tmp_path / "store"
+    with cluster_in(tmp_path / "source", store) as source:
+        await fill(source)
+        await until(lambda: local_bytes(source) == 0 and any(store.glob("*/claims/*")))
+        source.stop()
+    shutil.copytree(tmp_path / "source", tmp_path / "copy")
+    claims_of_source = list(store.glob("*/claims/*"))
+
+    with cluster_in(tmp_path / "copy", store) as copy:
+        async with Admin(copy.bootstrap) as admin:
+            await admin.delete_topics(["events"])
+        await until(lambda: "another cluster uses this archive" in copy.brokers[0].stderr())
+        assert archived_numbers(store) == list(range(RECORDS))
+
+        for claim in claims_of_source:
+            claim.unlink(missing_ok=True)
+        await until(lambda: not chunks_in(store))
+
+
+async def test_broker_with_another_store_writes_nothing_there_and_keeps_its_segments(tmp_path):
+    with cluster_in(tmp_path / "data", tmp_path / "store") as cluster:
+        await fill(cluster)
+        await until(lambda: local_bytes(cluster) == 0)
+        cluster.stop()
+
+    with cluster_in(tmp_path / "data", tmp_path / "other") as cluster:
+        async with Producer(cluster.bootstrap) as producer:
+            await producer.send("events", b"new")
+        await until(lambda: "archive.upload_failed" in cluster.brokers[0].stderr())
+
+        assert "is not this cluster's archive" in cluster.brokers[0].stderr()
+        assert local_bytes(cluster) > 0
+        assert not (tmp_path / "other").exists()
