@@ -1,0 +1,13 @@
+"""Topics as tables: Arrow holds the data, and DuckDB runs the SQL.
+
+``pip install 'ottla[tables]'`` installs what this package needs.
+"""
+
+from importlib.util import find_spec
+
+if missing := [name for name in ("duckdb", "numpy", "pyarrow", "pyruhvro") if not find_spec(name)]:
+    raise ModuleNotFoundError(
+        f"SQL, DataFrames and Parquet need {', '.join(missing)}; install them with: "
+        "pip install 'ottla[tables]'",
+        name=missing[0],
+    )
