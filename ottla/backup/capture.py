@@ -10,13 +10,15 @@ copied first.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import closing, suppress
+from contextlib import closing
+from functools import partial
 from typing import ClassVar, Final
 from uuid import UUID
 
 from msgspec import Struct
 
 from ottla import __version__
+from ottla.backup.attempt import Attempt
 from ottla.backup.chunks import BackupFiles
 from ottla.backup.copying import PartitionCopier, Wanted
 from ottla.backup.cut import ClusterCut, Cutter, Metadata
@@ -50,7 +52,7 @@ async def create_backup(
     admin: Admin, store: BackupStore, *, full: bool = False, advance: Advance
 ) -> Created:
     """Add a backup to ``store``. With ``full``, reuse nothing of the previous one."""
-    return await Capture(admin, store, advance).run(full=full)
+    return await Capture(admin, Attempt(store), advance).run(full=full)
 
 
 class Capture:
@@ -59,8 +61,8 @@ class Capture:
     cutter_type: ClassVar[type[Cutter]] = Cutter
     copier_type: ClassVar[type[PartitionCopier]] = PartitionCopier
 
-    def __init__(self, admin: Admin, store: BackupStore, advance: Advance) -> None:
-        self._store = store
+    def __init__(self, admin: Admin, attempt: Attempt, advance: Advance) -> None:
+        self._attempt = attempt
         self._advance = advance
         self._leaders = Leaders(admin)
         self._cutter = self.cutter_type(self._leaders)
@@ -73,30 +75,23 @@ class Capture:
 
     async def run(self, *, full: bool) -> Created:
         """See :func:`create_backup`."""
-        store, metadata = self._store, await self._cutter.export()
-        with store.locked(create=True):
-            previous = next(store.newest_first(), None)
-            if previous is not None and previous.cluster_id != metadata.image.cluster_id:
-                raise BackupError(
-                    f"{store.directory} has backups of cluster {previous.cluster_id}, but this is "
-                    f"cluster {metadata.image.cluster_id}; use another directory"
-                )
+        metadata, attempt = await self._cutter.export(), self._attempt
+        with (
+            closing(attempt),
+            closing(BackupFiles(attempt)) as files,
+            attempt.store.interruptible(),
+        ):
+            previous = await files.run(partial(attempt.begin, metadata.image.cluster_id))
             for topic in previous.topics if previous and not full else ():
                 self._copies |= {(topic.topic_id, n): p for n, p in enumerate(topic.partitions)}
-            number = store.begin()
-            try:
-                with closing(BackupFiles(store, number)) as files:
-                    cut = await self._copy_a_cut(metadata, files)
-                    manifest = self._manifest(number, cut, await _stored(cut.metadata, files))
-                store.commit(manifest)
-            finally:
-                with suppress(BackupError):  # the next backup removes what is left
-                    store.abandon(number)
+            cut = await self._copy_a_cut(metadata, files)
+            manifest = self._manifest(attempt.number, cut, await _stored(cut.metadata, files))
+            await files.run(partial(attempt.commit, manifest))
         readable = {topic.name for topic in cut.metadata.topics()}
         return Created(manifest, sorted(cut.metadata.image.topics.keys() - readable))
 
     async def _copy_a_cut(self, metadata: Metadata, files: BackupFiles) -> ClusterCut:
-        copier = self.copier_type(self._store, files, self._leaders, self._advance)
+        copier = self.copier_type(files, self._leaders, self._advance)
         for _ in range(ROUNDS_MAX):
             cut = await self._cutter.cut(metadata, self._with_gaps)
             await self._round(cut, copier)
@@ -190,7 +185,7 @@ async def _stored(metadata: Metadata, files: BackupFiles) -> StoredFile:
         new = files.create("metadata")
         new.append([metadata.snapshot])
         stored = files.finish(new)
-        files.wait_for_syncs()
+        files.wait_for_puts()
         return stored
 
     return await files.run(write)

@@ -1,6 +1,6 @@
-"""Writes the files of one backup. Fetching, writing and syncing overlap.
+"""Writes the files of one backup. Fetching, checking and writing overlap.
 
-One thread checks and writes the fetched batches, and a few others sync the finished files.
+One thread checks the fetched batches and gathers them in memory, and others put the finished files.
 """
 
 from __future__ import annotations
@@ -9,87 +9,84 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
-from itertools import count
 from typing import Final, TypeVar
 
-from ottla.backup.errors import using_files
-from ottla.backup.store import BackupStore
+from ottla.backup.attempt import Attempt
+from ottla.model.limits import MIB
 from ottla.record.checksum import crc32c
-from ottla.runtime.files import Buffer, File
+from ottla.runtime.files import Buffer
 from ottla.storage.chunks.chunk import StoredFile
 
-SYNCS_AT_ONCE: Final = 4
-"""Files that are being synced; writing waits when there are more."""
+PUTS_AT_ONCE: Final = 16
+PUT_BYTES_AT_ONCE: Final = 45 * MIB
+"""Copying waits while more is being put. The count hides a bucket's latency for small files."""
+
+PUT_THREADS: Final = "ottla-backup-put"
 
 T = TypeVar("T")
 
 
 class NewFile:
-    """A file that is being written."""
+    """A file that is being gathered."""
 
-    def __init__(self, name: str, file: File) -> None:
-        self.name: Final = name
-        self.file: Final = file
+    def __init__(self, suffix: str) -> None:
+        self.suffix: Final = suffix
+        self.buffers: list[Buffer] = []
+        self.size_bytes = 0
         self.crc32c = 0
 
-    @property
-    def size_bytes(self) -> int:
-        """The bytes written so far."""
-        return self.file.size
-
     def append(self, buffers: Sequence[Buffer]) -> None:
-        """Write at the end, and update the checksum."""
-        self.file.append(buffers)
+        """Add at the end, and update the checksum."""
+        self.buffers += buffers
         for buffer in buffers:
+            self.size_bytes += len(buffer)
             self.crc32c = crc32c(buffer, self.crc32c)
 
 
 class BackupFiles:
     """The new files of one backup. Only :meth:`run` and :meth:`close` are called from outside."""
 
-    def __init__(self, store: BackupStore, number: int) -> None:
-        self.chunk_bytes: Final = store.chunk_bytes
-        self._store = store
-        self._number = number
-        self._serials = count()
-        self._writer = store.threads(1, "ottla-backup")
-        self._syncers = store.threads(SYNCS_AT_ONCE, "ottla-backup-sync")
-        self._syncs: deque[tuple[NewFile, Future[None]]] = deque()
-        self._open: set[NewFile] = set()
+    def __init__(self, attempt: Attempt) -> None:
+        self.attempt: Final = attempt
+        self.chunk_bytes: Final = attempt.store.chunk_bytes
+        self._writer = attempt.store.threads(1, "ottla-backup")
+        self._putters = attempt.store.threads(PUTS_AT_ONCE, PUT_THREADS)
+        self._puts: deque[tuple[int, Future[None]]] = deque()
 
     async def run(self, work: Callable[[], T]) -> T:
         """Run ``work`` on the writing thread, where it may call the methods below."""
-        with using_files(self._store.directory):
-            return await asyncio.wrap_future(self._writer.submit(work))
+        return await asyncio.wrap_future(self._writer.submit(work))
 
     def create(self, suffix: str) -> NewFile:
         """Begin a file."""
-        name, path = self._store.new_file(self._number, next(self._serials), suffix)
-        new = NewFile(name, self._store.file_system.open(path, create=True))
-        self._open.add(new)
-        return new
+        return NewFile(suffix)
 
     def finish(self, new: NewFile) -> StoredFile:
-        """End a file. It is durable after :meth:`wait_for_syncs`."""
-        self.wait_for_syncs(leave=SYNCS_AT_ONCE - 1)
-        self._syncs.append((new, self._syncers.submit(new.file.sync)))
-        return StoredFile(name=new.name, size_bytes=new.file.size, crc32c=new.crc32c)
+        """End a file. It is durable after :meth:`wait_for_puts`."""
+        puts = self._puts
+        while puts and (
+            puts[0][1].done()
+            or len(puts) >= PUTS_AT_ONCE
+            or sum(size_bytes for size_bytes, _ in puts) + new.size_bytes > PUT_BYTES_AT_ONCE
+        ):
+            self._wait_for_oldest()
+        file = self.attempt.new_file(new.suffix, new.size_bytes, new.crc32c)
+        puts.append((new.size_bytes, self._putters.submit(self.attempt.put, file, new.buffers)))
+        return file
 
     def discard(self, new: NewFile) -> None:
-        """Close a file."""
-        self._open.remove(new)
-        new.file.close()
+        """Give up a file, of which nothing was written."""
 
-    def wait_for_syncs(self, *, leave: int = 0) -> None:
-        """Return when all finished files, except the last ``leave``, are durable."""
-        while len(self._syncs) > leave:
-            new, sync = self._syncs.popleft()
-            sync.result()
-            self.discard(new)
+    def wait_for_puts(self) -> None:
+        """Return when all finished files are durable."""
+        while self._puts:
+            self._wait_for_oldest()
+
+    def _wait_for_oldest(self) -> None:
+        self._puts[0][1].result()  # a failed one stays, so that the backup cannot complete
+        self._puts.popleft()
 
     def close(self) -> None:
-        """Wait until no thread writes any more, and close all files."""
+        """Wait until no thread writes any more."""
         self._writer.shutdown(cancel_futures=True)
-        self._syncers.shutdown(cancel_futures=True)
-        for new in list(self._open):
-            self.discard(new)
+        self._putters.shutdown(cancel_futures=True)

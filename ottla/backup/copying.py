@@ -29,7 +29,6 @@ from ottla.backup.errors import BackupError
 from ottla.backup.leaders import Leaders
 from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import PartitionBackup
-from ottla.backup.store import BackupStore
 from ottla.client.addresses import Address
 from ottla.client.rpc import error_from_message
 from ottla.grpc_common.fields import take_field
@@ -68,10 +67,7 @@ class Copied(NamedTuple):
 class PartitionCopier:
     """Copies the partitions of one backup."""
 
-    def __init__(
-        self, store: BackupStore, files: BackupFiles, leaders: Leaders, advance: Advance
-    ) -> None:
-        self._store = store
+    def __init__(self, files: BackupFiles, leaders: Leaders, advance: Advance) -> None:
         self._files = files
         self._leaders = leaders
         self._advance = advance
@@ -105,7 +101,7 @@ class PartitionCopier:
         if previous is None or previous.end_offset > end_offset:
             return []
         chunks = [chunk for chunk in previous.chunks if chunk.start_offset >= offsets.start]
-        small_bytes = SMALL_CHUNK_RATIO * self._store.chunk_bytes
+        small_bytes = SMALL_CHUNK_RATIO * self._files.chunk_bytes
         if (
             chunks
             and previous.end_offset < offsets.stop
@@ -115,7 +111,7 @@ class PartitionCopier:
         if not chunks or not await self._has_last_batch(wanted, previous):
             return []
         chunks = await self._unchanged(wanted.partition, chunks)
-        return await self._files.run(lambda: [c for c in chunks if self._store.has(c.file)])
+        return [chunk for chunk in chunks if self._files.attempt.has(chunk.file)]
 
     async def _unchanged(self, partition: TopicPartition, chunks: list[Chunk]) -> list[Chunk]:
         """Return those of some consecutive chunks that equal the log; usually with one request."""

@@ -18,6 +18,14 @@ class DamagedBackupError(BackupError):
     """A file of a backup is missing, or does not match its checksum."""
 
 
+class MissingBackupError(BackupError):
+    """There is no backup of that number; it may have been pruned a moment ago."""
+
+
+class WrongLocationError(BackupError):
+    """A directory or bucket has other contents than this cluster's backups, or cannot hold them."""
+
+
 @contextmanager
 def using_files(directory: Path) -> Iterator[None]:
     """Turn the :exc:`OSError` of an operation in ``directory`` into a :exc:`BackupError`."""

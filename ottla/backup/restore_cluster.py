@@ -82,6 +82,7 @@ def restore_cluster(
                     for broker_id, directory in directories.items()
                 }
                 threads = opened.enter_context(selection.store.threads(2, "ottla-restore"))
+                opened.enter_context(selection.store.interruptible())
                 writer = _LogWriter(selection, state.image, managers, threads, now_ms, advance)
                 for topic in selection.topics:
                     writer.write_topic(topic)

@@ -131,6 +131,7 @@ async def restore_topic(
         with (
             selection.store.threads(1, "ottla-restore-reader") as reader,
             selection.store.threads(PARTITIONS_AT_ONCE, "ottla-restore") as threads,
+            selection.store.interruptible(),
         ):
             await for_each(range(len(topic.partitions)), restore)
         await _check_is_ours(admin, created)

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from itertools import dropwhile
 
 from ottla.backup.batches import Cut, find_cut, up_to
-from ottla.backup.errors import BackupError, DamagedBackupError
+from ottla.backup.errors import BackupError, DamagedBackupError, MissingBackupError
 from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
 from ottla.backup.metadata import decode_metadata
@@ -51,7 +51,7 @@ class Selection:
         self.skipped: set[StoredFile] = set()
         """Damaged chunks, whose offsets become gaps."""
         with _or_another_backup():
-            self.metadata = decode_metadata(store.read(self.manifest.metadata))
+            self.metadata = decode_metadata(bytes(store.read(self.manifest.metadata)))
 
     def skip_damaged(self, advance: Advance) -> None:
         """Read all chunks, and leave those that are damaged out of the restore."""
@@ -92,7 +92,7 @@ class Selection:
         )
         return replace(cut, unknown_outcomes=unknown_outcomes)
 
-    def _read(self, chunk: Chunk) -> bytes:
+    def _read(self, chunk: Chunk) -> memoryview:
         try:
             return self.store.read(chunk.file)
         except DamagedBackupError as error:
@@ -106,7 +106,7 @@ class Selection:
         return up_to(self._stored(chunks, cut, reader), cut)
 
     def _stored(self, chunks: Iterable[Chunk], cut: Cut, reader: Executor) -> Iterator[RecordBatch]:
-        ahead: Future[bytes] | None = None
+        ahead: Future[memoryview] | None = None
         for chunk in chunks:
             if chunk.start_offset < cut.end_offset and chunk.file not in self.skipped:
                 current, ahead = ahead, reader.submit(self._read, chunk)
@@ -232,8 +232,13 @@ def _choose(
     numbers = store.numbers()
     chosen: Manifest | None = None
     for each in reversed(numbers) if number is None else (number,):
-        with _or_another_backup():
-            manifest = store.manifest(each)
+        try:
+            with _or_another_backup():
+                manifest = store.manifest(each)
+        except MissingBackupError:
+            if number is not None or each == numbers[-1]:
+                raise
+            continue  # pruned meanwhile
         if topic is not None and manifest.topic(topic) is None:
             continue
         if until_ms is None:
@@ -244,6 +249,6 @@ def _choose(
     if chosen is not None:
         return chosen, None
     if not numbers:
-        raise BackupError(f"{store.directory} has no complete backup; check the path")
-    where = f"no backup in {store.directory} has a" if number is None else f"backup {number} has no"
+        raise BackupError(f"{store.location} has no complete backup; check the path")
+    where = f"no backup in {store.location} has a" if number is None else f"backup {number} has no"
     raise BackupError(f"{where} topic {topic!r}; check the name")

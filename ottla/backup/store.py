@@ -1,35 +1,45 @@
-"""A backup directory: its files, and the order of writes that keeps every backup whole.
+"""The backups in one directory or bucket: reading and removing them.
 
     ottla-backup                  the format's version
     000001.manifest               a backup exists if and only if its manifest does
     data/000001/000000.log        the files that backup 1 wrote; later backups may use them too
 
-A backup writes only into its own directory under ``data/``, syncs it, and then writes its manifest
-atomically. Pruning removes manifests, syncs, and then removes the files that no manifest needs. So
-a crash at any moment leaves only unused files. Both hold the directory's lock. Readers take no
-lock, so that they work on read-only media.
+A backup writes only into its own directory under ``data/``, and then creates its manifest
+(:mod:`ottla.backup.attempt`). Pruning removes manifests, and then the files that no manifest needs.
+So a crash at any moment leaves only unused files. Readers take no lock, so that they work on
+read-only media.
 """
 
 from __future__ import annotations
 
 import errno
 import re
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Sequence
 from concurrent.futures import Executor, ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Final, ParamSpec, TypeVar
 
-from ottla.backup.errors import BackupError, DamagedBackupError, using_files
-from ottla.backup.manifest import FORMAT_VERSION, Manifest, decode_manifest, encode_manifest
+from ottla.backup.calls import Calls, RetriedCalls
+from ottla.backup.errors import (
+    BackupError,
+    DamagedBackupError,
+    MissingBackupError,
+    WrongLocationError,
+)
+from ottla.backup.manifest import FORMAT_VERSION, Manifest, decode_manifest
 from ottla.model.limits import MIB
 from ottla.model.wording import named
 from ottla.record.checksum import crc32c
-from ottla.runtime.files import FileSystem
+from ottla.runtime.directory_store import DirectoryStore
+from ottla.runtime.objects import BlockingStore, ObjectMissingError, StoreError
+from ottla.runtime.stores import open_blocking_store
+from ottla.runtime.threaded_store import DaemonThreads
 from ottla.storage.chunks.chunk import StoredFile
-from ottla.storage.directory.claim import make_directory_durably
 
 FORMAT_FILE: Final = "ottla-backup"
+FORMAT: Final = f"version={FORMAT_VERSION}\n".encode()
 DATA_DIRECTORY: Final = "data"
 
 CHUNK_BYTES: Final = 8 * MIB
@@ -39,87 +49,125 @@ reads whole chunks, and the allocator reuses buffers of that size without page f
 NOT_DATA: Final = frozenset({".lock", "lost+found"})
 """A directory that has nothing else counts as empty."""
 
-_FORMAT: Final = f"version={FORMAT_VERSION}\n".encode()
+ATTEMPT_DIGITS: Final = 12
+"""In a bucket, a backup's directory has its number followed by so many random digits."""
+
+REQUESTS_AT_ONCE: Final = 64
+"""More than a command makes, so that requests that hang leave threads for the others."""
+
 _MANIFEST: Final = re.compile(r"([0-9]+)\.manifest")
-_NUMBER: Final = re.compile(r"[0-9]+")
+_DATA_FILE: Final = re.compile(r"[0-9]+/[^/]+")
+
+T = TypeVar("T")
+P = ParamSpec("P")
 
 
-@contextmanager
-def _reading(path: Path) -> Iterator[None]:
-    """Report a bad sector as damage to one file, so that the others are still read."""
-    try:
-        yield
-    except OSError as error:
-        if error.errno == errno.EIO:
-            raise DamagedBackupError(f"{path} is damaged: {error.strerror}") from error
-        raise
+def open_backups(location: str | Path, *, read_only: bool = False) -> BackupStore:
+    """Return the backups at a location; raise within seconds if it cannot be reached."""
+    objects = open_blocking_store(location, read_only=read_only)
+    objects.check()
+    if isinstance(objects, DirectoryStore):
+        return BackupStore(objects)
+    return BackupStore(objects, calls=RetriedCalls(DaemonThreads(REQUESTS_AT_ONCE, "ottla-store")))
+
+
+def manifest_name(number: int) -> str:
+    """Return the name of a backup's manifest."""
+    return f"{number:06}.manifest"
+
+
+def writer_of(name: str) -> int:
+    """Return the number of the backup that wrote a file below ``data/``, or tried to."""
+    directory = name.partition("/")[0]
+    return int(directory[:-ATTEMPT_DIGITS] if len(directory) > ATTEMPT_DIGITS else directory)
 
 
 class BackupStore:
-    """The backups in one directory. Every method waits for the disk."""
+    """See the module. Every method waits for the store."""
 
     def __init__(
         self,
-        directory: Path,
+        objects: BlockingStore,
         *,
-        file_system: FileSystem,
+        calls: Calls | None = None,
         threads: Callable[[int, str], Executor] = ThreadPoolExecutor,
         chunk_bytes: int = CHUNK_BYTES,
     ) -> None:
-        """``threads`` makes a pool of a given size and name, in which callers wait for the disk."""
+        """``threads`` makes a pool of a given size and name, in which callers wait."""
+        self.objects: Final = objects
+        self.location: Final = objects.location
+        self.is_directory: Final = isinstance(objects, DirectoryStore)
+        self.calls: Final = calls or Calls()
         self.threads: Final = threads
         self.chunk_bytes: Final = chunk_bytes
-        self.directory: Final = directory
-        self.file_system: Final = file_system
-        self._data = directory / DATA_DIRECTORY
+
+    def call(self, method: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+        """Call a method of :attr:`objects`; a failure is a :exc:`BackupError`."""
+        try:
+            return self.calls.run(partial(method, *args, **kwargs))
+        except ObjectMissingError as error:
+            raise DamagedBackupError(str(error)) from error
+        except StoreError as error:
+            raise BackupError(str(error)) from error.__cause__
+
+    @contextmanager
+    def interruptible(self) -> Iterator[None]:
+        """After a failure or Ctrl-C in the block, calls on other threads end within seconds."""
+        with ExitStack() as unless_complete:
+            unless_complete.callback(self.calls.interrupt)
+            yield
+            unless_complete.pop_all()
 
     # --- Reading ---
 
     def numbers(self) -> list[int]:
         """Return the numbers of the backups, oldest first."""
-        with using_files(self.directory):
-            self._check_format()
-            names = map(_MANIFEST.fullmatch, self.file_system.list(self.directory))
-            return sorted(int(name[1]) for name in names if name)
+        names = self.call(self.objects.children)
+        if FORMAT_FILE not in names:
+            raise WrongLocationError(
+                f"{self.location} is not a backup directory: it has no file {FORMAT_FILE}; check "
+                "the path"
+            )
+        if (found := bytes(self._get(FORMAT_FILE))) != FORMAT:
+            raise WrongLocationError(
+                f"{self.location}/{FORMAT_FILE} contains "
+                f"{found[:40].decode(errors='replace').strip()!r}, but this version of Ottla reads "
+                f"only version={FORMAT_VERSION}; use the version that wrote the backup, or a later "
+                "one"
+            )
+        return sorted(int(name[1]) for name in map(_MANIFEST.fullmatch, names) if name)
 
     def manifest(self, number: int) -> Manifest:
         """Read the manifest of one backup."""
-        path = self._manifest_path(number)
-        with using_files(self.directory):
-            if not self.file_system.exists(path):
-                raise BackupError(
-                    f"{self.directory} has no backup {number}; it has "
-                    f"{named(self.numbers()[::-1]) or 'none'}"
-                )
-            with _reading(path):
-                content = self.file_system.read(path)
+        name = manifest_name(number)
         try:
-            return decode_manifest(content)
+            return decode_manifest(bytes(self._get(name)))
+        except DamagedBackupError:
+            if number in (numbers := self.numbers()):
+                raise
+            raise MissingBackupError(
+                f"{self.location} has no backup {number}; it has {named(numbers[::-1]) or 'none'}"
+            ) from None
         except ValueError as error:
-            raise DamagedBackupError(f"{path} is damaged: {error}") from error
+            raise DamagedBackupError(f"{self.location}/{name} is damaged: {error}") from error
 
-    def newest_first(self) -> Iterator[Manifest]:
-        """Yield the manifests that are not damaged."""
-        for number in reversed(self.numbers()):
+    def newest_first(self, numbers: Sequence[int] | None = None) -> Iterator[Manifest]:
+        """Yield the manifests that are neither damaged nor pruned meanwhile."""
+        for number in reversed(self.numbers() if numbers is None else numbers):
             try:
                 yield self.manifest(number)
-            except DamagedBackupError:
+            except (DamagedBackupError, MissingBackupError):
                 continue
 
-    def read(self, file: StoredFile) -> bytes:
+    def read(self, file: StoredFile) -> memoryview:
         """Return the verified content of a file."""
-        path = self._data / file.name
-        with using_files(self.directory):
-            if not self.file_system.exists(path):
-                raise DamagedBackupError(f"{path} is missing")
-            with _reading(path), closing(self.file_system.open(path)) as opened:
-                if opened.size != file.size_bytes:
-                    raise DamagedBackupError(
-                        f"{path} is damaged: it has {opened.size} bytes, not {file.size_bytes}"
-                    )
-                content = opened.read_at(0, file.size_bytes)
+        content = self._get(f"{DATA_DIRECTORY}/{file.name}")
+        if problem := self.problem_of_size(file, len(content)):
+            raise DamagedBackupError(problem)
         if crc32c(content) != file.crc32c:
-            raise DamagedBackupError(f"{path} is damaged: it does not match its checksum")
+            raise DamagedBackupError(
+                f"{self._path_of(file)} is damaged: it does not match its checksum"
+            )
         return content
 
     def problem_of(self, file: StoredFile) -> str:
@@ -130,121 +178,54 @@ class BackupStore:
             return str(error)
         return ""
 
-    def has(self, file: StoredFile) -> bool:
-        """Return whether a file exists with the right size; its content is not read."""
-        path = self._data / file.name
-        with using_files(self.directory):
-            if not self.file_system.exists(path):
-                return False
-            with closing(self.file_system.open(path)) as opened:
-                return opened.size == file.size_bytes
+    def problem_of_size(self, file: StoredFile, size_bytes: int | None) -> str:
+        """Return the same, judging only by the size that a file has; ``None`` if it is missing."""
+        if size_bytes == file.size_bytes:
+            return ""
+        if size_bytes is None:
+            return f"{self._path_of(file)} is missing"
+        return f"{self._path_of(file)} is damaged: it has {size_bytes} bytes, not {file.size_bytes}"
 
-    def _check_format(self) -> None:
-        path = self.directory / FORMAT_FILE
-        if not self.file_system.exists(path):
-            raise BackupError(
-                f"{self.directory} is not a backup directory: it has no file {FORMAT_FILE}; check "
-                "the path"
-            )
-        if (found := self.file_system.read(path)) != _FORMAT:
-            raise BackupError(
-                f"{path} contains {found[:40].decode(errors='replace').strip()!r}, but this "
-                f"version of Ottla reads only version={FORMAT_VERSION}; use the version that wrote "
-                "the backup, or a later one"
-            )
+    def sizes(self) -> dict[str, int]:
+        """Return the size of every file below ``data/``, by the name that a manifest gives it."""
+        listed = self.call(self.objects.list, DATA_DIRECTORY)
+        sizes = ((each.name.partition("/")[2], each.size_bytes) for each in listed)
+        return {name: size_bytes for name, size_bytes in sizes if _DATA_FILE.fullmatch(name)}
 
-    # --- Writing ---
+    def _path_of(self, file: StoredFile) -> str:
+        return f"{self.location}/{DATA_DIRECTORY}/{file.name}"
+
+    def _get(self, name: str) -> memoryview:
+        """Report a bad sector as damage to one file, so that the others are still read."""
+        try:
+            return self.call(self.objects.get, name)
+        except BackupError as error:
+            if isinstance(cause := error.__cause__, OSError) and cause.errno == errno.EIO:
+                raise DamagedBackupError(
+                    f"{self.location}/{name} is damaged: {cause.strerror}"
+                ) from cause
+            raise
+
+    # --- Removing ---
 
     @contextmanager
-    def locked(self, *, create: bool = False) -> Iterator[None]:
-        """Exclude other writers. With ``create``, a missing or empty directory becomes ours."""
-        file_system = self.file_system
-        with using_files(self.directory):
-            is_new = create and not file_system.exists(self.directory / FORMAT_FILE)
-            if is_new:
-                self._make_directory()
-            else:
-                self._check_format()
-            try:
-                lock = file_system.lock(self.directory)
-            except BlockingIOError as error:
-                raise BackupError(
-                    f"{self.directory} is {error.strerror}, which creates or prunes a backup; wait "
-                    "for it to finish"
-                ) from None
-        try:
-            with using_files(self.directory):
-                if is_new:
-                    file_system.replace(self.directory / FORMAT_FILE, _FORMAT)
-                file_system.make_directory(self._data)
-                file_system.sync_directory(self.directory)
+    def directory_locked(self) -> Iterator[None]:
+        """In a directory, exclude other writers. A bucket has no such lock."""
+        with ExitStack() as held:
+            if isinstance(self.objects, DirectoryStore):
+                try:
+                    self.call(held.enter_context, self.objects.locked())
+                except BlockingIOError as error:
+                    raise BackupError(
+                        f"{self.location} is {error.strerror}, which creates or prunes a backup; "
+                        "wait for it to finish"
+                    ) from None
             yield
-        finally:
-            lock.release()
 
-    def _make_directory(self) -> None:
-        make_directory_durably(self.directory, self.file_system)
-        names = self.file_system.list(self.directory)
-        # The format file may have been interrupted on its way to its name.
-        if others := [n for n in names if n not in NOT_DATA and not n.startswith(FORMAT_FILE)]:
-            raise BackupError(
-                f"{self.directory} is not a backup directory, and contains {named(others)}; "
-                "specify a new or empty directory"
-            )
+    def remove_backups(self, numbers: Collection[int]) -> None:
+        """Remove manifests, but not their files."""
+        self.call(self.objects.delete, [manifest_name(number) for number in numbers])
 
-    def begin(self) -> int:
-        """Remove what interrupted backups have left, and return the number of the next backup."""
-        number = max(self.numbers(), default=0) + 1
-        self.abandon(number)
-        with using_files(self.directory):
-            self.file_system.make_directory(self._own(number))
-        return number
-
-    def new_file(self, number: int, serial: int, suffix: str) -> tuple[str, Path]:
-        """Return the name and the path for a file of a backup that has begun."""
-        name = f"{number:06}/{serial:06}.{suffix}"
-        return name, self._data / name
-
-    def commit(self, manifest: Manifest) -> None:
-        """Complete a backup whose files are synced."""
-        with using_files(self.directory):
-            self._remove_unused(self._own(manifest.number), {f.name for f in manifest.files()})
-            self.file_system.sync_directory(self._own(manifest.number))
-            self.file_system.sync_directory(self._data)
-            self.file_system.replace(
-                self._manifest_path(manifest.number), encode_manifest(manifest)
-            )
-
-    def abandon(self, number: int) -> None:
-        """Remove the files of the newest backup, unless it is complete."""
-        with using_files(self.directory):
-            is_complete = self.file_system.exists(self._manifest_path(number))
-            if not is_complete and self.file_system.exists(self._own(number)):
-                self.file_system.remove(self._own(number))
-
-    def remove(self, numbers: Collection[int]) -> None:
-        """Remove backups, and all files that the others do not need."""
-        needed: set[str] = set()
-        for number in self.numbers():
-            if number not in numbers:
-                needed.update(file.name for file in self.manifest(number).files())
-        with using_files(self.directory):
-            for number in numbers:
-                self.file_system.remove(self._manifest_path(number))
-            self.file_system.sync_directory(self.directory)
-            for name in filter(_NUMBER.fullmatch, self.file_system.list(self._data)):
-                self._remove_unused(self._data / name, needed)
-                self.file_system.sync_directory(self._data / name)
-                if not self.file_system.list(self._data / name):
-                    self.file_system.remove(self._data / name)
-
-    def _remove_unused(self, directory: Path, needed: Collection[str]) -> None:
-        for name in self.file_system.list(directory):
-            if f"{directory.name}/{name}" not in needed:
-                self.file_system.remove(directory / name)
-
-    def _own(self, number: int) -> Path:
-        return self._data / f"{number:06}"
-
-    def _manifest_path(self, number: int) -> Path:
-        return self.directory / f"{number:06}.manifest"
+    def remove_files(self, names: Collection[str]) -> None:
+        """Remove files below ``data/``."""
+        self.call(self.objects.delete, [f"{DATA_DIRECTORY}/{name}" for name in sorted(names)])

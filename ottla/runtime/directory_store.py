@@ -13,7 +13,7 @@ import threading
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
-from itertools import count
+from itertools import count, takewhile
 from pathlib import Path
 from typing import Final, Protocol
 
@@ -61,7 +61,6 @@ class DirectoryStore:
         self._serials = count()
         self._creating = threading.Lock()
         self._is_locked = False
-        self._is_durable = False
 
     def get(self, name: str) -> memoryview:
         path = self.directory / name
@@ -165,13 +164,11 @@ class DirectoryStore:
             file.sync()
 
     def _make_root(self) -> None:
-        if not self._is_durable:
-            above = (self.directory, *self.directory.parents)
-            missing = [path for path in above if not self._files.exists(path)]
+        above = (self.directory, *self.directory.parents)
+        if missing := list(takewhile(lambda path: not self._files.exists(path), above)):
             self._files.make_directory(self.directory)
             for path in reversed(missing):
                 self._files.sync_directory(path.parent)
-            self._is_durable = True
 
     def _names(self, path: Path) -> Sequence[str] | None:
         """Return the entries of a directory; ``None`` if it is a file, or missing."""

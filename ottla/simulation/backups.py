@@ -12,7 +12,10 @@ from concurrent.futures import Executor, Future
 from pathlib import Path
 from typing import Any, Final
 
+from ottla.backup.attempt import Attempt
+from ottla.backup.calls import RetriedCalls
 from ottla.backup.capture import Capture
+from ottla.backup.lease import Holder
 from ottla.backup.maintenance import prune
 from ottla.backup.restore_topic import restore_topic
 from ottla.backup.selection import Selection
@@ -20,6 +23,7 @@ from ottla.backup.store import BackupStore
 from ottla.controller.requests import CreateTopics, NewTopic, Request
 from ottla.model.errors import OttlaError
 from ottla.model.ids import Offset, TopicPartition
+from ottla.runtime.directory_store import DirectoryStore
 from ottla.simulation.admin_client import SimulatedAdmin
 from ottla.simulation.applications import CoroutineClient
 from ottla.simulation.changers import Changer, Changes, Eraser, Mover, Relay, changed_topics
@@ -35,6 +39,7 @@ from ottla.simulation.restored import (
 )
 from ottla.simulation.schedules import ScheduleWorkload
 from ottla.simulation.service_workload import Plan
+from ottla.simulation.store import SimulatedStore, StoreFaults
 from ottla.simulation.workload import Site
 from ottla.simulation.world import Violation
 
@@ -45,9 +50,11 @@ DELAY_MAX_MS: Final = (0, 10, 40, 80)
 """Of the messages between the operator and the brokers."""
 PAUSE_MAX_MS: Final = (200, 700, 2_000)
 """Between two backups."""
+STORE_FAULTS: Final = StoreFaults(fails=0.03, loses_response=0.03, completes_late=0.03)
+"""During a backup, in the half of the seeds that use a bucket."""
 
 
-class _AtOnce(Executor):
+class AtOnce(Executor):
     """Threads that finish their work before the caller continues."""
 
     def __init__(self, _count: int, _name: str) -> None:
@@ -74,9 +81,13 @@ class BackupOperator(CoroutineClient):
         self._admin = SimulatedAdmin(site.network, self, site.brokers)
         self._source = source
         self._capture = capture
-        self._disk = SimulatedDisk(seed=self.world.random.getrandbits(32))
+        seed = self.world.random.getrandbits(32)
+        self._disk, self._bucket = SimulatedDisk(seed=seed), SimulatedStore(seed, self.world)
         self._store = BackupStore(
-            Path("/backups"), file_system=self._disk, threads=_AtOnce, chunk_bytes=CHUNK_BYTES
+            self._bucket if seed % 2 else DirectoryStore(Path("/backups"), self._disk),
+            calls=RetriedCalls(AtOnce(1, "calls"), delays_s=(0, 0)),
+            threads=AtOnce,
+            chunk_bytes=CHUNK_BYTES,
         )
         self._stall_max_ms = self.world.random.choice(STALL_MAX_MS)
         site.network.slow_ms[self.number] = self.world.random.choice(DELAY_MAX_MS)
@@ -94,14 +105,17 @@ class BackupOperator(CoroutineClient):
             beginning, is_last = Beginning(self._source), self.ending
             self.note("begins a backup")
             changes.is_backing_up = True
+            self._bucket.faults = StoreFaults() if is_last else STORE_FAULTS
+            attempt = Attempt(self._store, Holder("operator", 1), self.clock, self._bucket.random)
             try:
-                await self._capture(self._admin, self._store, _unreported).run(full=False)
+                await self._capture(self._admin, attempt, _unreported).run(full=False)
             except OttlaError as error:
                 self._failed("failed backups", error)
                 is_last = False
                 continue
             finally:
                 changes.is_backing_up = False
+                self._bucket.faults = StoreFaults()
             self.world.counts["backups"] += 1
             self.note(f"has created backup {self._store.numbers()[-1]}")
             prune(self._store, keep=1, since_ms=None, advance=_unreported)

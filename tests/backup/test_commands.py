@@ -47,7 +47,7 @@ def test_other_directory_is_rejected_and_left_alone(user, tmp_path, command):  #
 
 
 def test_backups_are_listed_and_pruned(user, tmp_path):  # noqa: F811
-    backups = shutil.copytree(SAMPLE.directory, tmp_path / "backups")
+    backups = shutil.copytree(SAMPLE.location, tmp_path / "backups")
 
     def numbers():
         return [
@@ -73,7 +73,7 @@ def test_backups_are_listed_and_pruned(user, tmp_path):  # noqa: F811
     ],
 )
 def test_impossible_restore_writes_nothing(user, tmp_path, options, message):  # noqa: F811
-    arguments = ("restore", SAMPLE.directory, "--data", tmp_path / "new", *options.split())
+    arguments = ("restore", SAMPLE.location, "--data", tmp_path / "new", *options.split())
 
     assert message in user.run(*arguments, status=1)
     assert not (tmp_path / "new").exists()
@@ -81,7 +81,7 @@ def test_impossible_restore_writes_nothing(user, tmp_path, options, message):  #
 
 @pytest.mark.slow
 def test_restore_from_a_damaged_backup_names_the_option_that_completes_it(user, tmp_path):  # noqa: F811
-    backups = shutil.copytree(SAMPLE.directory, tmp_path / "backups")
+    backups = shutil.copytree(SAMPLE.location, tmp_path / "backups")
     (backups / "data" / next(SAMPLE.manifest(2).topic("table").chunks()).file.name).unlink()
     arguments = ("restore", backups, "--data", tmp_path / "new")
 

@@ -11,12 +11,11 @@ from contextlib import suppress
 import pytest
 
 from ottla.backup.errors import BackupError, DamagedBackupError
-from ottla.backup.maintenance import prunable, prune, verify
-from ottla.backup.store import BackupStore
+from ottla.backup.maintenance import Pruner, prune, verify
 from ottla.simulation.disk import SimulatedCrash, SimulatedDisk
 from ottla.storage.directory.claim import DataDirectoryError
 from ottla.storage.directory.restore_mark import RESTORE_MARK
-from tests.backup.world import BACKUPS, DATA, now_ms, unreported
+from tests.backup.world import BACKUPS, DATA, now_ms, store_on, unreported
 
 pytestmark = pytest.mark.slow
 
@@ -82,14 +81,14 @@ class PowerFailure(SimulatedDisk):
 
 
 async def test_power_failure_at_any_step_of_a_backup_leaves_only_whole_backups(world, source):
-    world.store = BackupStore(BACKUPS, file_system=(failing := PowerFailure(seed=0)))
+    world.store = store_on(failing := PowerFailure(seed=0))
     for value in (b"first", b"second"):
         await source.write("web", value)
         await world.back_up(source)
 
     counts = []
     for disk in failing.survivors:
-        world.store = BackupStore(BACKUPS, file_system=disk)
+        world.store = store_on(disk)
         number = (await world.back_up(source)).manifest.number
         assert damaged(world) == {}
         counts.append(number - 1)
@@ -238,8 +237,8 @@ async def test_pruning_keeps_what_either_option_keeps(world, source):
     since_ms = (await world.back_up(source)).manifest.time_ms
     await world.back_up(source)
 
-    assert prunable(world.store, keep=1, since_ms=since_ms) == [1]
-    assert prunable(world.store, keep=3, since_ms=since_ms) == []
+    assert Pruner(world.store, keep=1).prunable(since_ms) == [1]
+    assert Pruner(world.store, keep=3).prunable(since_ms) == []
 
 
 @pytest.mark.usefixtures("backed_up")

@@ -5,14 +5,13 @@ from pathlib import Path
 import pytest
 
 from ottla.backup.maintenance import verify
-from ottla.backup.store import BackupStore
+from ottla.backup.store import open_backups
 from ottla.client import Admin
 from ottla.model.ids import TopicPartition
 from ottla.model.image import QuotaEntity
-from ottla.runtime.read_only import ReadOnlyFileSystem
 from tests.backup.world import eventually, unreported
 
-SAMPLE = BackupStore(Path(__file__).with_name("format_1"), file_system=ReadOnlyFileSystem())
+SAMPLE = open_backups(Path(__file__).with_name("format_1"), read_only=True)
 SETTINGS = {
     "authorizer.enable": "true",
     "super.users": "User:ANONYMOUS",

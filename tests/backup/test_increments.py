@@ -10,7 +10,7 @@ from ottla.backup.selection import Selection
 from ottla.client import ConfigChange, ConfigResource
 from ottla.model.ids import TopicPartition
 from ottla.runtime.posix import PosixFileSystem
-from tests.backup.world import eventually, now_ms, unreported
+from tests.backup.world import BACKUPS, eventually, now_ms, unreported
 
 pytestmark = pytest.mark.slow
 
@@ -97,7 +97,7 @@ async def test_log_with_another_history_is_copied_again(world, source, chunks):
     await source.write("web", b"common")
     await world.back_up(source)
     one, other = await world.restored(), await world.restored()
-    world.disk.remove(world.store.directory)
+    world.disk.remove(BACKUPS)
     await write_large_chunk(one)
     await world.back_up(one)
     for _ in range(chunks):

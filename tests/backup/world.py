@@ -3,10 +3,12 @@
 import asyncio
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack
 from pathlib import Path
 
 from ottla.backup.capture import create_backup
+from ottla.backup.chunks import PUT_THREADS
 from ottla.backup.metadata import Layout
 from ottla.backup.restore_cluster import restore_cluster
 from ottla.backup.restore_topic import restore_topic
@@ -20,6 +22,8 @@ from ottla.config.broker_config import broker_config
 from ottla.model.ids import TopicPartition
 from ottla.record.batch import split_batches
 from ottla.record.records import iterate_records
+from ottla.runtime.directory_store import DirectoryStore
+from ottla.simulation.backups import AtOnce
 from ottla.simulation.disk import SimulatedDisk
 from ottla.v1 import log_pb2
 from tests.registry.served import BrokerWithoutProcesses, Registry
@@ -70,10 +74,19 @@ class PausingDisk(SimulatedDisk):
         self._resumed.set()
 
     def open(self, path, *, create=False):
-        if create and path.suffix == ".log":
+        if create and ".log" in path.name:
             self._reached.set()
             assert self._resumed.wait(50)
         return super().open(path, create=create)
+
+
+def threads(count, name):
+    """Put files on the writing thread, so that a paused disk stops the copying at once."""
+    return (AtOnce if name == PUT_THREADS else ThreadPoolExecutor)(count, name)
+
+
+def store_on(disk):
+    return BackupStore(DirectoryStore(BACKUPS, disk), threads=threads)
 
 
 class Cluster:
@@ -151,7 +164,7 @@ class World:
     def __init__(self):
         self.stack = AsyncExitStack()
         self.disk = PausingDisk(seed=0)
-        self.store = BackupStore(BACKUPS, file_system=self.disk)
+        self.store = store_on(self.disk)
         self.copied_bytes = 0
 
     async def start(self, disk=None, directory=DATA, **settings):

@@ -29,6 +29,8 @@ class MockBucket(ThreadingHTTPServer):
         self.endpoint = f"http://127.0.0.1:{self.server_port}"
         self.objects, self.requests, self.failure = {}, [], None
         self.lock = threading.Lock()
+        self.hangs_at, self.is_hanging = None, False
+        """From a request for a name with this suffix on, there is no response until it is reset."""
 
     def url(self, path="", *, scheme="s3", bucket="ottla"):
         return f"{scheme}://{bucket}/{path}?endpoint={self.endpoint}"
@@ -38,6 +40,7 @@ class MockBucket(ThreadingHTTPServer):
         return self
 
     def __exit__(self, *_error):
+        self.hangs_at = None
         self.shutdown()
         self.server_close()
 
@@ -50,6 +53,12 @@ class Handler(BaseHTTPRequestHandler):
         url = urlsplit(self.path)
         bucket, _, name = unquote(url.path)[1:].partition("/")
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        server = self.server
+        if server.hangs_at and (server.is_hanging or name.endswith(server.hangs_at)):
+            server.is_hanging = True
+            while server.hangs_at:
+                time.sleep(0.01)
+            return
         with self.server.lock:
             self.server.requests.append(self.command)
             if self.server.failure or bucket != "ottla":

@@ -10,12 +10,25 @@ import click
 
 from ottla.cli.arguments import AtTime, parse_broker_ids, parse_settings, time_option
 from ottla.cli.connection import Connection, connection_options
+from ottla.model.errors import InvalidConfigError
+from ottla.model.store_location import parse_location
 
 R = TypeVar("R")
 
 _DIRECTORY = click.Path(file_okay=False, path_type=Path)
 
-_directory_argument = click.argument("directory", metavar="DIR", type=_DIRECTORY)
+
+def _location(context: click.Context, parameter: click.Parameter, text: str) -> str:
+    try:
+        location = parse_location(text)
+    except InvalidConfigError as error:
+        raise click.BadParameter(str(error)) from None
+    if isinstance(location, Path):
+        _DIRECTORY.convert(text, parameter, context)
+    return text
+
+
+_directory_argument = click.argument("directory", metavar="DIR", callback=_location)
 _json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 
 
@@ -35,6 +48,10 @@ def backup() -> None:
 
     A directory holds the numbered backups of one cluster, which share their unchanged files.
     'ottla restore' restores one.
+
+    DIR may be in a bucket: s3://BUCKET/PATH, gs://BUCKET/PATH or az://CONTAINER/PATH. Append
+    ?endpoint=https://HOST:PORT for another provider. Keys come from the cloud's own environment
+    variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
     """
 
 
@@ -43,8 +60,8 @@ def backup() -> None:
 @click.option("--full", is_flag=True, help="Copy everything again, for example after damage.")
 @_json_option
 @connection_options
-def create(directory: Path, *, full: bool, as_json: bool, connection: Connection) -> None:
-    """Back up a running cluster to the directory DIR.
+def create(directory: str, *, full: bool, as_json: bool, connection: Connection) -> None:
+    """Back up a running cluster to the directory or bucket DIR.
 
     The backup has all records, settings, users, rules, quotas, schemas and group offsets that were
     acknowledged before it began. Only what has changed since the last backup in DIR is copied.
@@ -58,8 +75,8 @@ def create(directory: Path, *, full: bool, as_json: bool, connection: Connection
 @_directory_argument
 @_number_option("List the topics of this backup instead.")
 @_json_option
-def list_(directory: Path, *, number: int | None, as_json: bool) -> None:
-    """List the backups in the directory DIR."""
+def list_(directory: str, *, number: int | None, as_json: bool) -> None:
+    """List the backups in the directory or bucket DIR."""
     from ottla.cli.backup import run  # noqa: PLC0415
 
     run.list_(directory, number=number, as_json=as_json)
@@ -69,7 +86,7 @@ def list_(directory: Path, *, number: int | None, as_json: bool) -> None:
 @_directory_argument
 @_number_option("Verify only this backup.")
 @_json_option
-def verify(directory: Path, *, number: int | None, as_json: bool) -> None:
+def verify(directory: str, *, number: int | None, as_json: bool) -> None:
     """Compare every file of the backups in DIR with its checksum.
 
     The exit status is 1 if a file is missing or damaged.
@@ -89,11 +106,11 @@ def verify(directory: Path, *, number: int | None, as_json: bool) -> None:
     help="Keep the backups since this time: 30d (ago), or 2026-01-31T12:00:00Z.",
 )
 @click.option("--dry-run", is_flag=True, help="Only show which backups would be removed.")
-def prune(directory: Path, *, keep: int | None, keep_since: AtTime | None, dry_run: bool) -> None:
+def prune(directory: str, *, keep: int | None, keep_since: AtTime | None, dry_run: bool) -> None:
     """Remove old backups from DIR, and the records that only they have.
 
     This is how records that the cluster has deleted leave the directory too. The newest backup is
-    always kept, and is verified first.
+    always kept, and is verified first; in a bucket, only by the sizes of its files.
     """
     from ottla.cli.backup import run  # noqa: PLC0415
 
@@ -145,7 +162,7 @@ def prune(directory: Path, *, keep: int | None, keep_since: AtTime | None, dry_r
 @click.option("--yes", "-y", is_flag=True, help="Do not ask after a warning.")
 @connection_options
 def restore(
-    directory: Path,
+    directory: str,
     *,
     number: int | None,
     until: AtTime | None,
@@ -157,7 +174,7 @@ def restore(
     connection: Connection,
     **target: Any,  # noqa: ANN401 -- the fields of a Target
 ) -> None:
-    """Restore a cluster or one topic from the backup directory DIR.
+    """Restore a cluster or one topic from the backups in the directory or bucket DIR.
 
     With --data or --log-dir, this writes the data directories of a new cluster, which you then
     start. With --topic, it creates a new topic in a running cluster. Records keep their offsets.

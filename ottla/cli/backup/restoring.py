@@ -12,7 +12,7 @@ from ottla.backup.metadata import Layout, lowered_settings
 from ottla.backup.restore_cluster import restore_cluster
 from ottla.backup.restore_topic import restore_topic
 from ottla.backup.selection import Selection
-from ottla.backup.store import BackupStore
+from ottla.backup.store import open_backups
 from ottla.cli.admin_call import with_admin
 from ottla.cli.backup.run import as_time, private_files
 from ottla.cli.confirmation import warn
@@ -26,7 +26,6 @@ from ottla.model.image import ClusterImage
 from ottla.runtime.memory import keep_freed_memory
 from ottla.runtime.open_files import OpenFiles
 from ottla.runtime.posix import PosixFileSystem, open_files_limit
-from ottla.runtime.read_only import ReadOnlyFileSystem
 from ottla.runtime.system_clock import SystemClock
 from ottla.storage.directory.quorum_voters import as_text
 
@@ -42,7 +41,7 @@ class Target(Struct, frozen=True, kw_only=True):
 
 
 def select(
-    directory: Path,
+    directory: str,
     number: int | None,
     topic: str | None,
     *,
@@ -51,7 +50,7 @@ def select(
 ) -> Selection:
     """Choose the backup to restore."""
     keep_freed_memory()  # otherwise every chunk begins with page faults
-    store = BackupStore(directory, file_system=ReadOnlyFileSystem())
+    store = open_backups(directory, read_only=True)
     return Selection(store, number=number, topic=topic, until_ms=until_ms, configs=configs)
 
 

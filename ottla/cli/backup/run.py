@@ -7,13 +7,12 @@ import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime
-from pathlib import Path
 from typing import Final
 
 from ottla.backup import maintenance
-from ottla.backup.errors import DamagedBackupError
+from ottla.backup.errors import DamagedBackupError, MissingBackupError
 from ottla.backup.manifest import Manifest
-from ottla.backup.store import BackupStore
+from ottla.backup.store import open_backups
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import ByteCount, print_json, print_table, say
@@ -21,8 +20,6 @@ from ottla.cli.status_line import Progress
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.model.wording import as_size, counted, named, plural
 from ottla.runtime.memory import keep_freed_memory
-from ottla.runtime.posix import PosixFileSystem
-from ottla.runtime.read_only import ReadOnlyFileSystem
 from ottla.storage.chunks.chunk import Chunk
 
 _ONLY_THE_OWNER: Final = 0o077
@@ -44,13 +41,13 @@ def as_time(time_ms: int) -> str:
     return moment.isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
-def create(connection: Connection, directory: Path, *, full: bool, as_json: bool) -> None:
+def create(connection: Connection, directory: str, *, full: bool, as_json: bool) -> None:
     """Create a backup, and report its size."""
     from ottla.backup.capture import create_backup  # noqa: PLC0415 -- brings gRPC along
     from ottla.cli.admin_call import with_admin  # noqa: PLC0415
 
     keep_freed_memory()  # otherwise every response begins with page faults
-    store = BackupStore(directory, file_system=PosixFileSystem())
+    store = open_backups(directory)
     with private_files(), Progress("copied") as progress:
         created = with_admin(
             connection,
@@ -63,7 +60,7 @@ def create(connection: Connection, directory: Path, *, full: bool, as_json: bool
         print_json({**facts, "copied_bytes": progress.size_bytes, "left_out": created.left_out})
         return
     print(
-        f"Created backup {created.manifest.number} in {directory}: "
+        f"Created backup {created.manifest.number} in {store.location}: "
         f"{counted(len(_topics(created.manifest)), 'topic')}, "
         f"{as_size(_size(created.manifest))}. Copied {progress.summary()}."
     )
@@ -93,9 +90,9 @@ def _facts(manifest: Manifest) -> dict[str, object]:
     }
 
 
-def list_(directory: Path, *, number: int | None, as_json: bool) -> None:
+def list_(directory: str, *, number: int | None, as_json: bool) -> None:
     """Print the backups, or the topics of one."""
-    store = BackupStore(directory, file_system=ReadOnlyFileSystem())
+    store = open_backups(directory, read_only=True)
     numbers = store.numbers()
     rows: list[Mapping[str, object]] = []
     damaged: list[str] = []
@@ -115,6 +112,8 @@ def list_(directory: Path, *, number: int | None, as_json: bool) -> None:
                 rows.append(_facts(store.manifest(each)))
             except DamagedBackupError as error:
                 damaged.append(str(error))
+            except MissingBackupError:
+                continue  # pruned meanwhile
     _print(rows, as_json=as_json)
     if damaged:
         raise CommandError("\n".join(damaged))
@@ -130,14 +129,19 @@ def _print(rows: Sequence[Mapping[str, object]], *, as_json: bool) -> None:
         say("There is nothing to list.")
 
 
-def verify(directory: Path, *, number: int | None, as_json: bool) -> None:
+def verify(directory: str, *, number: int | None, as_json: bool) -> None:
     """Verify backups; raise :exc:`CommandError` if one is damaged, or there is none."""
-    store = BackupStore(directory, file_system=ReadOnlyFileSystem())
+    store = open_backups(directory, read_only=True)
     numbers = store.numbers()
     if not numbers:
-        raise CommandError(f"{directory} has no complete backup; check the path")
+        raise CommandError(f"{store.location} has no complete backup; check the path")
     with Progress("verified") as progress:
         problems = maintenance.verify(store, [number] if number else numbers, progress.advance)
+    if not problems:
+        raise CommandError(
+            f"{store.location} has no backup {number or numbers[-1]}; it has "
+            f"{named(store.numbers()[::-1]) or 'none'}"
+        )
     if as_json:
         print_json([{"backup": each, "problems": its} for each, its in problems.items()])
     else:
@@ -146,15 +150,15 @@ def verify(directory: Path, *, number: int | None, as_json: bool) -> None:
     if damaged := [each for each, its in problems.items() if its]:
         raise CommandError(
             f"{plural(len(damaged), 'backup')} {named(damaged)} cannot be restored completely; "
-            f"create an intact one with: ottla backup create --full {shlex.quote(str(directory))}"
+            f"create an intact one with: ottla backup create --full {shlex.quote(directory)}"
         )
 
 
-def prune(directory: Path, *, keep: int, since_ms: int | None, dry_run: bool) -> None:
+def prune(directory: str, *, keep: int, since_ms: int | None, dry_run: bool) -> None:
     """Remove old backups, and name them."""
-    store = BackupStore(directory, file_system=PosixFileSystem())
+    store = open_backups(directory)
     if dry_run:
-        removed = maintenance.prunable(store, keep=keep, since_ms=since_ms)
+        removed = maintenance.Pruner(store, keep=keep).prunable(since_ms)
     else:
         with private_files(), Progress("verified") as progress:
             removed = maintenance.prune(
