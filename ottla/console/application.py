@@ -25,8 +25,16 @@ from ottla.client.schemas.errors import (
 )
 from ottla.client.schemas.registry import SchemaRegistry
 from ottla.console import markup, text
-from ottla.console.clients import CannotConnectError, Clients, Credentials, NotStartedError, Reach
+from ottla.console.clients import (
+    DOWNLOAD_BYTES_MAX,
+    CannotConnectError,
+    Clients,
+    Credentials,
+    NotStartedError,
+    Reach,
+)
 from ottla.console.cluster_pages import CLUSTER_PAGES, View
+from ottla.console.download import download_records
 from ottla.console.group_resets import ask_to_reset, reset_group
 from ottla.console.group_rows import STATUSES
 from ottla.console.groups import group_page, groups_page, topic_groups_page
@@ -59,6 +67,7 @@ from ottla.model.errors import (
     GroupIdNotFoundError,
     OffsetOutOfRangeError,
     OttlaError,
+    ThrottlingQuotaExceededError,
     TopicAuthorizationError,
     UnknownTopicOrPartitionError,
 )
@@ -89,6 +98,7 @@ PAGES: Final[Sequence[View]] = (
     View("/topics/{topic}/delete", delete_topic, changes=True),
     View("/topics/{topic}/records", records_page),
     View("/topics/{topic}/records", send_record, changes=True),
+    View("/topics/{topic}/records.{suffix}", download_records),
     View("/topics/{topic}/records/{partition}/{offset}", record_page),
     View("/topics/{topic}/records/{partition}/{offset}/value", record_value),
     View("/topics/{topic}/records/{partition}/{offset}/again", ask_to_send_again),
@@ -117,6 +127,7 @@ _STATUSES: Final[Sequence[tuple[type[OttlaError], int]]] = (
     (GroupIdNotFoundError, 404),
     (OffsetOutOfRangeError, 404),
     (SchemaNotFoundError, 404),
+    (ThrottlingQuotaExceededError, 429),
     (SchemaRegistryUnavailableError, 503),
     (SchemaCheckerUnavailableError, 503),
     (NotStartedError, 503),
@@ -140,6 +151,7 @@ def console(
     connect_worker: str = "",
     cluster_name: str = "",
     other_registry: SchemaRegistry | None = None,
+    download_bytes_max: int = DOWNLOAD_BYTES_MAX,
 ) -> Application:
     """Return the application.
 
@@ -153,7 +165,12 @@ def console(
     All templates and static files are read here, so that the console keeps working if the package
     is reinstalled while the broker runs. Raises :exc:`OSError` if they are already gone.
     """
-    clients = Clients(reach, connect_worker=connect_worker, other_registry=other_registry)
+    clients = Clients(
+        reach,
+        connect_worker=connect_worker,
+        other_registry=other_registry,
+        download_bytes_max=download_bytes_max,
+    )
     templates = _templates(has_users=has_users, cluster_name=cluster_name)
     files = {name: (HERE / "static" / name).read_bytes() for name in STATIC}
 

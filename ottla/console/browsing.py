@@ -103,10 +103,13 @@ async def read_forwards(
     begins: Mapping[TopicPartition, int],
     ends: Mapping[TopicPartition, int],
     question: Question,
+    *,
+    bytes_max: int | None = None,
 ) -> Found:
-    """Return records from these offsets on."""
+    """Return records from these offsets on, from about ``bytes_max`` of batches at most."""
     search = _Search(reader, question, {each: (begins[each], ends[each]) for each in begins})
-    await search.run(records_max=question.records_max, deadline_s=time.monotonic() + LOOK_S)
+    deadline_s = time.monotonic() + LOOK_S
+    await search.run(records_max=question.records_max, bytes_max=bytes_max, deadline_s=deadline_s)
     found = [row for rows in search.found.values() for row in rows]
     rows = await _with_fates(reader, found)
     rest = search.left

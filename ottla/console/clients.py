@@ -18,7 +18,8 @@ from ottla.console.topic_list import TopicList
 from ottla.console.worker import ConsoleWorker
 from ottla.health.group_watch import GroupWatch
 from ottla.model.errors import OttlaError
-from ottla.model.limits import REQUEST_BYTES_MAX
+from ottla.model.limits import MIB, REQUEST_BYTES_MAX
+from ottla.runtime.memory import memory_limit_bytes
 
 IDLE_S: Final = 60.0
 """An open page refreshes more often than this."""
@@ -28,6 +29,12 @@ USERS_MAX: Final = 32
 
 CONNECT_TIMEOUT_MS: Final = 5_000
 REQUEST_TIMEOUT_MS: Final = 10_000
+
+DOWNLOAD_BYTES_MAX: Final = 256 * MIB
+"""About a million rows, which is all that a spreadsheet opens."""
+
+DOWNLOAD_MEMORY_SHARE: Final = 16
+"""Nor may a download take more than this part of the broker's memory."""
 
 REGISTRY_TIMEOUT_MS: Final = 4_000
 """Records are shown as bytes if the schema registry does not respond within this time."""
@@ -87,11 +94,17 @@ class Clients:
         *,
         connect_worker: str = "",
         other_registry: SchemaRegistry | None = None,
+        download_bytes_max: int = DOWNLOAD_BYTES_MAX,
     ) -> None:
         """``reach`` returns ``None`` until the broker serves clients."""
         self.connect_worker = connect_worker
         self.worker = ConsoleWorker()
         """Shared by all users. Its process runs only while it is needed."""
+        self.downloads = 0
+        """How many are being gathered or sent."""
+        self.download_bytes_max = min(
+            download_bytes_max, memory_limit_bytes() // DOWNLOAD_MEMORY_SHARE
+        )
         self._other_registry = other_registry
         self._reach = reach
         self._connected: dict[Credentials, Viewer] = {}

@@ -6,38 +6,31 @@ list offsets by partition, ``0:17,2:5``, so the broker keeps no state for a read
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Final
 
 from starlette.responses import Response
 
 from ottla.client.admin.logs import Logs
-from ottla.config.points_in_time import plausible_field_ms
 from ottla.console.browsing import (
-    PARTITIONS_READ_MAX,
     Found,
     Question,
     read_backwards,
     read_forwards,
 )
-from ottla.console.commands import FILTERS, consume_selection, is_offset, program_for
+from ottla.console.commands import consume_selection, program_for
 from ottla.console.key_partition import partition_of
 from ottla.console.markup import Matches, matches_of
-from ottla.console.page import Page, number_in, places_in, places_text, time_in, typed_by_user
+from ottla.console.page import Page, number_in, places_in, places_text
+from ottla.console.selection import ASKED, Places, chosen_partitions, filter_of, offsets_from
 from ottla.console.topics import summary_of
-from ottla.model.errors import InvalidRequestError, UnknownTopicOrPartitionError
+from ottla.model.errors import InvalidRequestError
 from ottla.model.ids import TopicPartition
-from ottla.record.filters import RecordFilter
 
 RECORDS_SHOWN: Final = 50
 
 UNORDERED_OFFSETS: Final = 2_000
 """Searched beyond the first record after the end time, because timestamps may be out of order."""
-
-ASKED: Final = ("from", "until", "partition", *FILTERS, "case", "committed")
-"""The parameters that select records."""
-
-Places = Mapping[TopicPartition, int]
 
 
 async def records_page(page: Page) -> Response:
@@ -46,15 +39,8 @@ async def records_page(page: Page) -> Response:
     asked = {name: page.asked(name) for name in ASKED}
     (described,) = await reader.describe_topics([topic])
     count, logs = len(described.partitions), Logs(reader, [described])
-    bounds = await logs.bounds(_chosen(topic, count, asked["partition"]))
-    wanted = RecordFilter(
-        key=asked["key"],
-        text=asked["find"],
-        header=asked["header"],
-        field=asked["field"],
-        ignore_case=not asked["case"],
-        until_ms=time_in(asked["until"]) if asked["until"] else None,
-    )
+    bounds = await logs.bounds(chosen_partitions(topic, count, asked["partition"]))
+    wanted = filter_of(asked)
     if wanted.until_ms is not None:
         later = await logs.offsets_at(bounds, min(wanted.until_ms + 1, (1 << 63) - 1))
         bounds = {
@@ -118,7 +104,7 @@ async def _find(
     rest = {each: offset for each, offset in at.items() if each in bounds}
     if after or not page.asked("from"):
         return await read_backwards(reader, logs, begins, rest if at else ends, question)
-    since = rest if at else await _from(logs, page.asked("from"), bounds)
+    since = rest if at else await offsets_from(logs, page.asked("from"), bounds)
     since = {each: min(offset, ends[each]) for each, offset in since.items()}
     return await read_forwards(reader, since, ends, question)
 
@@ -149,29 +135,3 @@ def _headers(text: str) -> list[tuple[str, bytes]]:
             raise InvalidRequestError(f"header {line!r} is not name=value")
         headers.append((name.strip(), value.strip().encode()))
     return headers
-
-
-def _chosen(topic: str, count: int, given: str) -> Sequence[TopicPartition]:
-    if given:
-        number = number_in("partition", given)
-        if number >= count:
-            raise UnknownTopicOrPartitionError(
-                f"{topic} has no partition {number}; use 0 to {count - 1}"
-            )
-        return [TopicPartition(topic, number)]
-    if count > PARTITIONS_READ_MAX:
-        raise InvalidRequestError(f"{topic} has {count} partitions; choose one")
-    return [TopicPartition(topic, number) for number in range(count)]
-
-
-async def _from(logs: Logs, begin: str, bounds: Mapping[TopicPartition, range]) -> Places:
-    """Return the offsets that ``begin`` means: ``start``, an offset, or a time."""
-    if begin == "start":
-        return {each: offsets.start for each, offsets in bounds.items()}
-    if is_offset(begin):
-        end = max((offsets.stop for offsets in bounds.values()), default=0)
-        if int(begin) > end:  # it may be a date without hyphens, or seconds since 1970
-            with typed_by_user():
-                plausible_field_ms(int(begin))
-        return {each: max(offsets.start, int(begin)) for each, offsets in bounds.items()}
-    return await logs.offsets_at(bounds, time_in(begin))

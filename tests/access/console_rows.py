@@ -24,7 +24,7 @@ from tests.console.browser import visit
 
 PLACES = {"topic": TOPIC, "group": GROUP, "partition": 0, "offset": 0, "broker": 0,
           "connector": CONNECTOR, "queue": SHARE_GROUP, "name": "console.css",
-          "subject": f"{TOPIC}-none-value", "schema": 999}  # fmt: skip
+          "subject": f"{TOPIC}-none-value", "schema": 999, "suffix": "csv"}  # fmt: skip
 
 
 def row(
@@ -77,6 +77,7 @@ CONSOLE_ROWS = [
         at=f"/topics/{DOOMED_TOPIC}/delete", confirm=DOOMED_TOPIC),
 
     row("GET /topics/{topic}/records", "read topic", shows=SECRET, **{"from": "start"}),
+    row("GET /topics/{topic}/records.{suffix}", "read topic", shows=SECRET),
     row("POST /topics/{topic}/records", "write topic", value="x"),
     row(f"GET {RECORD}", "read topic", shows=SECRET),
     row(f"GET {RECORD}/value", "read topic", shows=SECRET),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
 from typing import Any, NamedTuple
 from urllib.parse import urlencode
@@ -51,15 +52,13 @@ async def visit(
             for name, value in {"host": "localhost:8092", **headers}.items()
         ],
     }
-    sent = []
-
-    async def receive():
-        return {"type": "http.request", "body": body}
+    sent, requests = [], asyncio.Queue()
+    requests.put_nowait({"type": "http.request", "body": body})
 
     async def send(message):
         sent.append(message)
 
-    await application(scope, receive, send)
+    await application(scope, requests.get, send)
     start, *parts = sent
     return Reply(
         start["status"],

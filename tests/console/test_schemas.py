@@ -381,3 +381,20 @@ async def test_records_are_shown_as_bytes_while_the_registry_fails(other):
 
     assert "are not decoded" in page
     assert "00 00 00 00 02 ff" in page
+
+
+@pytest.mark.parametrize("kind", SCHEMAS)
+async def test_download_has_the_decoded_fields(site, registry, kind):
+    reply = await site.get(f"/topics/{await people(site, registry, kind)}/records.csv")
+
+    header, first, _ = reply.text.splitlines()
+    assert (header[1:14], first[:13]) == ('"name","age",', '"ann",30,0,0,')
+
+
+async def test_download_marks_an_undecodable_record_and_a_search_in_it_fails(site, registry):
+    topic = await people(site, registry)
+    await produce(site, topic, prefix_of((await registry.version(f"{topic}-value")).id) + b"\x7f")
+    download = f"/topics/{topic}/records.jsonl"
+
+    assert "does not match" in json.loads((await site.get(download)).text.splitlines()[2])["_error"]
+    assert "1 record could not be decoded" in await site.text(download, field="age=41")

@@ -1,0 +1,166 @@
+"""Downloads all records that a search selects, as CSV or JSON lines.
+
+The file is complete before its first byte is sent. So a failure is an error page, and a transfer
+that breaks off lacks bytes that the response has announced. Larger results are for ``ottla sql``.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Iterator
+from contextlib import aclosing
+from typing import Final
+
+from starlette.responses import Response, StreamingResponse
+from starlette.types import Receive, Scope, Send
+
+from ottla.client.admin.logs import Logs
+from ottla.console.browsing import Found, Question, read_forwards
+from ottla.console.clients import Clients
+from ottla.console.pace import Pacer
+from ottla.console.page import Page
+from ottla.console.record_files import CsvFile, JsonLinesFile, cells_of
+from ottla.console.selection import ASKED, chosen_partitions, filter_of, offsets_from, since_ms
+from ottla.model.errors import (
+    InvalidRequestError,
+    OffsetOutOfRangeError,
+    RequestTimedOutError,
+    ThrottlingQuotaExceededError,
+)
+from ottla.model.ids import TopicPartition
+from ottla.model.limits import KIB, MIB
+from ottla.model.wording import as_size, counted
+
+FILES: Final = {"csv": CsvFile, "jsonl": JsonLinesFile}
+
+DOWNLOADS_MAX: Final = 2
+"""At a time, per broker, because each is in its memory."""
+
+DOWNLOAD_S_MAX: Final = 300
+
+_RECORDS_PER_READ: Final = 5_000
+_BYTES_PER_READ: Final = 4 * MIB
+_BYTES_PER_WRITE: Final = 128 * KIB
+_REMEDY: Final = "narrow the search, or use the 'ottla sql' command that its page shows"
+
+
+async def download_records(page: Page) -> Response:
+    """Send the selected records, by partition and offset."""
+    suffix, clients = page.path("suffix"), page.clients
+    if suffix not in FILES:
+        raise InvalidRequestError(f"records cannot be downloaded as {suffix!r}; use csv or jsonl")
+    if clients.downloads >= DOWNLOADS_MAX:
+        raise ThrottlingQuotaExceededError(
+            f"this broker is already serving {DOWNLOADS_MAX} downloads; retry when one has finished"
+        )
+    file = FILES[suffix]()
+    clients.downloads += 1
+    try:
+        await _gather(page, file)
+        size_bytes = sum(await Pacer().collect(map(len, _pieces(file))))
+    except BaseException:
+        clients.downloads -= 1
+        raise
+    return _Download(clients, file, f"{page.path('topic')}.{suffix}", size_bytes)
+
+
+async def _gather(page: Page, file: JsonLinesFile) -> None:
+    topic, reader = page.path("topic"), await page.admin()
+    asked = {name: page.asked(name) for name in ASKED}
+    (described,) = await reader.describe_topics([topic])
+    logs = Logs(reader, [described])
+    bounds = await logs.bounds(
+        chosen_partitions(topic, len(described.partitions), asked["partition"])
+    )
+    begins, first_ms = await offsets_from(logs, asked["from"], bounds), since_ms(asked["from"])
+    logs.check()
+    decoding = await page.decoding()
+    question = Question(filter_of(asked), bool(asked["committed"]), _RECORDS_PER_READ, decoding)
+    deadline_s = time.monotonic() + DOWNLOAD_S_MAX
+    for partition in sorted(begins):
+        offset: int | None = begins[partition]
+        end = {partition: bounds[partition].stop}
+        while offset is not None and offset < end[partition]:
+            if time.monotonic() > deadline_s:
+                raise RequestTimedOutError(f"the search took over {DOWNLOAD_S_MAX} s; {_REMEDY}")
+            found = await read_forwards(
+                await page.admin(), {partition: offset}, end, question, bytes_max=_BYTES_PER_READ
+            )
+            await _add(page, file, found, question, first_ms)
+            await _check_retained(logs, partition, offset)
+            offset = found.goes_on.get(partition.partition)
+    if (await reader.describe_topics([topic]))[0].topic_id != described.topic_id:
+        raise OffsetOutOfRangeError(f"topic {topic} was recreated during the download; retry")
+
+
+async def _add(
+    page: Page, file: JsonLinesFile, found: Found, question: Question, first_ms: int | None
+) -> None:
+    decoding, pacer, bytes_max = question.decoding, Pacer(), page.clients.download_bytes_max
+    assert decoding is not None
+    rows = [row for row in found.rows if first_ms is None or row.record.timestamp_ms >= first_ms]
+    async with aclosing(decoding.decode_each([row.record for row in rows])) as results:
+        for row in rows:
+            began_s = time.thread_time()
+            decoded = await anext(results)
+            if decoded.value is not None and decoded.value.is_forbidden:
+                raise InvalidRequestError(f"{decoded.value.problem}; the records cannot be decoded")
+            file.add(cells_of(row, decoded))
+            if file.size_bytes > bytes_max:
+                raise InvalidRequestError(
+                    f"the records take more than {as_size(bytes_max)}, the limit of a download; "
+                    + _REMEDY
+                )
+            await pacer.worked(time.thread_time() - began_s)
+    if decoding.failure is not None:
+        raise decoding.failure
+    if found.undecoded:
+        raise InvalidRequestError(
+            f"{counted(found.undecoded, 'record')} could not be decoded, so matches could be "
+            "missing; download without a condition on text, key or field, or choose other offsets"
+        )
+
+
+async def _check_retained(logs: Logs, partition: TopicPartition, offset: int) -> None:
+    """A read skips deleted records."""
+    bounds = await logs.bounds([partition])
+    logs.check()
+    if bounds[partition].start > offset:
+        raise OffsetOutOfRangeError(
+            f"the records of {partition} before offset {bounds[partition].start} were deleted "
+            "during the download; retry, or begin later"
+        )
+
+
+def _pieces(file: JsonLinesFile) -> Iterator[bytes]:
+    piece = bytearray()
+    for line in file.lines():
+        piece += line
+        if len(piece) >= _BYTES_PER_WRITE:
+            yield bytes(piece)
+            piece.clear()
+    yield bytes(piece)
+
+
+class _Download(StreamingResponse):
+    """Counts as a download until it is sent."""
+
+    def __init__(self, clients: Clients, file: JsonLinesFile, name: str, size_bytes: int) -> None:
+        async def pieces() -> AsyncIterator[bytes]:
+            for piece in _pieces(file):
+                yield piece
+                await asyncio.sleep(0)  # A fast client never makes a write wait.
+
+        headers = {
+            "Content-Disposition": f'attachment; filename="{name}"',
+            "Content-Length": str(size_bytes),
+        }
+        super().__init__(pieces(), headers=headers, media_type=file.media_type)
+        self._clients = clients
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        try:
+            await super().__call__(scope, receive, send)
+        finally:
+            self._clients.downloads -= 1
