@@ -178,6 +178,22 @@ groups:
         annotations:
           summary: "At the rate of the last six hours, a disk will be full within a day."
           description: "Enlarge it, or shorten the retention of the topic that grows."
+      - alert: OttlaArchivingBehind
+        expr: 'sum by (job, instance) (ottla_partition_upload_is_behind{job=~"ottla.*"}) > 0'
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Uploads to the archive fail or are slow, so the disks fill up."
+          description: "`ottla doctor` gives the reason; see failures (docs/archive.md#failures)."
+      - alert: OttlaArchiveUnreadable
+        expr: 'sum by (job, instance) (rate(ottla_archive_read_failures_total{job=~"ottla.*"}[5m])) > 0'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Consumers of archived records wait, because the store or an object has failed."
+          description: "The log event `archive.read_failed` gives the offsets and the reason."
       - alert: OttlaConnectionsRefused
         expr: 'sum by (job, instance) (rate(ottla_kafka_refused_connections_total{job=~"ottla.*"}[5m])) > 0'
         for: 1m

@@ -420,6 +420,37 @@ ROWS: Final = {
             is_ranked=True,
         ),
         Signal(
+            "Size of archives",
+            "sum by (job, topic) (ottla_partition_archived_bytes{$job})",
+            "{{topic}}",
+            "bytes",
+            is_ranked=True,
+        ),
+        Signal(
+            "Partitions whose archiving is behind",
+            "sum by (job, instance) (ottla_partition_upload_is_behind{$job})",
+            alert=Alert(
+                "OttlaArchivingBehind",
+                "> 0",
+                "10m",
+                WARNING,
+                "uploads to the archive fail or are slow, so the disks fill up",
+                "`ottla doctor` gives the reason; see [failures](archive.md#failures)",
+            ),
+        ),
+        Signal(
+            "Failed reads of the archive",
+            _rate("ottla_archive_read_failures_total{$job}", "instance"),
+            alert=Alert(
+                "OttlaArchiveUnreadable",
+                "> 0",
+                "5m",
+                WARNING,
+                "consumers of archived records wait, because the store or an object has failed",
+                "the log event `archive.read_failed` gives the offsets and the reason",
+            ),
+        ),
+        Signal(
             "Disk sync latency, 99th percentile",
             _p99("ottla_flush_seconds_bucket{$job}", "instance"),
             unit="s",

@@ -44,6 +44,9 @@ SMALL_CHUNK_RATIO: Final = 1 / 8
 """Of a full chunk. A smaller last one is copied again with the new records, so that chunks do not
 multiply."""
 
+ARCHIVE_WAIT_MS: Final = 2_000
+"""How long one fetch waits for records that its broker has to download."""
+
 _PARTITIONS_FIELD: Final = log_pb2.FetchResponse.PARTITIONS_FIELD_NUMBER
 _BATCHES_FIELD: Final = log_pb2.PartitionFetched.BATCHES_FIELD_NUMBER
 
@@ -167,7 +170,9 @@ class PartitionCopier:
         requested = log_pb2.FetchPartition(
             topic=partition.topic, partition=partition.partition, offset=offset, max_bytes=max_bytes
         )
-        request = log_pb2.FetchRequest(partitions=[requested], max_bytes=max_bytes)
+        request = log_pb2.FetchRequest(
+            partitions=[requested], max_bytes=max_bytes, max_wait_ms=ARCHIVE_WAIT_MS
+        )
 
         async def fetch_at(address: Address) -> tuple[memoryview, int]:
             session = self._leaders.session
@@ -177,6 +182,11 @@ class PartitionCopier:
             found = log_pb2.PartitionFetched.FromString(fields)
             if found.error.code:
                 raise error_from_message(found.error)
+            if found.next_offset <= offset < found.high_watermark:
+                raise OffsetNotAvailableError(
+                    f"offset {offset} of {partition} is still being downloaded from the archive; "
+                    "check its store, and retry the backup"
+                )
             if found.next_offset <= offset:
                 raise OffsetNotAvailableError(
                     f"{partition} ends at offset {found.high_watermark}, but had a record at "

@@ -4,19 +4,31 @@ from __future__ import annotations
 
 import asyncio
 from concurrent.futures import Executor
+from functools import partial
 from typing import Final, NamedTuple
 
 from ottla.broker.control_wiring import ControlParts
 from ottla.cluster.archive.archiver import Archiver
+from ottla.cluster.archive.cache import CACHE_THREADS, ChunkCache
 from ottla.cluster.archive.claims import Claims
 from ottla.cluster.archive.collector import Collector
 from ottla.cluster.archive.objects import ArchiveObjects
+from ottla.cluster.archive.reader import ArchiveReader
+from ottla.cluster.partitions.data_directory import DataDirectory
 from ottla.cluster.partitions.maintenance import Maintenance
+from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
-from ottla.config.archive_settings import ARCHIVE_DELETE_DELAY, ARCHIVE_LOCATION
+from ottla.config.archive_settings import (
+    ARCHIVE_CACHE_BYTES,
+    ARCHIVE_DELETE_DELAY,
+    ARCHIVE_LOCATION,
+)
 from ottla.config.broker_config import BrokerConfig
 from ottla.config.settings import SETTINGS
+from ottla.metrics.instruments import Instruments
+from ottla.model.administration import ArchiveStatus
 from ottla.model.errors import InvalidConfigError
+from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.objects import StoreError
 
@@ -29,17 +41,36 @@ class ArchiveParts(NamedTuple):
     objects: ArchiveObjects
     archiver: Archiver
     collector: Collector
+    reader: ArchiveReader
+    clock: Clock
 
     async def run(self) -> None:
-        """Upload and delete, until cancelled. The broker serves even if its store fails."""
+        """Use the store until cancelled. The broker serves even if its store fails."""
         await self.objects.wait_until_used()
         try:
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(self._check_store())
                 tasks.create_task(self.archiver.run())
                 tasks.create_task(self.collector.run())
+                tasks.create_task(self.reader.run())
         finally:
             self.objects.close()
+
+    def status(self, partition: Partition) -> ArchiveStatus | None:
+        """Describe the archive of a partition, if it has or awaits one, and this broker leads."""
+        archive = partition.archive
+        is_archived = archive is not None and not archive.is_empty
+        if not partition.is_leader or not (is_archived or partition.settings.archive.is_copying):
+            return None
+        size_bytes, since_ms, error = self.archiver.backlog(partition)
+        return ArchiveStatus(
+            archived_bytes=0 if archive is None else archive.size_bytes,
+            end_offset=partition.start_offset if archive is None else archive.end_offset,
+            local_start_offset=max(partition.start_offset, partition.local_start_offset),
+            waiting_bytes=size_bytes,
+            waiting_ms=0 if since_ms is None else max(0, self.clock.wall_ms() - since_ms),
+            upload_error=error,
+        )
 
     async def _check_store(self) -> None:
         try:
@@ -62,15 +93,34 @@ def archive_objects(config: BrokerConfig, control: ControlParts) -> ArchiveObjec
     return ArchiveObjects(store, control.metadata)
 
 
+def archive_reader(
+    config: BrokerConfig, control: ControlParts, directory: DataDirectory, instruments: Instruments
+) -> ArchiveReader:
+    """Make the reader, which the partitions need; raises as :func:`archive_objects`."""
+    surroundings = control.surroundings
+    cache = ChunkCache(
+        archive_objects(config, control),
+        directory=directory,
+        file_system=surroundings.file_system,
+        threads=partial(surroundings.threads, "ottla-archive-cache", CACHE_THREADS),
+        clock=surroundings.clock,
+        instruments=instruments,
+        bytes_max=int(_value(config, ARCHIVE_CACHE_BYTES)),
+    )
+    return ArchiveReader(cache)
+
+
 def wire_archive(
     config: BrokerConfig,
     control: ControlParts,
     replicas: ReplicaManager,
     maintenance: Maintenance,
     readers: Executor,
+    *,
+    reader: ArchiveReader,
 ) -> ArchiveParts:
     """Make the parts; the caller runs them."""
-    surroundings, objects = control.surroundings, archive_objects(config, control)
+    surroundings, objects = control.surroundings, reader.objects
 
     def unique() -> str:
         return f"{surroundings.random.getrandbits(64):016x}"
@@ -108,4 +158,4 @@ def wire_archive(
         retention_check_ms=config.storage.retention_check_interval_ms,
         sizes=surroundings.archive_sizes,
     )
-    return ArchiveParts(objects, archiver, collector)
+    return ArchiveParts(objects, archiver, collector, reader, surroundings.clock)

@@ -6,9 +6,11 @@ from typing import Final
 
 from ottla.config.broker_setting import BrokerSetting, Section
 from ottla.config.values import Location, Number
+from ottla.model.limits import MIB
 
 ARCHIVE_LOCATION: Final = "archive.location"
 ARCHIVE_DELETE_DELAY: Final = "archive.delete.delay.ms"
+ARCHIVE_CACHE_BYTES: Final = "archive.cache.bytes"
 
 ARCHIVE_ROWS: Final = (
     BrokerSetting(
@@ -18,6 +20,14 @@ ARCHIVE_ROWS: Final = (
         default="",
         documentation="The directory or bucket of the [archive](archive.md), for topics with "
         "remote.storage.enable. All brokers must have the same one.",
+    ),
+    BrokerSetting(
+        key=ARCHIVE_CACHE_BYTES,
+        section=Section.STORAGE,
+        kind=Number(minimum=0, unit="bytes"),
+        default=str(512 * MIB),
+        documentation="Disk space for archived records that consumers are reading. Each "
+        "partition that is read needs 8 to 40 MiB; with less, partitions take turns.",
     ),
     BrokerSetting(
         key=ARCHIVE_DELETE_DELAY,

@@ -91,6 +91,14 @@ class Instruments:
         self._metrics.flushed_logs.inc(logs)
         self._metrics.flush_seconds.observe(seconds)
 
+    def archive_downloaded(self, size_bytes: int) -> None:
+        """Count a chunk that was downloaded for readers."""
+        self._metrics.archive.downloaded_bytes.inc(size_bytes)
+
+    def archive_read_failed(self) -> None:
+        """Count a failure to read an object of the archive."""
+        self._metrics.archive.read_failures.inc()
+
     def compaction_planned(self, *, dirty_ratio: float, cleanable_bytes: int) -> None:
         """Record the highest dirty ratio of the logs that are due, and the dirty bytes of all."""
         self._metrics.compaction.dirty_ratio.set(dirty_ratio)

@@ -113,19 +113,23 @@ def _partition_gauges(partitions: Sequence[PartitionSample]) -> Iterable[Metric]
         yield family
 
 
-_ARCHIVE_GAUGES: Final = (
-    ("archived_bytes", "archived_bytes", "Size of the partition's archive, from its leader."),
-    ("upload_waiting_bytes", "waiting_bytes", "Size of the segments that wait to be archived."),
-    ("upload_is_behind", "is_behind", "1 if archiving fails, or a segment has waited 10 minutes."),
-)
+_ARCHIVE_GAUGES: Final = {
+    "ottla_partition_archived_bytes": ("archived_bytes", "Size of the partition's archive."),
+    "ottla_partition_upload_waiting_bytes": (
+        "waiting_bytes",
+        "Size of the closed segments that wait to be archived.",
+    ),
+    "ottla_partition_upload_is_behind": (
+        "is_behind",
+        "1 if uploads to the archive fail, or a segment has waited for ten minutes.",
+    ),
+}
 
 
 def _archive_gauges(partitions: Sequence[PartitionSample]) -> Iterable[Metric]:
     archived = [((p.topic, str(p.partition)), p.archive) for p in partitions if p.archive]
-    for name, attribute, help_text in _ARCHIVE_GAUGES:
-        family = GaugeMetricFamily(
-            f"ottla_partition_{name}", help_text, labels=("topic", "partition")
-        )
+    for name, (attribute, help_text) in _ARCHIVE_GAUGES.items():
+        family = GaugeMetricFamily(name, help_text, labels=("topic", "partition"))
         for label, status in archived:
             family.add_metric(label, getattr(status, attribute))
         yield family

@@ -220,6 +220,7 @@ class World:
                 clock=self.clock,
                 propose_isr=self._isr_proposed,
                 fetcher=self.make_fetcher(),
+                archive_reader=self.make_archive_reader(),
                 damage_found=lambda log, error: self.replicas.damage_found(log, error),  # noqa: PLW0108
             ),
             metadata=self.metadata,
@@ -268,6 +269,9 @@ class World:
     def make_fetcher(self) -> PartitionFetcher:
         """Make what copies the partitions that other brokers lead."""
         return NoPartitionFetcher()
+
+    def make_archive_reader(self):
+        return None
 
     def _isr_proposed(self, partition: Partition, effect: ProposeIsr) -> None:
         self.propose_isr(partition, effect)

@@ -2,11 +2,12 @@
 
 import os
 import socket
+import time
 from contextlib import ExitStack, suppress
 
 import pytest
 
-from ottla.client import NewTopic
+from ottla.client import NewTopic, TopicPartition
 from ottla.client.blocking import Admin, Producer
 from ottla.model.errors import OttlaError
 from ottla.storage.directory.authentication_mark import AUTHENTICATION_FILE
@@ -59,6 +60,30 @@ def test_directory_that_vanishes_has_failed_and_takes_no_replica(jobs, tmp_path)
             with suppress(OttlaError):  # the topic is made, and its log is not
                 admin.create_topics([NewTopic("new")])
             admin.delete_topics(["web"])
+
+
+def test_archive_that_vanishes_is_unreadable_and_stops_uploads(jobs, tmp_path):
+    job, store = jobs["broken"], tmp_path / "store"
+    settings = f"archive.location={store}", "log.retention.check.interval.ms=100"
+    configs = {"remote.storage.enable": "true", "local.retention.ms": "100"}
+    with (
+        broker_of(job, tmp_path / "data", *settings) as broker,
+        Admin(broker.grpc_address) as admin,
+        Producer(broker.grpc_address) as producer,
+    ):
+        admin.create_topics([NewTopic("old", 1, configs=configs)])
+        producer.send_and_wait("old", b"x", timestamp_ms=int(time.time() * 1000))
+        job.wait_for('ottla_partition_archived_bytes{job="$job"} > 0')
+        job.wait_for('ottla_partition_size_bytes{job="$job", topic="old"} == 0')
+        with job.causing("OttlaArchivingBehind"), job.causing("OttlaArchiveUnreadable"):
+            store.rename(tmp_path / "gone")
+            store.touch()
+            producer.send_and_wait("old", b"x")
+            with (
+                pytest.raises(OttlaError),
+                Admin(broker.grpc_address, request_timeout_ms=2_000) as it,
+            ):
+                it.list_offsets({TopicPartition("old", 0): 0})
 
 
 def make_pipe(path):

@@ -1,7 +1,7 @@
 """Code that serves clients never takes this broker's log for the whole partition.
 
 The records below a log's start may be in the archive. A reader that takes them for deleted skips
-them in silence, so it must use ``Partition.start_offset``.
+them in silence, so it must use ``Partition.start_offset``, ``ConsumerReader`` and ``Lookups``.
 """
 
 import ast
@@ -9,7 +9,15 @@ from pathlib import Path
 
 PACKAGE = Path(__file__).resolve().parents[2] / "ottla"
 
-LOCAL_ONLY = {"log_start_offset"}
+LOCAL_ONLY = {
+    "log_start_offset",
+    "leader_epochs",
+    "read",
+    "offset_for_timestamp",
+    "first_record_from",
+    "record_with_max_timestamp",
+    "count_records",
+}
 
 MAY_USE_THE_LOCAL_LOG = (
     "storage/",
@@ -26,7 +34,13 @@ MAY_USE_THE_LOCAL_LOG = (
     "cluster/partitions/verifier.py",
     "cluster/controller/log_reporter.py",  # elections compare disks
     "cluster/coordinator/",  # internal topics are never archived
+    "cluster/scheduling/",
     "cluster/services/read_ahead.py",  # of the local log only
+    # These combine the log with the archive.
+    "cluster/partitions/lookups.py",
+    "cluster/partitions/lag_meter.py",
+    "cluster/services/reading.py",
+    "cluster/forwarding/repeats.py",
     "backup/restore_cluster.py",  # writes logs
 )
 

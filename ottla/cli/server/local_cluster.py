@@ -19,6 +19,7 @@ from ottla.cli.connection import options_to_reach
 from ottla.cli.failure import INTERRUPTED, CommandError
 from ottla.cli.main import run as run_command
 from ottla.cli.output import print_json, say
+from ottla.cli.server.archive import archive_line
 from ottla.cli.server.broker_count import BROKERS_DEFAULT, brokers_for, usable_cores
 from ottla.cli.server.child_output import ChildOutput
 from ottla.cli.server.console import http_lines
@@ -208,6 +209,7 @@ def summary(
     grow = "Grow  ottla cluster grow" + options + "\n" if can_grow else ""
     return (
         f"Ottla {__version__}: {len(plan.brokers)} brokers {state}.\n\n{listing}\n\n"
+        f"{archive_line(plan.common)}"
         f"{http_lines(plan.common, plan.brokers[0].http, registry)}"
         f"Try   ottla topic create web{options}\n"
         f"{grow}{_unused_cores(plan, cores)}"

@@ -18,10 +18,12 @@ from pathlib import Path
 from typing import Final
 
 from ottla.cli.failure import CommandError
+from ottla.cli.server.archive import TOPIC_DEFAULTS
 from ottla.cli.server.local_voters import broker_directories, local_voters
 from ottla.cli.server.options import Sources, load
 from ottla.cli.server.ports import Endpoint, check_port, free_ports, port_flag
 from ottla.config.addresses import Address
+from ottla.config.archive_settings import ARCHIVE_LOCATION
 from ottla.config.broker_config import BrokerConfig
 from ottla.config.inter_broker_settings import REQUIRED, SECRET_LOCATION
 from ottla.config.listeners import REPLICATION_LISTEN, GrpcListener, KafkaListener, write_listeners
@@ -124,7 +126,7 @@ def plan_cluster(wanted: Wanted) -> ClusterPlan:
     Raises :exc:`CommandError` if the settings do not go together, a port is taken, or the data
     belongs to a cluster with more voters.
     """
-    common = _common(wanted)
+    common = common_config(wanted)
     _refuse_settings_of_one(wanted, common)
     count, host = wanted.count, wanted.host
     first = chosen_grpc(common.listeners.grpc_listeners, host=host, port=wanted.grpc_port)
@@ -240,7 +242,7 @@ def certificate_settings(directory: Path | None, node_id: int) -> dict[str, str]
     }
 
 
-def _common(wanted: Wanted) -> BrokerConfig:
+def common_config(wanted: Wanted) -> BrokerConfig:
     """Load the sources as broker 0 gets them."""
     copies = Found(
         "default.replication.factor", str(min(REPLICAS_FOR_FAILOVER, wanted.count)), _DEFAULTS
@@ -308,7 +310,12 @@ def _replication_row(rows: _Rows, common: BrokerConfig, host: str) -> list[Addre
 
 
 def _shared(common: BrokerConfig) -> dict[str, str]:
-    keys = ("min.insync.replicas", "ssl.client.auth", *(found.key for found in UP_DEFAULTS))
+    keys = (
+        "min.insync.replicas",
+        "ssl.client.auth",
+        ARCHIVE_LOCATION,
+        *(found.key for found in (*UP_DEFAULTS, *TOPIC_DEFAULTS)),
+    )
     return {
         "default.replication.factor": str(common.topics.replication_factor),
         **{key: common.values[key] for key in keys if key in common.values},

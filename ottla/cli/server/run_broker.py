@@ -26,6 +26,7 @@ from ottla.broker.lifecycle import Broker
 from ottla.cli.connection import options_to_reach
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, say
+from ottla.cli.server.archive import archive_line
 from ottla.cli.server.console import console_of, http_lines
 from ottla.cli.server.ports import Endpoint, check_port
 from ottla.config.addresses import Address
@@ -273,6 +274,7 @@ class _Serving:
             f"{self._kafka(addresses)}"
             f"  HTTP  {scheme}://{http}  (/metrics, /healthz, /readyz, /syncedz)\n"
             f"  data  {directory}{kept}\n\n"
+            f"{archive_line(self._config)}"
             f"{http_lines(self._config, http, addresses.schema_registry)}"
             f"Try   ottla topic create web{to_reach}\n"
             "Stop  Ctrl-C",

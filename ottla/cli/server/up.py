@@ -20,6 +20,7 @@ import click
 from click.core import ParameterSource
 
 from ottla.cli.output import say
+from ottla.cli.server.archive import archive_defaults
 from ottla.cli.server.broker_count import BROKERS_DEFAULT, BROKERS_MAX, brokers_for, usable_cores
 from ottla.cli.server.lean_imports import lean_imports
 from ottla.cli.server.local_cluster_plan import (
@@ -31,6 +32,7 @@ from ottla.cli.server.local_cluster_plan import (
     chosen_grpc,
     chosen_listeners,
     chosen_registry,
+    common_config,
     plan_cluster,
 )
 from ottla.cli.server.local_voters import brokers_left_out, check_can_run_alone
@@ -40,6 +42,7 @@ from ottla.config.broker_config import BrokerConfig
 from ottla.config.listeners import write_listeners
 from ottla.config.registry_settings import REGISTRY_LISTEN, REGISTRY_PORT_DEFAULT
 from ottla.config.sources import Found
+from ottla.model.replacing import replace
 from ottla.model.wording import named, plural
 
 GRPC_PORT_DEFAULT: Final = 7092
@@ -117,6 +120,12 @@ def _as_count(context: click.Context, parameter: click.Parameter, value: str) ->
     help="Require authentication: create missing certificates, enforce ACLs, and have clients "
     "log in with a password.",
 )
+@click.option(
+    "--archive",
+    metavar="DIR-OR-URL",
+    help="Move old records of all topics to this directory or bucket (s3://, gs://, az://), and "
+    "keep 1 GiB or one day per partition on disk. Later runs remember it.",
+)
 @click.option("--no-restart", is_flag=True, help="Do not restart a broker that crashes.")
 @source_options
 def up(
@@ -131,6 +140,7 @@ def up(
     registry_port: int | None,
     certificates: Path | None,
     secure: bool,
+    archive: str | None,
     no_restart: bool,
     config_file: Path | None,
     settings: Sequence[Found],
@@ -169,6 +179,8 @@ def up(
             http_port=http_port,
             registry_port=registry_port,
         )
+        below = _configuration(wanted) if brokers == 1 else common_config(wanted)
+        wanted = replace(wanted, defaults=defaults + archive_defaults(archive, below))
         if brokers == 1:
             config = _configuration(wanted)
             if config.quorum.is_alone(config.node.node_id):
@@ -182,11 +194,7 @@ def up(
         from ottla.cli.server.local_cluster import run_cluster  # noqa: PLC0415 -- one broker has no use
 
         return run_cluster(
-            plan,
-            wanted.sources,
-            restart=not no_restart,
-            as_json=as_json,
-            administrator=administrator,
+            plan, sources, restart=not no_restart, as_json=as_json, administrator=administrator
         )
 
 

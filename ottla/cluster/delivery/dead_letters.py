@@ -246,6 +246,9 @@ class DeadLetterWriter:
         window = await self._source.window_at(
             first, read_bytes=_READ_BYTES, is_first=True, reservation=None
         )
+        if window is None and first < self._hosted.local_start_offset:
+            await self._hosted.archive_reader.wait(self._hosted, first)
+            return {}, first
         if window is None:
             raise OffsetNotAvailableError(
                 f"offset {first} of {self._hosted.topic_partition} is not readable yet; its dead "

@@ -25,6 +25,7 @@ from ottla.cluster.delivery.dead_letters import DeadLetterWriter
 from ottla.cluster.delivery.group import DeliveryGroup
 from ottla.cluster.delivery.stored_state import Stored, StoredState
 from ottla.cluster.delivery.windows import Window
+from ottla.cluster.partitions.lookups import leader_epochs
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.readers import Readers, Watch, Watchlist
 from ottla.delivery.machine import DeliveryMachine
@@ -128,7 +129,9 @@ class SharePartition:
         self._log_start_offset = 0
         self._without_lease_since_ms: int | None = None
         self._timer = DeadlineTimer(context.clock, self._tick)
-        self._watch = _LogWatch(context.reads, hosted, self.changed)
+        self.is_downloading = False
+        """Whether the last read waits for the archive; nobody gets the turn meanwhile."""
+        self._watch = _LogWatch(context.reads, hosted, self._log_changed)
 
     def __repr__(self) -> str:
         return f"<SharePartition {self.topic_partition} of {self.group.group_id!r}>"
@@ -183,13 +186,13 @@ class SharePartition:
 
     def has_records(self, reclaimed: Acknowledgement) -> bool:
         """Return whether the log has the reclaimed records, and not others at their offsets."""
-        log, reclaim = self.hosted.log, reclaimed.reclaim
+        log, epochs, reclaim = self.hosted.log, leader_epochs(self.hosted), reclaimed.reclaim
         assert reclaim is not None
         return (
             reclaim.topic_id == self.hosted.topic_id.bytes
             and reclaimed.end_offset <= log.log_end_offset
-            and reclaim.leader_epoch == log.leader_epochs.epoch_at(Offset(reclaimed.first_offset))
-            and reclaim.leader_epoch == log.leader_epochs.epoch_at(Offset(reclaimed.end_offset - 1))
+            and reclaim.leader_epoch == epochs.epoch_at(Offset(reclaimed.first_offset))
+            and reclaim.leader_epoch == epochs.epoch_at(Offset(reclaimed.end_offset - 1))
         )
 
     # --- What can be delivered ---
@@ -237,7 +240,8 @@ class SharePartition:
     ) -> Window | None:
         """Return the batches from ``offset``, from the cache or the log.
 
-        ``None``: the response has no room for the first of them. Raises what a read raises.
+        ``None``: the response has no room for the first of them, or it :attr:`is_downloading`.
+        Raises what a read raises.
         """
         for window in self._windows:
             if window.first_offset <= offset < window.end_offset:
@@ -265,6 +269,9 @@ class SharePartition:
             if reservation is not None:
                 reservation.keep(held_bytes)
         if read.next_offset <= offset:
+            if read.is_downloading:
+                self.is_downloading = True
+                self._watch.arm()
             return None
         window = Window(read.records, offset, read.next_offset)
         await window.find_runs(self._context.threads)
@@ -299,8 +306,12 @@ class SharePartition:
             self._timer.ring_by(machine.next_deadline_ms)
         if self.queue:
             self._watch.arm()
-            if self.turn is None:
+            if self.turn is None and not self.is_downloading:
                 self._give_turn(machine)
+
+    def _log_changed(self) -> None:
+        self.is_downloading = False
+        self.changed()
 
     def _give_turn(self, machine: DeliveryMachine | None) -> None:
         end_offset = self.deliverable_end()

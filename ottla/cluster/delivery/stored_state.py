@@ -19,6 +19,7 @@ from typing import Final, Protocol
 
 from ottla.cluster.api.services import OffsetToFind, SpecialPosition
 from ottla.cluster.delivery.group import DeliveryGroup
+from ottla.cluster.partitions.lookups import leader_epochs
 from ottla.cluster.partitions.partition import Partition
 from ottla.delivery.machine import DeliveryMachine
 from ottla.model.errors import (
@@ -242,8 +243,8 @@ class StoredState:
         if self._closed_by is not None or self._is_pausing or not self._owner.check_leadership():
             return None
         self._in_call, self._waiting = self._waiting, []
-        log = self._partition.log
-        history = leader_history(log.leader_epochs.entries, self._leader_epoch, log.log_end_offset)
+        epochs, end_offset = leader_epochs(self._partition), self._partition.log.log_end_offset
+        history = leader_history(epochs.entries, self._leader_epoch, end_offset)
         return ShareStateRead(self._id, self._leader_epoch, history[-HISTORY_EPOCHS_MAX:])
 
     def finish_read(self, result: Result[ShareState]) -> None:

@@ -9,16 +9,20 @@ from __future__ import annotations
 
 import asyncio
 from concurrent.futures import Executor
-from functools import partial
 
 from ottla.cluster.api.services import PartitionAppended
 from ottla.cluster.partitions.partition import Partition
-from ottla.model.errors import OffsetOutOfRangeError, OutOfOrderSequenceError
+from ottla.model.errors import (
+    OffsetNotAvailableError,
+    OffsetOutOfRangeError,
+    OutOfOrderSequenceError,
+)
 from ottla.model.publishers import number_of
 from ottla.record.batch import RecordBatch
 from ottla.record.records import iterate_records
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.segment.damage import DamagedLogError
+from ottla.storage.segment.reader import LogRead
 
 
 async def confirm_repeat(
@@ -28,17 +32,28 @@ async def confirm_repeat(
 
     Raises:
         OutOfOrderSequenceError: it has others, or they are no longer in the log.
-        StorageError: it could not be read.
+        StorageError, OffsetNotAvailableError: it could not be read.
     """
-    comparing = asyncio.get_running_loop().run_in_executor(
-        readers, partial(_is_stored, partition.log, sent, first)
-    )
-    try:
-        if await partition.directory.unless_stalled(comparing):
+    loop, offset = asyncio.get_running_loop(), first.base_offset
+    if offset >= partition.start_offset:
+        comparing = loop.run_in_executor(readers, _is_in_log, partition.log, sent, first)
+        try:
+            if await partition.directory.unless_stalled(comparing):
+                return
+        except DamagedLogError as error:
+            partition.damage_found(error)
+            raise
+    if partition.start_offset <= offset < partition.local_start_offset:
+        read = await partition.archive_reader.read(
+            partition, offset, max_bytes=1, end_offset=first.end_offset, minimum_one=True
+        )
+        if read.is_downloading:
+            raise OffsetNotAvailableError(
+                f"the first attempt of this request, at offset {offset} of "
+                f"{partition.topic_partition}, is being downloaded from the archive; retry"
+            )
+        if await loop.run_in_executor(readers, _is_same, read, sent):
             return
-    except DamagedLogError as error:
-        partition.damage_found(error)
-        raise
     raise OutOfOrderSequenceError(
         f"this publisher has already used sequence "
         f"{number_of(sent.header.producer_epoch, sent.header.base_sequence)} in "
@@ -47,12 +62,16 @@ async def confirm_repeat(
     )
 
 
-def _is_stored(log: PartitionLog, sent: RecordBatch, first: PartitionAppended) -> bool:
+def _is_in_log(log: PartitionLog, sent: RecordBatch, first: PartitionAppended) -> bool:
     try:
         read = log.read(first.base_offset, max_bytes=1, end_offset=first.end_offset)
     except OffsetOutOfRangeError:
         return False
-    if read is None or not read.records:
+    return read is not None and _is_same(read, sent)
+
+
+def _is_same(read: LogRead, sent: RecordBatch) -> bool:
+    if not read.records:
         return False
     stored = RecordBatch.at(read.records)
     if _identity(stored) != _identity(sent):

@@ -13,6 +13,7 @@ from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import suppress
 from typing import Final, NamedTuple, TypeVar
 
+from ottla.cluster.partitions.lookups import count_archived, leader_epochs
 from ottla.cluster.partitions.partition import Partition
 from ottla.model.ages import age_seconds
 from ottla.model.errors import OttlaError
@@ -69,6 +70,9 @@ class _Backlog(NamedTuple):
     end_offset: Offset
     stable_offset: Offset
     log: PartitionLog
+    partition: Partition
+    archived: range
+    """The offsets before ``first`` that only the archive has."""
 
     @property
     def offsets(self) -> range:
@@ -112,6 +116,9 @@ class LagMeter:
                 async with asyncio.timeout(LAG_READING_TIMEOUT_MS / 1000):
                     read = await self._read_in_turn(unknown)
         lags = {position: self._lag(each, read) async for position, each in paced(backlogs.items())}
+        if older := [each for each, backlog in backlogs.items() if backlog.archived]:
+            added = (self._with_archived(backlogs[each], lags[each]) for each in older)
+            lags.update(zip(older, await asyncio.gather(*added), strict=True))
         for position in [each for each in lags if each.log_epoch is not None]:
             lags[position] = lags[position]._replace(valid_offset=self._valid_offset(position))
         for cache in (self._counts, self._written_ms):
@@ -119,12 +126,21 @@ class LagMeter:
                 cache.popitem(last=False)
         return lags
 
+    async def _with_archived(self, backlog: _Backlog, local: Lag) -> Lag:
+        records, first, _ = await count_archived(
+            backlog.partition, backlog.archived, must_read=False
+        )
+        if first is None:
+            return local
+        seconds = age_seconds(first.timestamp_ms, now_ms=self._clock.wall_ms())
+        return Lag(local.records + records, None if first.timestamp_ms < 0 else seconds)
+
     def _valid_offset(self, position: Position) -> int | None:
         partition = self._find(position.topic_id, position.partition)
         if partition is None or partition.leadership is None or position.log_epoch is None:
             return None
         log, leader_epoch = partition.log, partition.leadership.leader_epoch
-        history = leader_history(log.leader_epochs.entries, leader_epoch, log.log_end_offset)
+        history = leader_history(leader_epochs(partition).entries, leader_epoch, log.log_end_offset)
         return min(position.offset, first_divergence(history_up_to(position.log_epoch), history))
 
     def _backlog(self, position: Position) -> _Backlog | None:
@@ -133,8 +149,10 @@ class LagMeter:
             return None
         log, end_offset = partition.log, partition.high_watermark
         # Records that retention has deleted do not count.
-        first = position._replace(offset=max(position.offset, partition.start_offset))
-        return _Backlog((first, log.cuts), end_offset, log.last_stable_offset(end_offset), log)
+        archived = range(max(position.offset, partition.start_offset), partition.local_start_offset)
+        first = position._replace(offset=max(archived.start, archived.stop))
+        stable_offset = log.last_stable_offset(end_offset)
+        return _Backlog((first, log.cuts), end_offset, stable_offset, log, partition, archived)
 
     def _knows(self, backlog: _Backlog) -> bool:
         if not backlog.offsets:

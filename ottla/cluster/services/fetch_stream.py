@@ -226,7 +226,7 @@ class BrokerFetchStream:
         # Also without records: there may have been records of aborted transactions only.
         cursor.offset = fetched.next_offset
         end = fetched.last_stable_offset if cursor.read_committed else fetched.high_watermark
-        if end <= cursor.offset:
+        if end <= cursor.offset or fetched.is_downloading:
             return True
         cursor.is_ready = True
         if not fetched.records:

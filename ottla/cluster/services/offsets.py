@@ -16,8 +16,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor
-from functools import partial
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from ottla.cluster.api.services import (
     EpochToFind,
@@ -26,6 +25,7 @@ from ottla.cluster.api.services import (
     OffsetToFind,
     SpecialPosition,
 )
+from ottla.cluster.partitions.lookups import Lookups, leader_epochs
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.cluster.services.produce import check_partitions
@@ -38,18 +38,14 @@ from ottla.model.errors import (
     Result,
     UnsupportedVersionError,
 )
-from ottla.model.ids import NO_OFFSET, NO_TIMESTAMP_MS, LeaderEpoch, Offset, TopicPartition
+from ottla.model.ids import NO_OFFSET, NO_TIMESTAMP_MS, Offset, TopicPartition
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS, LAG_READING_MAX_MS
+from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.runtime.clock import Clock
 from ottla.runtime.purgatory import Outcome, Purgatory
-from ottla.storage.log.counting import uncompacted_bytes
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.log.removal import RemovedSegments
-from ottla.storage.segment.damage import DamagedLogError
-from ottla.storage.segment.time_lookup import FoundRecord
-
-T = TypeVar("T")
 
 HIGH_WATERMARK: Final = Offset(-1)
 """In a request to delete: everything that is committed."""
@@ -93,7 +89,19 @@ class BrokerOffsetsService:
         """
         check_partitions([query.topic_partition for query in queries])
         counting_until_ms = self._clock.now_ms() + LAG_READING_MAX_MS
-        return [await self._answer(query, counting_until_ms) for query in queries]
+        hosted = self._partitions.partitions
+        # Lookups that may wait for the store do so side by side.
+        archived = [
+            query
+            for query in queries
+            if query.topic_partition in hosted and hosted[query.topic_partition].archive is not None
+        ]
+        results = await asyncio.gather(*(self._answer(it, counting_until_ms) for it in archived))
+        found = {it.topic_partition: result for it, result in zip(archived, results, strict=True)}
+        return [
+            found.get(query.topic_partition) or await self._answer(query, counting_until_ms)
+            for query in queries
+        ]
 
     async def delete_records(
         self,
@@ -112,7 +120,7 @@ class BrokerOffsetsService:
 
     def log_start_here(self, topic_partition: TopicPartition) -> Offset | None:
         partition = self._partitions.partitions.get(topic_partition)
-        return None if partition is None else partition.start_offset
+        return partition.start_offset if partition is not None and partition.knows_start else None
 
     def end_offsets_of_epochs(
         self, queries: Sequence[EpochToFind]
@@ -133,31 +141,33 @@ class BrokerOffsetsService:
     async def _find(
         self, partition: Partition, query: OffsetToFind, counting_until_ms: int
     ) -> OffsetFound:
-        log, position = partition.log, query.position
-        current_epoch = partition.leader.leader_epoch
-        if position is SpecialPosition.EARLIEST:
-            # Known even to a new leader that does not know yet how much is committed.
-            epoch = log.leader_epochs.epoch_at(partition.start_offset)
-            return OffsetFound(
-                partition.start_offset, NO_TIMESTAMP_MS, current_epoch if epoch is None else epoch
-            )
+        position, current_epoch = query.position, partition.leader.leader_epoch
+        nothing = OffsetFound(NO_OFFSET, NO_TIMESTAMP_MS, current_epoch)
+        # These are known even to a new leader that does not know yet how much is committed.
+        if (offset := _boundary(partition, position)) is not None:
+            epoch = leader_epochs(partition).epoch_at(offset)
+            return OffsetFound(offset, NO_TIMESTAMP_MS, current_epoch if epoch is None else epoch)
         end_offset = partition.served_high_watermark
         if query.read_committed:
-            end_offset = log.last_stable_offset(end_offset)
+            end_offset = partition.log.last_stable_offset(end_offset)
         if position is SpecialPosition.LATEST:
             return OffsetFound(end_offset, NO_TIMESTAMP_MS, current_epoch)
+        lookups = Lookups(partition, end_offset, self._readers)
         if isinstance(position, FirstFrom) and position.count_until is not None:
-            offsets = range(position.offset, min(position.count_until, end_offset))
+            lookups = Lookups(partition, min(position.count_until, end_offset), self._readers)
             if position.measures_bytes:
-                size_bytes = await self._read(partition, partial(uncompacted_bytes, log, offsets))
-                return OffsetFound(
-                    NO_OFFSET, NO_TIMESTAMP_MS, current_epoch, uncompacted_bytes=size_bytes
-                )
-            return await self._count(partition, offsets, position, counting_until_ms)
-        if position is SpecialPosition.MAX_TIMESTAMP:
-            look_up = partial(log.record_with_max_timestamp, end_offset=end_offset)
+                return replace(nothing, uncompacted_bytes=await lookups.size_bytes(position.offset))
+            records, found, is_exact = await lookups.count(
+                position.offset,
+                with_aborted=position.with_aborted,
+                exactly=position.counts_exactly,
+                has_time=lambda: self._clock.now_ms() < counting_until_ms,
+            )
+            nothing = replace(nothing, records=records, is_upper_bound=not is_exact)
+        elif position is SpecialPosition.MAX_TIMESTAMP:
+            found = await lookups.latest()
         elif isinstance(position, FirstFrom):
-            look_up = partial(log.first_record_from, position.offset, end_offset=end_offset)
+            found = await lookups.first_from(position.offset)
         else:
             assert isinstance(position, int), position
             if position < 0:
@@ -165,51 +175,8 @@ class BrokerOffsetsService:
                     f"{position} is not a valid timestamp; use milliseconds since 1970, or one of "
                     "earliest, latest and max_timestamp"
                 )
-            look_up = partial(log.offset_for_timestamp, position, end_offset=end_offset)
-        found: FoundRecord | None = await self._read(partition, look_up)
-        if found is None:
-            return OffsetFound(NO_OFFSET, NO_TIMESTAMP_MS, current_epoch)
-        return OffsetFound(
-            Offset(found.offset), found.timestamp_ms, LeaderEpoch(found.leader_epoch)
-        )
-
-    async def _count(
-        self, partition: Partition, offsets: range, position: FirstFrom, until_ms: int
-    ) -> OffsetFound:
-        log, epoch = partition.log, partition.leader.leader_epoch
-        stable_offset = log.last_stable_offset(partition.served_high_watermark)
-
-        def count() -> OffsetFound:
-            records, first_offset, is_exact = log.count_records(
-                offsets,
-                stable_offset=stable_offset,
-                with_aborted=position.with_aborted,
-                may_sample=not position.counts_exactly,
-                has_time=lambda: self._clock.now_ms() < until_ms,
-            )
-            first = None
-            if first_offset is not None:
-                first = log.first_record_from(Offset(first_offset), end_offset=Offset(offsets.stop))
-            if first is None:
-                return OffsetFound(NO_OFFSET, NO_TIMESTAMP_MS, epoch, 0)
-            return OffsetFound(
-                Offset(first.offset),
-                first.timestamp_ms,
-                LeaderEpoch(first.leader_epoch),
-                records,
-                is_upper_bound=not is_exact,
-            )
-
-        return await self._read(partition, count)
-
-    async def _read(self, partition: Partition, read: Callable[[], T]) -> T:
-        try:
-            return await partition.directory.unless_stalled(
-                asyncio.get_running_loop().run_in_executor(self._readers, read)
-            )
-        except DamagedLogError as error:
-            partition.damage_found(error)
-            raise
+            found = await lookups.at_or_after(position)
+        return nothing if found is None else replace(nothing, **found._asdict())
 
     def _end_of_epoch(self, query: EpochToFind) -> Result[EpochEnd | None]:
         try:
@@ -217,18 +184,16 @@ class BrokerOffsetsService:
             partition.check_leader_epoch(query.leader_epoch)
         except OttlaError as error:
             return error
-        log = partition.log
-        epoch, end_offset = query.epoch, log.log_end_offset
+        epochs = leader_epochs(partition)
+        epoch, end_offset = query.epoch, partition.log.log_end_offset
         current_epoch = partition.leader.leader_epoch
         if not 0 <= epoch <= current_epoch:
             return None
-        latest = log.leader_epochs.latest
+        latest = epochs.latest
         if epoch == current_epoch:
             return EpochEnd(epoch, end_offset)
         if latest is None or epoch <= latest.epoch:
-            return log.leader_epochs.end_offset_for(epoch, end_offset) or EpochEnd(
-                epoch, end_offset
-            )
+            return epochs.end_offset_for(epoch, end_offset) or EpochEnd(epoch, end_offset)
         # Of the epochs since then nothing is in the log, and we have not begun to write: the last
         # one that did ends where the log does.
         return EpochEnd(latest.epoch, end_offset)
@@ -293,3 +258,18 @@ class BrokerOffsetsService:
         except OttlaError as error:
             return error
         return partition.start_offset
+
+
+def _boundary(partition: Partition, position: object) -> Offset | None:
+    """Return an end of the log or its archive; -1 if it has none, ``None`` for other positions."""
+    archive = partition.archive
+    match position:
+        case SpecialPosition.EARLIEST:
+            return partition.start_offset
+        case SpecialPosition.EARLIEST_LOCAL:
+            return max(partition.start_offset, partition.local_start_offset)
+        case SpecialPosition.LATEST_ARCHIVED | SpecialPosition.EARLIEST_UNARCHIVED:
+            if archive is None or archive.is_empty:
+                return NO_OFFSET
+            return Offset(archive.end_offset - (position is SpecialPosition.LATEST_ARCHIVED))
+    return None

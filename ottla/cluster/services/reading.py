@@ -7,13 +7,15 @@ read is repeated on a thread. So a consumer of old data does not slow down consu
 The usual read, of a few batches from memory, is a plain function call. Only a read that needs more
 (the disk, memory for a large batch, reading ahead, skipping batches) continues as a coroutine.
 
+Offsets below the local log start are read from the archive (:mod:`ottla.cluster.archive.reader`).
+
 A consumer that allows it may read from a follower (KIP-392), up to the follower's high watermark.
 The only difference is that this lags slightly behind the leader's:
 
 =========================  ====================================================================
 the requested offset is    a follower's response
 =========================  ====================================================================
-below the log start        OFFSET_OUT_OF_RANGE; the leader's log may start earlier or later
+below the start            OFFSET_OUT_OF_RANGE; the leader's log may start earlier or later
 not known to be committed  no records yet, as at the end of a leader's log
 beyond the end of the log  OFFSET_NOT_AVAILABLE: this follower lags behind the previous replica
 =========================  ====================================================================
@@ -30,18 +32,21 @@ from typing import Final, Self, TypeVar
 from msgspec import Struct
 
 from ottla.cluster.api.services import PartitionFetched, PartitionToFetch
+from ottla.cluster.archive.reader import ArchiveRead
 from ottla.cluster.metadata_cache import MetadataCache
+from ottla.cluster.partitions.lookups import leader_epochs
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.readers import Watch, Watchlist
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.cluster.partitions.settings import incomplete_restore
-from ottla.cluster.replication.divergence import divergence
+from ottla.cluster.replication.divergence import epoch_divergence
 from ottla.cluster.services.aborted_records import without_aborted
 from ottla.cluster.services.read_ahead import ReadAhead
 from ottla.model.errors import (
     FencedLeaderEpochError,
     InvalidRequestError,
     OffsetNotAvailableError,
+    OffsetOutOfRangeError,
     UnknownLeaderEpochError,
     UnknownTopicIdError,
 )
@@ -112,6 +117,7 @@ class _Position(Struct, frozen=True):
             None,
             aborted,
             read.has_empty_batches,
+            type(read) is ArchiveRead and read.is_downloading,
         )
 
 
@@ -167,8 +173,8 @@ class ConsumerReader:
             FencedLeaderEpochError, UnknownLeaderEpochError: the leader epoch is not ours.
             OffsetNotAvailableError: a new leader does not know yet what is committed, or a
                 follower does not have what is.
-            OffsetOutOfRangeError: ``offset`` is outside the log.
-            StorageError: the disk failed.
+            OffsetOutOfRangeError: ``offset`` is outside the log and its archive.
+            StorageError: the disk failed, or the archive cannot be read.
             ThrottlingQuotaExceededError: no memory for the first batch became free in time.
 
         Where the reader's records differ from the log, or another replica is preferred and the
@@ -180,7 +186,8 @@ class ConsumerReader:
         partition = position.partition
         read = None
         has_grant = reservation is not None and minimum_one and reservation.held_bytes
-        if not has_grant and (partition, offset) not in self._ahead.places:
+        is_local = partition.archive is None or _is_local(partition, offset)
+        if is_local and not has_grant and (partition, offset) not in self._ahead.places:
             try:
                 read = partition.log.read(
                     offset,
@@ -240,9 +247,7 @@ class ConsumerReader:
         log_start_offset = partition.start_offset
         diverging: EpochEnd | None = None
         if requested.last_fetched_epoch is not None and offset == requested.offset:
-            diverging = divergence(
-                log, fetch_offset=offset, last_fetched_epoch=requested.last_fetched_epoch
-            )
+            diverging = _divergence(partition, offset, requested.last_fetched_epoch)
         empty = PartitionFetched(
             partition.topic_partition,
             offset,
@@ -331,7 +336,7 @@ class ConsumerReader:
         log = partition.log
         while True:
             read = await self._read_log(partition, offset, limits, position.end_offset, first)
-            if not read.records:
+            if not read.records or type(read) is ArchiveRead:
                 return read, ()
             end = Offset(read.next_offset)
             aborted = log.cached_aborted_transactions(start_offset=offset, end_offset=end)
@@ -340,6 +345,9 @@ class ConsumerReader:
                     partition,
                     partial(log.aborted_transactions, start_offset=offset, end_offset=end),
                 )
+            if max(offset, read.base_offset) < partition.local_start_offset:
+                first = None  # The transaction index may have gone with the segment.
+                continue
             if not requested.without_aborted:
                 return read, aborted
             records = without_aborted(read.records, aborted)
@@ -374,6 +382,33 @@ class ConsumerReader:
         return read
 
     async def _read_segment(
+        self,
+        partition: Partition,
+        offset: Offset,
+        limits: ReadLimits,
+        end_offset: Offset,
+        first: LogRead | None,
+    ) -> LogRead:
+        if partition.archive is None or _is_local(partition, offset):
+            try:
+                return await self._read_local(partition, offset, limits, end_offset, first)
+            except OffsetOutOfRangeError:
+                if partition.archive is None or _is_local(partition, offset):
+                    raise
+        if offset < partition.start_offset:
+            raise OffsetOutOfRangeError(
+                f"offset {offset} of {partition.topic_partition} is out of range; the log covers "
+                f"offsets {partition.start_offset} to {partition.log.log_end_offset}"
+            )
+        return await partition.archive_reader.read(
+            partition,
+            offset,
+            max_bytes=limits.max_bytes,
+            end_offset=end_offset,
+            minimum_one=limits.minimum_one,
+        )
+
+    async def _read_local(
         self,
         partition: Partition,
         offset: Offset,
@@ -419,6 +454,18 @@ class ConsumerReader:
         return self._partitions.led(requested.topic_partition)  # raises the reason
 
 
+def _is_local(partition: Partition, offset: Offset) -> bool:
+    return offset >= partition.local_start_offset and offset >= partition.start_offset
+
+
+def _divergence(partition: Partition, offset: Offset, last_epoch: LeaderEpoch) -> EpochEnd | None:
+    if offset < partition.start_offset:
+        return None  # The read reports it.
+    return epoch_divergence(
+        leader_epochs(partition), partition.log.log_end_offset, offset, last_epoch
+    )
+
+
 def _created_again(requested: PartitionToFetch, partition: Partition) -> UnknownTopicIdError:
     return UnknownTopicIdError(
         f"no topic has the id {requested.topic_id}: topic {requested.topic_partition.topic!r} was "
@@ -449,6 +496,11 @@ def _check_follower(partition: Partition, leader_epoch: LeaderEpoch | None, offs
         raise UnknownLeaderEpochError(
             f"this follower of {partition.topic_partition} is at leader epoch "
             f"{following.leader_epoch}, but the request has the newer epoch {leader_epoch}; retry"
+        )
+    if offset < partition.start_offset and not partition.knows_start:
+        raise OffsetNotAvailableError(
+            f"this follower of {partition.topic_partition} has no metadata of its archive yet; "
+            "retry, or fetch from the leader"
         )
     if partition.is_truncating or offset > log_end_offset:
         raise OffsetNotAvailableError(

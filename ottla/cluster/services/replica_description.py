@@ -12,6 +12,7 @@ from ottla.controller.disk_usage import DiskUsage, ReplicaSize
 from ottla.metrics.instruments import Instruments
 from ottla.metrics.samples import BrokerSample, DirectorySample, PartitionSample
 from ottla.model.administration import (
+    ArchiveStatus,
     CompactionProgress,
     HostedPartition,
     KeptTruncation,
@@ -38,7 +39,9 @@ class ReplicaDescription:
         directory: DataDirectory,
         file_system: FileSystem,
         instruments: Instruments,
+        archive_of: Callable[[Partition], ArchiveStatus | None],
     ) -> None:
+        self._archive_of = archive_of
         self.transferred = instruments.transferred
         self._replicas = replicas
         self._directory = directory
@@ -49,7 +52,7 @@ class ReplicaDescription:
         partition = self._replicas.partitions.get(topic_partition)
         if partition is None or not partition.is_leader:
             return None
-        return _described(partition, self._directory.compaction)
+        return _described(partition, self._directory.compaction, self._archive_of(partition))
 
     def why_offline(self, topic_partition: TopicPartition) -> StorageError | None:
         """Return why a partition that should be here is not; ``None`` if there is no reason."""
@@ -95,7 +98,7 @@ class ReplicaDescription:
                 total_bytes=total_bytes,
                 usable_bytes=usable_bytes,
                 partitions=tuple(
-                    _described(p, self._directory.compaction)
+                    _described(p, self._directory.compaction, self._archive_of(p))
                     for _, p in sorted(self._replicas.partitions.items())
                 )
                 if with_partitions
@@ -124,7 +127,10 @@ class ReplicaDescription:
             metadata_offset=MetadataOffset(image.metadata_offset),
             offline_partitions=len(self._replicas.offline),
             kept_truncations=self._count_kept_truncations(),
-            partitions=[_sampled(p) for _, p in sorted(self._replicas.partitions.items())],
+            partitions=[
+                _sampled(p, self._archive_of(p))
+                for _, p in sorted(self._replicas.partitions.items())
+            ],
             directories=[
                 DirectorySample(
                     path=str(self._directory.path),
@@ -164,7 +170,9 @@ def _measured(partition: Partition) -> ReplicaSize:
 
 
 def _described(
-    partition: Partition, progress: Mapping[TopicPartition, CompactionProgress]
+    partition: Partition,
+    progress: Mapping[TopicPartition, CompactionProgress],
+    archive: ArchiveStatus | None,
 ) -> HostedPartition:
     partition.apply_journaled()
     log, name = partition.log, partition.topic_partition
@@ -177,10 +185,11 @@ def _described(
         durable_end_offset=log.durable_end_offset,
         high_watermark=partition.high_watermark,
         compaction=None if log.config.compaction is None else progress.get(name),
+        archive=archive,
     )
 
 
-def _sampled(partition: Partition) -> PartitionSample:
+def _sampled(partition: Partition, archive: ArchiveStatus | None) -> PartitionSample:
     partition.apply_journaled()
     log = partition.log
     return PartitionSample(
@@ -195,6 +204,7 @@ def _sampled(partition: Partition) -> PartitionSample:
         is_leader=partition.is_leader,
         is_under_replicated=partition.is_under_replicated,
         is_under_min_insync=partition.is_leader and partition.leader.is_under_min_insync,
+        archive=archive,
     )
 
 

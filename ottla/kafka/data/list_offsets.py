@@ -1,7 +1,6 @@
 """``ListOffsets``: looks up offsets by timestamp or special position.
 
-Kafka encodes special positions as negative timestamps, and adds more every few versions. Three of
-them distinguish local from tiered storage, which Ottla does not have.
+Kafka encodes special positions as negative timestamps, and adds more every few versions.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ from ottla.model.errors import (
     Result,
     UnsupportedVersionError,
 )
-from ottla.model.ids import NO_OFFSET, NO_TIMESTAMP_MS, LeaderEpoch, TopicPartition
+from ottla.model.ids import NO_OFFSET, LeaderEpoch, TopicPartition
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.list_offsets import (
     ListOffsetsPartition,
@@ -33,14 +32,11 @@ _POSITIONS: Final = {
     -1: (1, SpecialPosition.LATEST),
     -2: (1, SpecialPosition.EARLIEST),
     -3: (7, SpecialPosition.MAX_TIMESTAMP),
-    -4: (8, SpecialPosition.EARLIEST),  # the earliest local offset
-    -5: (9, SpecialPosition.EARLIEST),  # the latest tiered offset
-    -6: (11, SpecialPosition.EARLIEST),  # the earliest offset that awaits its upload
+    -4: (8, SpecialPosition.EARLIEST_LOCAL),
+    -5: (9, SpecialPosition.LATEST_ARCHIVED),
+    -6: (11, SpecialPosition.EARLIEST_UNARCHIVED),
 }
 """The first version that supports each negative timestamp, and its position."""
-_TIERED: Final = (-5, -6)
-"""No partition has these positions, but the lookup still checks that this broker leads it."""
-_NOTHING: Final = OffsetFound(NO_OFFSET, NO_TIMESTAMP_MS, LeaderEpoch(-1))
 
 _OFFSET_NOT_AVAILABLE_FROM: Final = 5
 _READ_COMMITTED: Final = 1
@@ -65,7 +61,7 @@ class ListOffsetsHandler:
         read_committed = request.isolation_level == _READ_COMMITTED
         topics: list[ListOffsetsTopicResponse] = []
         queries: list[OffsetToFind] = []
-        expected: list[tuple[ListOffsetsPartitionResponse, int]] = []
+        expected: list[ListOffsetsPartitionResponse] = []
         for topic in request.topics:
             topics.append(ListOffsetsTopicResponse(name=topic.name))
             for requested in topic.partitions:
@@ -77,16 +73,15 @@ class ListOffsetsHandler:
                     _fill(response, named_twice(partition), version)
                 elif isinstance(query, OffsetToFind):
                     queries.append(query)
-                    expected.append((response, requested.timestamp))
+                    expected.append(response)
                 else:
                     _fill(response, query, version)
         try:
             results = await self._offsets.list_offsets(queries)
         except OttlaError as error:
             results = [error] * len(queries)
-        for (response, timestamp), result in zip(expected, results, strict=True):
-            found = timestamp in _TIERED and isinstance(result, OffsetFound)
-            _fill(response, _NOTHING if found else result, version)
+        for response, result in zip(expected, results, strict=True):
+            _fill(response, result, version)
         return ListOffsetsResponse(topics=topics)
 
 

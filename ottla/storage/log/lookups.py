@@ -23,7 +23,7 @@ from ottla.storage.segment.transaction_index import AbortedTransaction
 
 
 def offset_for_timestamp(
-    state: LogState, timestamp_ms: int, *, start_offset: int = 0, end_offset: Offset
+    state: LogState, timestamp_ms: int, *, start_offset: int, end_offset: Offset
 ) -> FoundRecord | None:
     """Find a record; see :meth:`ottla.storage.log.log.PartitionLog.offset_for_timestamp`."""
     start_offset = max(start_offset, state.log_start_offset)
@@ -70,7 +70,7 @@ def first_record_from(state: LogState, offset: int, *, end_offset: Offset) -> Fo
 
 
 def record_with_max_timestamp(
-    state: LogState, *, start_offset: int = 0, end_offset: Offset
+    state: LogState, *, start_offset: int, end_offset: Offset
 ) -> FoundRecord | None:
     """Find a record; see :meth:`ottla.storage.log.log.PartitionLog.record_with_max_timestamp`."""
     offsets = range(

@@ -138,7 +138,10 @@ class BatchScan:
             )
         if header.last_offset_delta < 0:
             raise CorruptMessageError(f"the batch has last offset delta {header.last_offset_delta}")
-        batch = RecordBatch.of(header, self._at(header.size_bytes))
+        content = self._at(header.size_bytes)
+        if len(content) < header.size_bytes:
+            raise CorruptMessageError("the file ends within the batch; it was truncated")
+        batch = RecordBatch.of(header, content)
         if not crc_matches(batch):
             raise CorruptMessageError(
                 f"the batch at offset {header.base_offset} does not match the checksum in its "
