@@ -13,7 +13,7 @@ give their offsets to others, so a job is known by its value.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from itertools import count
 from typing import Final
 
@@ -38,7 +38,6 @@ from ottla.simulation.share_workers import ShareWorker
 from ottla.simulation.values import values_of
 from ottla.simulation.workload import Site
 from ottla.simulation.world import Violation, World
-from ottla.storage.log.log import PartitionLog
 
 QUEUE: Final = "backlog"
 JOBS: Final = TopicPartition(QUEUE, 0)
@@ -227,14 +226,13 @@ class BacklogWorkload:
                 process.submit(ElectLeaders(partitions=(JOBS,), unclean=True, leader=broker))
         world.after(world.between(*ELECTION_INTERVAL_MS), "operator", self._elect)
 
-    def _check_expiry(self, log: PartitionLog, end_offset: Offset) -> None:
-        for batch in self._plan.invariants.ledger(JOBS).originals(log, end_offset):
-            for offset, value in values_of(batch):
-                if value not in self._jobs.accepted and value not in self._jobs.may_be_dead:
-                    what = f"retention deletes {JobId(JOBS, offset)} from {log}"
-                    raise Violation("UnfinishedIsKept", what)
-                self._expired.add(value)
-                self._world.counts["expired jobs"] += 1
+    def _check_expiry(self, values: Iterable[tuple[Offset, bytes]], where: str) -> None:
+        for offset, value in values:
+            if value not in self._jobs.accepted and value not in self._jobs.may_be_dead:
+                what = f"retention deletes {JobId(JOBS, offset)} from {where}"
+                raise Violation("UnfinishedIsKept", what)
+            self._expired.add(value)
+            self._world.counts["expired jobs"] += 1
 
     def end(self) -> None:
         """Stop sending and electing, and let the workers stay."""

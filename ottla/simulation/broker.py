@@ -7,7 +7,7 @@ disk, the clock, threads, connections to other brokers, and random numbers.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from typing import Any, Final, cast
 from uuid import UUID
 
@@ -17,6 +17,7 @@ from ottla.broker.stored_voters import load_voters
 from ottla.broker.wiring import BrokerParts, between_brokers
 from ottla.cluster.api.gate import Gate
 from ottla.cluster.api.services import QuotasService, Services
+from ottla.cluster.archive.archiver import ArchiveSizes
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig, broker_config
 from ottla.controller.raft.consensus import ReplicatedStateMachine, RoleChanged
@@ -30,6 +31,7 @@ from ottla.kafka.handling import ServedApi
 from ottla.kafka.network.server import KafkaServer
 from ottla.model.errors import OttlaError, StorageError
 from ottla.model.ids import BrokerId, MetadataOffset
+from ottla.model.replacing import replace
 from ottla.runtime.open_files import OpenFiles
 from ottla.security.session import Sasl
 from ottla.simulation.admin_client import for_admin_clients
@@ -40,6 +42,7 @@ from ottla.simulation.process import Process
 from ottla.simulation.rpc import SimulatedChannels, SimulatedServer, address_of
 from ottla.simulation.schema_checker import SimulatedChecker
 from ottla.simulation.threads import DiskHang, SimulatedExecutor, SimulatedWorker
+from ottla.simulation.uploads import ImpatientClient, SimulatedUploads
 from ottla.simulation.watched import WatchedLogs, watched
 from ottla.simulation.world import Violation
 from ottla.simulation.wrong_journal import check_loss_is_reported
@@ -49,6 +52,9 @@ from ottla.storage.journal.journal import JournalSettings
 
 DESCRIPTORS: Final = 4
 """So few that files are closed and opened again all the time."""
+
+DELAYS_PER_SWEEP: Final = 10
+"""So that a seed sees the periodic sweep of the archive."""
 
 EXPIRY_INTERVAL_MS: Final = 1_000
 """Of old segments and of silent producers."""
@@ -94,7 +100,7 @@ class SimulatedBroker(Broker):
 
     def _surroundings(self) -> BrokerEnvironment:
         process, machine = self._process, self.machine
-        return BrokerEnvironment(
+        surroundings = BrokerEnvironment(
             clock=process.clock,
             file_system=self._file_system,
             certificates=self._certificate_files,
@@ -115,6 +121,18 @@ class SimulatedBroker(Broker):
             delivery=machine.machinery.delivery,
             groups=machine.machinery.groups,
             transactions=machine.machinery.transactions,
+        )
+        if (archives := machine.settings.archives) is None:
+            return surroundings
+        store = ImpatientClient(archives.store)
+        return replace(
+            surroundings,
+            object_store=lambda _: store,
+            uploads=lambda _: SimulatedUploads(machine.disk, store),
+            archive_sizes=ArchiveSizes(
+                chunk_bytes=archives.chunk_bytes,
+                page_entries=archives.page_entries,
+            ),
         )
 
     def _thread(self, name: str) -> SimulatedExecutor:
@@ -154,6 +172,12 @@ class SimulatedBroker(Broker):
 
     # --- What it does not have ---
 
+    def _run_until_undone(self, name: str, work: Coroutine[object, object, None]) -> None:
+        if name == "archive" and self.machine.settings.archives is None:
+            work.close()  # It would only wait, and delay every stop by a turn of the loop.
+        else:
+            super()._run_until_undone(name, work)
+
     async def _start_http(self) -> Address:
         return self._config.listeners.http
 
@@ -192,6 +216,7 @@ class SimulatedBroker(Broker):
 
     async def _start_grpc(self, parts: BrokerParts, served: Services) -> GrpcListeners:
         self.wired, self.services = parts, served
+        parts.archive.collector.delays_per_sweep = DELAYS_PER_SWEEP
         if self.machine.machinery.plant is not None:
             self.machine.machinery.plant(parts)
         server = SimulatedServer(self._tasks)
@@ -218,8 +243,15 @@ class SimulatedBroker(Broker):
 def _config(machine: Machine) -> BrokerConfig:
     settings = machine.settings
     voters = ",".join(f"{voter}@{address_of(voter)}" for voter in sorted(settings.voters))
+    archive = {}
+    if settings.archives is not None:
+        archive = {
+            "archive.location": settings.archives.store.location,
+            "archive.delete.delay.ms": str(settings.archives.delete_delay_ms),
+        }
     return broker_config(
         {
+            **archive,
             "node.id": str(machine.id),
             "controller.quorum.voters": voters if machine.has_founders else "",
             "controller.quorum.bootstrap.servers": ",".join(

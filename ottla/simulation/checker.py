@@ -14,6 +14,7 @@ from ottla.model.ids import BrokerId, Offset, TopicPartition
 from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, split_batches
 from ottla.record.transaction_markers import read_marker
+from ottla.simulation.archives import ArchivedLog, WholeLog
 from ottla.simulation.history import PartitionHistory
 from ottla.simulation.ledger import Ledger
 from ottla.simulation.values import values_of
@@ -35,10 +36,12 @@ INVARIANTS: Final = {
 """By what :func:`ottla.testing.history.check` calls it."""
 
 
-def read_whole_log(log: PartitionLog) -> list[RecordBatch]:
+def read_whole_log(log: WholeLog) -> list[RecordBatch]:
     """Return all batches of a log."""
     batches: list[RecordBatch] = []
     offset = log.log_start_offset
+    if isinstance(log, ArchivedLog):
+        batches, offset, log = list(log.archived), log.local_from, log.local
     while offset < log.log_end_offset:
         read = log.read(offset, max_bytes=READ_BYTES, end_offset=log.log_end_offset)
         assert read is not None
@@ -64,7 +67,7 @@ def committed_values(batches: Sequence[RecordBatch]) -> dict[Offset, bytes]:
     return dict(sorted(values.items()))
 
 
-def check_replicas(topic_partition: TopicPartition, logs: Sequence[PartitionLog]) -> Offset:
+def check_replicas(topic_partition: TopicPartition, logs: Sequence[WholeLog]) -> Offset:
     """Return the offset from which all logs have records; raise unless they are equal there."""
     start_offset = max(log.log_start_offset for log in logs)
     contents = [
@@ -79,7 +82,7 @@ def check_replicas(topic_partition: TopicPartition, logs: Sequence[PartitionLog]
 def check_partition(
     topic_partition: TopicPartition,
     history: PartitionHistory,
-    logs: Sequence[PartitionLog],
+    logs: Sequence[WholeLog],
 ) -> Mapping[Offset, bytes]:
     """Return what is there; raise :exc:`Violation` unless it is what clients were promised."""
     start_offset = check_replicas(topic_partition, logs)
@@ -97,11 +100,12 @@ def check_partition(
 
 
 def check_compacted_partition(
-    ledger: Ledger, history: PartitionHistory, logs: Mapping[BrokerId, PartitionLog]
+    ledger: Ledger, history: PartitionHistory, logs: Mapping[BrokerId, WholeLog]
 ) -> Mapping[Offset, bytes]:
     """As :func:`check_partition`, but return what would be there without compaction."""
     topic_partition = ledger.topic_partition
     for broker, log in logs.items():
+        assert isinstance(log, PartitionLog), log
         assert log.log_start_offset == 0, log
         assert ledger.has_committed(log), log
         ledger.check_table(broker, log, read_whole_log(log))

@@ -15,7 +15,9 @@ from ottla.model.ids import NO_BROKER, BrokerId, LeaderEpoch, MetadataOffset, Of
 from ottla.model.image import ClusterImage, PartitionImage, TopicImage
 from ottla.record.batch import RecordBatch
 from ottla.replication.leader import PartitionLeader
+from ottla.simulation.archives import Archives
 from ottla.simulation.ledger import Ledger
+from ottla.simulation.values import values_of
 from ottla.simulation.world import Violation
 from ottla.storage.journal.entries import Part
 from ottla.storage.log.log import PartitionLog
@@ -29,8 +31,9 @@ UNCLEAN_KEY: Final = "unclean.leader.election.enable"
 class Invariants:
     """Looks on, and raises :exc:`Violation`. Implements :class:`~.watcher.Watcher`."""
 
-    def __init__(self) -> None:
-        """Know of nothing."""
+    def __init__(self, archives: Archives | None = None) -> None:
+        """Know of nothing; ``archives`` are those of a cluster with a store."""
+        self.archives: Final = archives
         self.ledgers: dict[TopicPartition, Ledger] = {}
         self.image = ClusterImage(cluster_id="")
         """The newest that any broker has."""
@@ -67,6 +70,8 @@ class Invariants:
                 if self.image.topics.get(name) is not topic:
                     for number, partition in enumerate(topic.partitions):
                         self._partition_changed(topic, number, partition)
+            if self.archives is not None:
+                self.archives.image_changed(self.image, image, self.ledgers)
             self.image = image
 
     def _partition_changed(self, topic: TopicImage, number: int, partition: PartitionImage) -> None:
@@ -170,6 +175,8 @@ class Invariants:
         ledger = self.ledger(topic_partition)
         ledger.write(broker, base_offset, leader_epoch, next_offset, batch)
         self._held(ledger, broker, next_offset)
+        if self.archives is not None and ledger.image and ledger.image.leader_epoch == leader_epoch:
+            self.archives.appends(topic_partition, base_offset)
 
     def _held(self, ledger: Ledger, broker: BrokerId, end_offset: int) -> None:
         """With write caching, what is in the page cache counts as if it were on the disk."""
@@ -194,9 +201,27 @@ class Invariants:
         """Expect nothing of what a follower had."""
         self.ledger(topic_partition).durable[broker] = Offset(0)
 
-    def expiring(self, log: PartitionLog, log_start_offset: Offset) -> None:
-        """Let the partition's workload check what retention deletes."""
-        self.ledger(log.topic_partition).before_expiry(log, log_start_offset)
+    def expiring(self, log: PartitionLog, log_start_offset: Offset) -> bool:
+        """Let the archive, or else the partition's workload, check what retention deletes."""
+        ledger = self.ledger(log.topic_partition)
+        if self.archives is not None and self.archives.has(ledger, log, log_start_offset):
+            return False
+        if ledger.before_expiry is not None:
+            batches = ledger.originals(log, log_start_offset)
+            ledger.before_expiry((each for batch in batches for each in values_of(batch)), str(log))
+        return True
+
+    def deletion_acknowledged(
+        self, name: TopicPartition, offset: Offset, epoch: LeaderEpoch
+    ) -> None:
+        """Let the archive know."""
+        if self.archives is not None:
+            self.archives.deletion_acknowledged(name, offset, epoch)
+
+    def out_of_range(self, name: TopicPartition, offset: Offset, start_offset: Offset) -> None:
+        """Only what was deleted is before the start."""
+        if self.archives is not None:
+            self.archives.out_of_range(self.ledger(name), offset, start_offset)
 
     def expired(self, topic_partition: TopicPartition, log_start_offset: Offset) -> None:
         """Only what is committed expires, and no replica needs to keep it."""
@@ -282,6 +307,8 @@ class Invariants:
                 f"everything below {ledger.committed_end} is committed",
             )
 
+        if is_newest and self.archives is not None:
+            self.archives.appends(topic_partition, log.log_end_offset)
         if is_newest and log.log_start_offset < ledger.low_watermark:
             raise Violation(
                 "DeletedIsGone",

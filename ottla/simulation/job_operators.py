@@ -117,7 +117,7 @@ class _QueueOperator(_Operator):
         delivery = process.broker.services.delivery
         assert isinstance(delivery, BrokerDeliveryService), "simulated brokers have no rules"
         shared = delivery.load(GROUP, partition)
-        before = range(hosted.log.log_start_offset, shared.committed_end())
+        before = range(hosted.start_offset, shared.committed_end())
         purges.unconfirmed += 1
         purges.in_progress.append(hosted)
         try:

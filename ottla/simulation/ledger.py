@@ -12,7 +12,7 @@ replica's batch may lack records of the original, but the replica as a whole mus
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from ottla.model.ids import BrokerId, LeaderEpoch, Offset, TopicPartition
@@ -53,8 +53,8 @@ class Ledger:
         """Whether it is or was."""
         self.is_unclean = False
         """Whether elections may lose records. Then none counts as committed."""
-        self.before_expiry: Callable[[PartitionLog, Offset], None] = lambda _log, _offset: None
-        """A workload's check of what retention is about to delete from a replica."""
+        self.before_expiry: Callable[[Iterable[tuple[Offset, bytes]], str], None] | None = None
+        """A workload's check of what retention is about to delete, and from where."""
         self.committed_batches: list[RecordBatch] = []
         """The committed log as if nothing had ever been compacted or deleted."""
         self.table = Table()
@@ -84,6 +84,8 @@ class Ledger:
         """Of each log's last batch; ``None``: it was deleted."""
         self.deleted_to = Offset(0)
         """The deletion of everything below was requested, or has begun."""
+        self.archived_to = Offset(0)
+        """Replicas need not have what is below."""
         self._committed_starts: list[int] = []
         self._committed_epochs: list[LeaderEpoch] = []
 
@@ -112,6 +114,10 @@ class Ledger:
             if self.durable.get(broker, 0) >= self.lost_below.get(broker, 0)
         }
 
+    @property
+    def _optional_to(self) -> Offset:
+        return max(self.deleted_to, self.archived_to)
+
     # --- Log matching ---
 
     def opened(self, broker: BrokerId, log: PartitionLog) -> None:
@@ -130,7 +136,7 @@ class Ledger:
         written = Written(batch.header.crc, Offset(next_offset))
         known = self._written.setdefault(place, written)
         # What was deleted cannot be compared any more, and is never read again.
-        before = self._last_epochs[broker] if base_offset > self.deleted_to else None
+        before = self._last_epochs[broker] if base_offset > self._optional_to else None
         known_before = None if before is None else self._predecessors.setdefault(place, before)
         if known != written or known_before != before:
             raise Violation(
@@ -159,6 +165,10 @@ class Ledger:
                 f"epoch {epoch} never wrote",
             )
         self._last_epochs[broker] = None
+
+    def original(self, base_offset: int, epoch: int) -> RecordBatch:
+        """Return the batch that the leader of an epoch wrote at an offset."""
+        return self._originals[base_offset, epoch]
 
     def originals(self, log: PartitionLog, end_offset: Offset) -> Iterator[RecordBatch]:
         """Yield the batches that ``log`` has below ``end_offset``, without reading its files."""
@@ -214,14 +224,14 @@ class Ledger:
         """Whether a log has everything that is committed."""
         end = self.committed_end
         if log.log_end_offset < end:
-            return end <= self.deleted_to
+            return end <= self._optional_to
         return end <= log.log_start_offset or log.leader_epochs.epoch_at(
             Offset(end - 1)
         ) == self._epoch_at(end - 1)
 
     def would_lose(self, log: PartitionLog, offset: Offset) -> bool:
         """Whether cutting a log to ``offset`` takes away something that is committed."""
-        offset = max(offset, self.deleted_to)
+        offset = max(offset, self._optional_to)
         if offset >= min(self.committed_end, log.log_end_offset):
             return False
         return log.leader_epochs.epoch_at(offset) == self._epoch_at(offset)

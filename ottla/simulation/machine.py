@@ -26,6 +26,7 @@ from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.replication.follower import PartitionFollower
 from ottla.replication.leader import PartitionLeader
 from ottla.simulation import wrong_files
+from ottla.simulation.archives import Archives
 from ottla.simulation.disk import SimulatedDisk
 from ottla.simulation.network import Network
 from ottla.simulation.watcher import Watcher
@@ -53,6 +54,8 @@ class ClusterSettings:
     compaction_backoff_ms: int = 15_000
     producer_expiration_ms: int | None = None
     """Of the compacted topic, if its producers are to expire within a run."""
+    archives: Archives | None = None
+    """Of a cluster with a store."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

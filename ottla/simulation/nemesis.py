@@ -777,9 +777,8 @@ class Nemesis:
         if process is None or replica is None or not replica.is_leader:
             return
         high_watermark = replica.leader.served_high_watermark or 0
-        log = replica.log
-        if high_watermark > log.log_start_offset and partition.topic.startswith("topic"):
-            offset = Offset(self._world.between(log.log_start_offset, high_watermark))
+        if high_watermark > replica.start_offset and partition.topic.startswith("topic"):
+            offset = Offset(self._world.between(replica.start_offset, high_watermark))
             self._count("deletions", f"deletes {partition} before {offset}")
             self._invariants.ledger(partition).deleted(offset)
             process.delete_before(partition, offset)

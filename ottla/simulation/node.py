@@ -299,6 +299,8 @@ class BrokerProcess(Process):
         topic_partition = request.topic_partition
         # A search for aborted transactions may let an answer be late, behind newer ones.
         leader_epoch = None if request.read_committed else self._epoch_led(topic_partition)
+        archives, epoch = self.machine.settings.archives, self._epoch_led(topic_partition)
+        is_deleted = archives and archives.is_deleted(topic_partition, request.offset, epoch)
         (result,) = await self.broker.services.fetch.fetch(
             [
                 PartitionToFetch(
@@ -314,6 +316,8 @@ class BrokerProcess(Process):
             max_bytes=FETCH_BYTES_MAX,
         )
         if not isinstance(result, FetchFailed):
+            if is_deleted:
+                raise Violation("DeletedIsGone", f"{self.name} serves {request}")
             if leader_epoch is not None and leader_epoch == self._epoch_led(topic_partition):
                 self.machine.watcher.showing(
                     self.machine.id, topic_partition, leader_epoch, result.high_watermark
@@ -322,7 +326,9 @@ class BrokerProcess(Process):
                 bytes(result.records), result.next_offset, result.high_watermark, result.aborted
             )
         partition = self.partition(topic_partition)
-        start_offset = request.offset if partition is None else partition.log.log_start_offset
+        start_offset = request.offset if partition is None else partition.start_offset
+        if isinstance(result.error, OffsetOutOfRangeError) and partition and partition.is_leader:
+            self.machine.watcher.out_of_range(topic_partition, request.offset, start_offset)
         if isinstance(result.error, OffsetOutOfRangeError) and request.offset < start_offset:
             return Deleted(start_offset)
         raise result.error
@@ -356,6 +362,11 @@ class BrokerProcess(Process):
         """Delete committed records, as a client may ask the leader to."""
 
         async def delete() -> None:
-            await self.broker.services.offsets.delete_records([(topic_partition, offset)])
+            epoch = self._epoch_led(topic_partition)
+            (result,) = await self.broker.services.offsets.delete_records(
+                [(topic_partition, offset)]
+            )
+            if epoch is not None and not isinstance(result, OttlaError):
+                self.machine.watcher.deletion_acknowledged(topic_partition, offset, epoch)
 
         self.run("delete records", lambda: self.spawn(delete()))

@@ -19,6 +19,7 @@ from ottla.simulation.backups import BackupWorkload
 from ottla.simulation.changers import Changer, Eraser, Mover, Relay
 from ottla.simulation.machine import Machinery
 from ottla.simulation.planted_fault import SMALL, PlantedFault
+from ottla.simulation.planted_in_archive import ARCHIVE_FAULTS
 from ottla.simulation.planted_in_coordinators import (
     AppendsRetries,
     CommitsWithoutReplicas,
@@ -455,6 +456,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         seeds_max=30,
     ),
     **QUEUE_FAULTS,
+    **ARCHIVE_FAULTS,
     "lost-replacement": PlantedFault(
         what="the tombstone of a delivered record cancels the record that has replaced it",
         profile=replace(_SCHEDULES, machinery=Machinery(plant=cancel_replacements)),

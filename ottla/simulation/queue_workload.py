@@ -15,13 +15,13 @@ from ottla.model.ids import Offset, TopicPartition
 from ottla.record.batch import RecordBatch
 from ottla.record.records import iterate_records
 from ottla.simulation.applications import Application
+from ottla.simulation.archives import WholeLog
 from ottla.simulation.checker import committed_values, read_whole_log
 from ottla.simulation.jobs import JobId, Jobs
 from ottla.simulation.recovery import logs_of
 from ottla.simulation.service_workload import Plan, partitions_of
 from ottla.simulation.share_workers import GROUP, ShareWorker
 from ottla.simulation.workload import Site
-from ottla.storage.log.log import PartitionLog
 
 DEAD_LETTERS: Final = "dlq.workers"
 LOCK_MS: Final = (1_000, 1_500)
@@ -109,7 +109,7 @@ class QueueWorkload:
         starts = {each: self._log(each).log_start_offset for each in self._partitions}
         self.jobs.check(values, starts, self._dead_letters())
 
-    def _log(self, partition: TopicPartition) -> PartitionLog:
+    def _log(self, partition: TopicPartition) -> WholeLog:
         """Return the replica from which the most was deleted."""
         logs = logs_of(self._plan.machines, partition).values()
         return max(logs, key=lambda log: log.log_start_offset)

@@ -10,13 +10,13 @@ from ottla.model.ids import BrokerId, Offset, TopicPartition
 from ottla.model.image import ClusterImage, PartitionImage
 from ottla.model.topic_names import CONSUMER_OFFSETS
 from ottla.replication.leader import PartitionLeader
+from ottla.simulation.archives import WholeLog
 from ottla.simulation.checker import check_compacted_partition, check_partition, read_whole_log
 from ottla.simulation.history import History
 from ottla.simulation.ledger import Ledger
 from ottla.simulation.node import BrokerMachine
 from ottla.simulation.table import Table
 from ottla.simulation.world import Violation
-from ottla.storage.log.log import PartitionLog
 
 
 class Reader(Protocol):
@@ -129,10 +129,11 @@ def what_is_not_compacted(
 
 def logs_of(
     machines: Sequence[BrokerMachine], partition: TopicPartition
-) -> dict[BrokerId, PartitionLog]:
-    """Return the replicas of a partition on the running brokers."""
+) -> dict[BrokerId, WholeLog]:
+    """Return the replicas of a partition on the running brokers, each with the archive."""
+    archives = machines[0].settings.archives
     return {
-        machine.id: hosted.log
+        machine.id: hosted.log if archives is None else archives.whole(hosted.log)
         for machine in machines
         if machine.process is not None
         and (hosted := machine.process.partition(partition)) is not None

@@ -162,7 +162,9 @@ class RestoredCluster:
             self._world,
             self._network,
             _BROKER,
-            settings=replace(settings, voters=frozenset({_BROKER}), compaction_backoff_ms=NEVER_MS),
+            settings=replace(
+                settings, voters=frozenset({_BROKER}), compaction_backoff_ms=NEVER_MS, archives=None
+            ),
             machinery=Machinery(),
             watcher=cast("Any", self._first),
         )

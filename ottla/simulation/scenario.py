@@ -27,6 +27,8 @@ from ottla.model.ids import BrokerId, Offset, TopicPartition
 from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.model.replacing import replace
 from ottla.replication.leader import ACKS_ALL
+from ottla.simulation.archive_workload import ArchiveWorkload, archive_settings
+from ottla.simulation.archives import Archives
 from ottla.simulation.backlogs import BacklogWorkload
 from ottla.simulation.backups import BackupWorkload
 from ottla.simulation.checker import check_replicas, committed_values, read_whole_log
@@ -148,6 +150,8 @@ class Profile:
     topics_min: int = 1
     topics_max: int = 3
     replication_factors: Sequence[int] = (1, 2, 3, 3, 3)
+    has_archive: bool = False
+    """Whether all topics are archived, except compacted ones."""
     services: Sequence[tuple[float, Callable[[Plan], ServiceWorkload]]] = ()
     """The workloads of further services, each with its probability."""
 
@@ -174,7 +178,8 @@ class Scenario:
         self.world = World(seed)
         self.network = Network(self.world)
         self.history = History()
-        self.invariants = Invariants()
+        archives = Archives(self.world) if profile.has_archive else None
+        self.invariants = Invariants(archives)
         self._profile = profile
         world = self.world
         brokers = 5 if world.chance(profile.five_brokers) else 3
@@ -184,13 +189,14 @@ class Scenario:
             raft=_raft_settings(world),
             session_timeout_ms=world.between(1_000, 2_500),
             replica_lag_time_max_ms=world.between(*profile.lag_time_max_ms),
-            segment_bytes=world.random.choice((1_024, 4_096, 1 << 20)),
+            segment_bytes=world.random.choice((1_024, 4_096, 1_024 if archives else 1 << 20)),
             restart_point_bytes=1 if seed % 3 == 0 else RESTART_POINT_BYTES,
             journal_file_bytes=JOURNALS[seed % len(JOURNALS)],
             checkpoint_interval_ms=2_500 if seed % 2 else 60_000,
             disk_timeout_ms=DISK_TIMEOUT_MS,
             compaction_backoff_ms=world.between(100, 500) if compacts else 3_000,
             producer_expiration_ms=world.random.choice((None, 2_000)),
+            archives=archives,
         )
         self.machines = [
             BrokerMachine(
@@ -278,6 +284,8 @@ class Scenario:
             # The clock of a broker may be an hour behind those of the producers, and more.
             "message.timestamp.after.max.ms": str(TIMESTAMP_AFTER_MAX_MS),
         }
+        if self._profile.has_archive and CLEANUP_POLICY_KEY not in configs:
+            configs |= archive_settings(world)
         if self._write_caching:
             configs[WRITE_CACHING_KEY] = "true"
         return NewTopic(
@@ -512,6 +520,13 @@ class Scenario:
         )
 
 
+def _beside_the_archive(plan: Plan) -> ServiceWorkload:
+    """Choose one: backups may bring a queue, and their checks allow no unclean election."""
+    queue, backlog = queue_with_or_without_operator, BacklogWorkload
+    choices: Sequence[Callable[[Plan], ServiceWorkload]] = (BackupWorkload, queue, backlog, backlog)
+    return plan.world.random.choice(choices)(plan)
+
+
 USUAL: Final = Profile()
 
 TRANSACTIONS: Final = Profile(
@@ -645,6 +660,25 @@ BACKUPS: Final = replace(
 )
 """Backups beside everything that changes what they copy. Each is restored and checked."""
 
+ARCHIVE: Final = replace(
+    QUEUES,
+    has_archive=True,
+    weights={**WEIGHTS, "deleted records": 4, "reassignment": 4, "preferred leaders": 4},
+    interval_ms=(500, 2_000),
+    transactions=1 / 3,
+    compaction=1 / 12,
+    five_brokers=1 / 6,
+    retention=1 / 3,
+    poll_max_ms=(500, 5_000),
+    duration_ms=(6_000, 10_000),
+    services=(
+        (3 / 4, _beside_the_archive),
+        (1 / 5, SubscribeWorkload),
+        (1.0, ArchiveWorkload),
+    ),
+)
+"""Segments move to a failing store within a second or two, and consumers lag behind that."""
+
 PROFILES: Final = {
     "usual": USUAL,
     "transactions": TRANSACTIONS,
@@ -656,6 +690,7 @@ PROFILES: Final = {
     "moves": MOVES,
     "backups": BACKUPS,
     "voters": VOTERS,
+    "archive": ARCHIVE,
 }
 """By their names in ``ottla simulate --profile``."""
 

@@ -91,7 +91,7 @@ class SimulatedStore:
 
     def client(self) -> ObjectStore:
         """Return a client, whose calls take time on the caller's event loop."""
-        return _Client(self)
+        return StoreClient(self)
 
     def blocking(self) -> BlockingStore:
         """Return a client whose calls take no time."""
@@ -191,7 +191,7 @@ class SimulatedStore:
             effect()
 
 
-class _Client(AwaitedStore):
+class StoreClient(AwaitedStore):
     """Adds the time that requests and responses take."""
 
     def __init__(self, store: SimulatedStore) -> None:

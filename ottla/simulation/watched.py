@@ -125,6 +125,14 @@ class WatchedPartition(Partition):
         self._is_announced = False
         super().lead(image, broker=broker, serving=serving)
 
+    async def restart_at(self, offset: Offset) -> None:
+        machine, name = self.machine, self.topic_partition
+        machine.watcher.truncating(machine.id, name, self.log, offset)
+        machine.watcher.rebuilding(machine.id, name)
+        await super().restart_at(offset)
+        machine.watcher.truncated(machine.id, name, self.log)
+        machine.watcher.durable(machine.id, name, self.log)
+
     def append(
         self, batches: Sequence[RecordBatch], *, acks: int, wall_ms: int | None = None
     ) -> Appended:
@@ -176,7 +184,10 @@ class WatchedPartition(Partition):
         for effect in effects:
             match effect:
                 case leading.AdvanceLowWatermark():
-                    machine.watcher.deleted(self.topic_partition, effect.low_watermark)
+                    low_watermark = effect.low_watermark
+                    if self.archive is not None:  # the log's start may be later
+                        low_watermark = min(low_watermark, self.start_offset)
+                    machine.watcher.deleted(self.topic_partition, low_watermark)
                 case leading.ProposeIsr():
                     machine.proposes(
                         self.topic_partition, [each.broker_id for each in effect.members]
@@ -241,13 +252,17 @@ class WatchedLogs(LogManager):
 
     def retain(self, plan: RetentionPlan, *, wall_ms: int) -> RemovedSegments | None:
         start_offset = plan.log.log_start_offset
-        self.machine.watcher.expiring(plan.log, min(plan.log_start_offset, plan.log.log_end_offset))
+        end_offset = min(plan.log_start_offset, plan.log.log_end_offset)
+        is_lost = self.machine.watcher.expiring(plan.log, end_offset)
         try:
             return super().retain(plan, wall_ms=wall_ms)
         finally:
             if plan.log.log_start_offset > start_offset:
                 self.machine.world.counts["expired segments"] += 1
-                self.machine.watcher.expired(plan.log.topic_partition, plan.log.log_start_offset)
+                if is_lost:
+                    self.machine.watcher.expired(
+                        plan.log.topic_partition, plan.log.log_start_offset
+                    )
 
     def delete(self, topic_partition: TopicPartition, *, now_ms: int) -> None:
         self._dropped(topic_partition)

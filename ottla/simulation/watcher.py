@@ -110,8 +110,16 @@ class Watcher(Protocol):
     def rebuilding(self, broker: BrokerId, topic_partition: TopicPartition) -> None:
         """A follower is about to empty its log, because it missed a tombstone or a marker."""
 
-    def expiring(self, log: PartitionLog, log_start_offset: Offset) -> None:
-        """Retention is about to delete what a replica has below ``log_start_offset``."""
+    def expiring(self, log: PartitionLog, log_start_offset: Offset) -> bool:
+        """Retention is about to delete from a replica; return whether clients lose the records."""
+
+    def deletion_acknowledged(
+        self, name: TopicPartition, offset: Offset, epoch: LeaderEpoch
+    ) -> None:
+        """The leader of ``epoch`` has told a client that nothing before ``offset`` is left."""
+
+    def out_of_range(self, name: TopicPartition, offset: Offset, start_offset: Offset) -> None:
+        """A consumer is told that ``offset`` is not in a partition that begins at that start."""
 
     def expired(self, topic_partition: TopicPartition, log_start_offset: Offset) -> None:
         """Retention has deleted what a replica had below ``log_start_offset``."""

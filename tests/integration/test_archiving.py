@@ -7,6 +7,8 @@ import time
 import pytest
 
 from ottla.client import EARLIEST, Admin, NewTopic, Producer, TopicPartition
+from ottla.config.settings import canonical_pair
+from ottla.model.errors import InvalidConfigError
 from ottla.model.limits import MIB
 from ottla.record.batch import split_batches
 from ottla.record.records import iterate_records
@@ -112,6 +114,32 @@ async def test_copy_of_a_stopped_cluster_deletes_nothing_until_the_other_claim_i
         for claim in claims_of_source:
             claim.unlink(missing_ok=True)
         await until(lambda: not chunks_in(store))
+
+
+async def test_running_cluster_and_its_copy_both_stop_deleting(tmp_path):
+    store = tmp_path / "store"
+    with cluster_in(tmp_path / "source", store) as source:
+        await fill(source)
+        await until(lambda: local_bytes(source) == 0)
+        source.stop()
+        shutil.copytree(tmp_path / "source", tmp_path / "copy")
+        source.start()
+
+        with cluster_in(tmp_path / "copy", store) as copy:
+            both = (*source.brokers, *copy.brokers)
+            await until(lambda: all("another cluster uses" in each.stderr() for each in both))
+            async with Admin(source.bootstrap) as admin:
+                await admin.delete_records({EVENTS: RECORDS})
+            await asyncio.sleep(4)  # several delays, for nothing to happen
+
+    assert archived_numbers(store) == list(range(RECORDS))
+
+
+def test_key_in_the_location_is_rejected_without_being_shown():
+    with pytest.raises(InvalidConfigError) as rejected:
+        canonical_pair("archive.location", "s3://user:hunter2@bucket/path")
+
+    assert "hunter2" not in str(rejected.value)
 
 
 async def test_broker_with_another_store_writes_nothing_there_and_keeps_its_segments(tmp_path):

@@ -5,6 +5,7 @@ from contextlib import contextmanager
 from ottla.controller.raft.settings import RaftSettings
 from ottla.controller.requests import CreateTopics, NewTopic
 from ottla.model.ids import BrokerId, TopicPartition
+from ottla.simulation.archives import Archives
 from ottla.simulation.events import logged_to
 from ottla.simulation.invariants import Invariants
 from ottla.simulation.machine import ClusterSettings, Machinery
@@ -34,15 +35,17 @@ class StallingMachine(BrokerMachine):
 class Cluster:
     """Three brokers; each leads one partition of ``web``, and one of unreplicated ``lone``."""
 
-    def __init__(self):
+    def __init__(self, *, has_archive=False):
         self.world = World(1)
-        network, watcher = Network(self.world), Invariants()
+        archives = Archives(self.world) if has_archive else None
+        network, watcher = Network(self.world), Invariants(archives)
         settings = ClusterSettings(
             voters=frozenset(map(BrokerId, range(3))),
             raft=RaftSettings(),
             session_timeout_ms=3_000,
             replica_lag_time_max_ms=30_000,
-            segment_bytes=1 << 20,
+            segment_bytes=1_024 if has_archive else 1 << 20,
+            archives=archives,
         )
         self.machines = [
             StallingMachine(
@@ -86,13 +89,13 @@ class Cluster:
         parts = enumerate(self.image.topics[topic].partitions)
         return [TopicPartition(topic, n) for n, part in parts if part.leader == machine.id]
 
-    def produce(self, partition):
+    def produce(self, partition, sent=None):
         """Return a list that gets the result."""
         process, results = self.machines[self.image.partition(partition).leader].process, []
 
         async def produce():
             pending = await process.broker.services.produce.prepare_and_begin(
-                to_append((*partition, batch())), acks=-1, timeout_ms=60_000
+                to_append((*partition, sent or batch())), acks=-1, timeout_ms=60_000
             )
             results.extend(await pending.wait())
 
@@ -106,8 +109,8 @@ class Cluster:
 
 
 @contextmanager
-def running_cluster():
-    cluster = Cluster()
+def running_cluster(**options):
+    cluster = Cluster(**options)
     with logged_to(cluster.world):
         try:
             cluster.start()

@@ -11,6 +11,7 @@ import pytest
 from ottla.model.replacing import replace
 from ottla.simulation.job_operators import OperatedQueueWorkload, OperatedScheduleWorkload
 from ottla.simulation.scenario import (
+    ARCHIVE,
     COMPACTION,
     MOVES,
     QUEUES,
@@ -78,6 +79,13 @@ def test_every_job_is_accounted_for_beside_operators():
 
     assert outcome.violation is None
     assert all(outcome.counts[f"{each} jobs"] for each in ("cancelled", "advanced", "purged"))
+
+
+def test_no_promise_is_broken_while_segments_are_archived():
+    outcomes = [run_seed(seed, ARCHIVE) for seed in range(1, 4)]
+
+    assert [outcome.violation for outcome in outcomes] == [None] * 3
+    assert all(outcome.counts["archived chunks"] for outcome in outcomes)
 
 
 def test_no_job_runs_twice_in_rolling_restarts():

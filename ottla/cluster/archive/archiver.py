@@ -202,6 +202,9 @@ class Archiver:
         due = [led for led in ready if self._needs_change(led)]
         if due and await self._for_all(due, self._objects.check_identity):
             await self._each(due, self._change)
+            for led in due:
+                if led.is_unsettled:  # Its next leader may have swept already.
+                    self._collector.sweep_soon(led.partition)
         for led in ready:
             if led.retry_at_ms <= now_ms:
                 led.error, led.retry_ms = "", 0

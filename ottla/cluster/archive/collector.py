@@ -24,7 +24,6 @@ from typing import Final, NamedTuple
 from ottla.cluster.archive.claims import Claims
 from ottla.cluster.archive.objects import ArchivedPartition, ArchiveObjects, DamagedObjectError
 from ottla.cluster.controller.catch_up import MetadataCatchUp
-from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.model.archive import Archive, ArchiveEntry
 from ottla.model.errors import OttlaError
@@ -56,6 +55,10 @@ class _Owner(NamedTuple):
     topic_partition: TopicPartition
 
 
+def _owner(partition: ArchivedPartition) -> _Owner:
+    return _Owner(partition.topic_id, partition.topic_partition)
+
+
 class _Garbage(NamedTuple):
     due_ms: int
     owner: _Owner
@@ -79,6 +82,7 @@ class Collector:
     ) -> None:
         self.problem = ""
         """Why the last round has failed; empty if it has not."""
+        self.delays_per_sweep = DELAYS_PER_SWEEP
         self._hosted = hosted
         self._objects = objects
         self._claims = claims
@@ -86,14 +90,16 @@ class Collector:
         self._clock = clock
         self._delay_ms = delay_ms
         self._waiting: deque[_Garbage] = deque()
-        self._sweeps: dict[Partition, tuple[int, int]] = {}
-        """The leader epoch of each led partition, and when its sweep is due."""
+        self._sweeps: dict[_Owner, int] = {}
+        """When they are due."""
+        self._led: dict[_Owner, int] = {}
+        """The leader epochs of the archived partitions that this broker leads."""
         self._deleted_topics: dict[str, int] = {}
         """Their directories, and when they are due."""
 
     def discard(
         self,
-        partition: Partition,
+        partition: ArchivedPartition,
         dropped: Sequence[ArchiveEntry],
         replaced: Sequence[ArchiveEntry],
     ) -> None:
@@ -103,11 +109,10 @@ class Collector:
         for entry in replaced:
             self._add(partition, entry.name)
 
-    def sweep_soon(self, partition: Partition) -> None:
+    def sweep_soon(self, partition: ArchivedPartition) -> None:
         """Look for the garbage of a partition, after late writes have completed."""
-        if (planned := self._sweeps.get(partition)) is not None:
-            soon_ms = self._clock.now_ms() + self._delay_ms
-            self._sweeps[partition] = planned[0], min(planned[1], soon_ms)
+        owner, soon_ms = _owner(partition), self._clock.now_ms() + self._delay_ms
+        self._sweeps[owner] = min(self._sweeps.get(owner, soon_ms), soon_ms)
 
     async def run(self) -> None:
         """Do rounds, until cancelled."""
@@ -147,12 +152,14 @@ class Collector:
 
     # --- Known garbage ---
 
-    def _add(self, partition: Partition, name: str, page: ArchiveEntry | None = None) -> None:
+    def _add(
+        self, partition: ArchivedPartition, name: str, page: ArchiveEntry | None = None
+    ) -> None:
         if len(self._waiting) >= WAITING_MAX:
             self.sweep_soon(partition)
             return
-        owner = _Owner(partition.topic_id, partition.topic_partition)
-        self._waiting.append(_Garbage(self._clock.now_ms() + self._delay_ms, owner, name, page))
+        due_ms = self._clock.now_ms() + self._delay_ms
+        self._waiting.append(_Garbage(due_ms, _owner(partition), name, page))
 
     async def _delete_due(self) -> None:
         waiting, now_ms = self._waiting, self._clock.now_ms()
@@ -174,10 +181,7 @@ class Collector:
                 entries = await self._objects.loader(first.owner)(page)
             except (ObjectMissingError, DamagedObjectError):
                 entries = ()
-                if (
-                    partition := self._hosted.partitions.get(first.owner.topic_partition)
-                ) is not None:
-                    self.sweep_soon(partition)
+                self.sweep_soon(first.owner)
             self._waiting[0] = first._replace(page=None)
             self._waiting.extendleft(
                 first._replace(name=each.name, page=each if each.height else None)
@@ -219,22 +223,23 @@ class Collector:
     # --- Sweeps ---
 
     def _plan_sweeps(self) -> None:
-        before, soon_ms = self._sweeps, self._clock.now_ms() + self._delay_ms
-        self._sweeps = {}
+        before, self._led = self._led, {}
         for partition in self._hosted.partitions.values():
             if partition.archive is not None and partition.is_leader:
-                new = partition.leader.leader_epoch, soon_ms
-                planned = before.get(partition, new)
-                self._sweeps[partition] = planned if planned[0] == new[0] else new
+                epoch = self._led[_owner(partition)] = partition.leader.leader_epoch
+                if before.get(_owner(partition)) != epoch:
+                    self.sweep_soon(partition)
 
     async def _sweep_due(self) -> None:
         """A partition whose manifest is damaged does not keep the others from their turn."""
         failure: StoreError | None = None
-        for partition, (epoch, due_ms) in list(self._sweeps.items()):
+        for partition, due_ms in list(self._sweeps.items()):
             now_ms = self._clock.now_ms()
             if due_ms > now_ms:
                 continue
-            self._sweeps[partition] = epoch, now_ms + DELAYS_PER_SWEEP * self._delay_ms
+            del self._sweeps[partition]
+            if partition in self._led:
+                self._sweeps[partition] = now_ms + self.delays_per_sweep * self._delay_ms
             try:
                 await self._sweep(partition)
             except StoreError as error:
@@ -245,7 +250,7 @@ class Collector:
         if failure is not None:
             raise failure
 
-    async def _sweep(self, partition: Partition) -> None:
+    async def _sweep(self, partition: _Owner) -> None:
         directory = self._objects.directory(partition)
         for folder in await self._directories_in(directory):
             listed = await self._objects.store.list(folder)

@@ -64,3 +64,41 @@ def test_large_batches_are_allowed_from_their_metadata_level_on(level, is_large)
     )
 
     assert (resolved.rules.copied_bytes_max == BATCH_BYTES_MAX) is is_large
+
+
+STORE = {"archive.location": "/archive"}
+
+
+@pytest.mark.parametrize(
+    ("local", "total", "kept"),
+    [(5, 9, 5), (9, 5, 5), (-2, 9, 9), (-1, 9, 9), (5, -1, 5), (-2, -1, -1)],
+)
+def test_log_of_an_archived_topic_has_the_smaller_retention(local, total, kept):
+    resolved = settings(
+        STORE, remote_storage_enable="true", local_retention_ms=str(local), retention_ms=str(total)
+    )
+
+    assert (resolved.log.retention_ms, resolved.archive.retention_ms) == (kept, total)
+
+
+@pytest.mark.parametrize(
+    ("broker", "topic"),
+    [
+        ({}, {}),
+        (STORE, {"remote_storage_enable": "false"}),
+        (STORE, {"remote_log_copy_disable": "true"}),
+        (STORE, {"cleanup_policy": "compact,delete"}),
+        (STORE, {"cleanup_policy": "compact", "restore_incomplete": "true"}),
+    ],
+)
+def test_local_retention_has_no_effect_without_uploads(broker, topic):
+    resolved = settings(
+        broker, **{"remote_storage_enable": "true", "local_retention_ms": "1", **topic}
+    )
+
+    assert not resolved.archive.is_copying
+    assert resolved.log.retention_ms != 1
+
+
+def test_defaults_of_one_broker_do_not_delete_an_archive():
+    assert not settings({"log.remote.delete.on.disable": "true"}).archive.is_discarded

@@ -1,0 +1,161 @@
+"""Disturbs the archive: its store fails, its settings change, and an archived topic is deleted.
+
+The other workloads write and read; :mod:`ottla.simulation.archives` has the invariants.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from ottla.controller.requests import (
+    AlterTopicConfigs,
+    ConfigChanges,
+    CreateTopics,
+    DeleteTopics,
+    NewTopic,
+    Request,
+)
+from ottla.model.administration import ConfigChange
+from ottla.model.ids import Offset, TopicPartition
+from ottla.model.replacing import replace
+from ottla.record.builder import BatchBuilder
+from ottla.replication.leader import ACKS_ALL
+from ottla.simulation.applications import CoroutineClient
+from ottla.simulation.archives import DISCARD_KEY, ENABLE_KEY, SUSPEND_KEY
+from ottla.simulation.clients import APPEND_TIMEOUT_MS
+from ottla.simulation.conversation import Produce
+from ottla.simulation.service_workload import Plan
+from ottla.simulation.store import StoreFaults
+from ottla.simulation.workload import Site
+from ottla.simulation.world import World
+
+DOOMED: Final = TopicPartition("doomed", 0)
+WEATHER_MS: Final = (300, 3_000)
+"""How long the store behaves in one way."""
+SWITCH_MS: Final = (500, 4_000)
+LATE_MS: Final = (50, 900)
+"""Less than the delay of deletions, as in production."""
+GARBAGE_MAX_MS: Final = 45_000
+"""After recovery: a periodic sweep, its delay, and the retries of a broker that backs off."""
+
+_SWITCHES: Final = (
+    {ENABLE_KEY: "true", SUSPEND_KEY: "false"},
+    {ENABLE_KEY: "true", SUSPEND_KEY: "false"},
+    {ENABLE_KEY: "true", SUSPEND_KEY: "true"},
+    {ENABLE_KEY: "false"},
+    {ENABLE_KEY: "false", DISCARD_KEY: "true"},
+)
+
+
+def archive_settings(world: World) -> dict[str, str]:
+    """Draw the settings that make a topic archived."""
+    if world.chance(1 / 3):
+        return {ENABLE_KEY: "true", "local.retention.bytes": str(world.random.choice((0, 1_500)))}
+    return {ENABLE_KEY: "true", "local.retention.ms": str(world.random.choice((0, 300, 1_500)))}
+
+
+class _Sender(CoroutineClient):
+    """Writes to the topic that will be deleted."""
+
+    async def live(self) -> None:
+        while not self.ending:
+            builder = BatchBuilder()
+            builder.append(key=None, value=b"%300d" % 0, timestamp_ms=self.clock.wall_ms())
+            if (leader := self.leader_of(DOOMED)) is not None:
+                await self.ask(
+                    leader, Produce(DOOMED, builder.build(), ACKS_ALL, APPEND_TIMEOUT_MS)
+                )
+            self.ask_metadata()
+            await self.wait(100, 400)
+
+
+class ArchiveWorkload:
+    """Implements :class:`~ottla.simulation.service_workload.ServiceWorkload`."""
+
+    topics: Sequence[NewTopic] = ()
+
+    def __init__(self, plan: Plan, *, switches: float = 1 / 4, deletes: float = 1 / 3) -> None:
+        """Change a topic's settings, and delete a topic, with these probabilities."""
+        assert plan.invariants.archives is not None
+        self._plan = plan
+        self._world = world = plan.world
+        self._archives = plan.invariants.archives
+        self._switched = plan.topics[0].name if plan.topics and world.chance(switches) else None
+        doomed = replace(plan.new_topic(DOOMED.topic, {}), partitions=1)
+        self.requests: Sequence[Request] = [CreateTopics(topics=(doomed,))] * world.chance(deletes)
+        self._sender: _Sender | None = None
+        self._is_over = False
+
+    def start(self, site: Site) -> None:
+        world = self._world
+        self._change_weather()
+        if self._switched is not None:
+            world.after(world.between(*SWITCH_MS), "operator", self._switch)
+        if self.requests:
+            self._sender = _Sender(world, site.network, next(site.numbers), site.brokers)
+            self._sender.start()
+            world.after(world.between(2_000, 7_000), "operator", self._delete_topic)
+
+    def _change_weather(self) -> None:
+        world, store = self._world, self._archives.store
+        if self._is_over:
+            return
+        store.faults = replace(StoreFaults.drawn(world.random), late_ms=LATE_MS)
+        store.is_down, store.rejects = world.chance(1 / 8), world.chance(1 / 30)
+        world.note("store", "is down" if store.is_down or store.rejects else f"has {store.faults}")
+        world.after(world.between(*WEATHER_MS), "store", self._change_weather)
+
+    def _submit(self, request: Request) -> None:
+        process = self._world.random.choice(self._plan.machines).process
+        if process is not None and process.is_serving:
+            self._world.note("operator", f"requests {request}")
+            process.submit(request)
+
+    def _switch(self) -> None:
+        assert self._switched is not None
+        if not self._is_over:
+            changes = tuple(
+                ConfigChange(*each) for each in self._world.random.choice(_SWITCHES).items()
+            )
+            self._submit(
+                AlterTopicConfigs(topics=(ConfigChanges(name=self._switched, changes=changes),))
+            )
+            self._world.after(self._world.between(*SWITCH_MS), "operator", self._switch)
+
+    def _delete_topic(self) -> None:
+        if DOOMED.topic in self._plan.invariants.image.topics:
+            self._submit(DeleteTopics(names=(DOOMED.topic,)))
+            self._world.after(500, "operator", self._delete_topic)
+
+    def end(self) -> None:
+        self._is_over = True
+        store = self._archives.store
+        store.faults, store.is_down, store.rejects = StoreFaults(delay_ms=(1, 5)), False, False
+        if self._sender is not None:
+            self._sender.ending = True
+
+    def missing(self) -> str | None:
+        """Name a leader that has not uploaded all its closed segments."""
+        if DOOMED.topic in self._plan.invariants.image.topics:
+            return f"{DOOMED.topic} is not deleted"
+        for machine in self._plan.machines:
+            assert machine.process is not None
+            parts = machine.process.broker.wired
+            for partition in parts.replicas.partitions.values():
+                if partition.is_leader and parts.archive.archiver.backlog(partition).size_bytes:
+                    return f"{partition} has {parts.archive.archiver.backlog(partition)}"
+        return None
+
+    def check(self, values: Mapping[TopicPartition, Mapping[Offset, bytes]]) -> None:
+        """Wait for the removal of garbage. Time passes, so this workload must be the last."""
+        del values
+        self._world.run_until_nothing(
+            lambda: self._archives.garbage(self._plan.invariants.image),
+            GARBAGE_MAX_MS,
+            "GarbageIsRemoved",
+        )
+
+    def close(self) -> None:
+        if self._sender is not None:
+            self._sender.die()

@@ -1,0 +1,76 @@
+"""Settings that a release accepted and ignored take effect only when the upgrade is finished."""
+
+import asyncio
+import subprocess
+import sys
+import time
+
+import pytest
+
+from ottla.client import Admin, Consumer, NewTopic, Producer
+from tests.queues.programs import wait_until
+from tests.upgrade.versions import NEW, Version, cluster_of
+
+pytestmark = [pytest.mark.integration, pytest.mark.upgrade, pytest.mark.timeout(900)]
+
+ARCHIVED = {"remote.storage.enable": "true", "local.retention.ms": "1", "segment.bytes": "1048576"}
+VALUES = [b"%01000d" % number for number in range(3_000)]
+CHECK_INTERVAL_MS = 200
+
+
+async def write(cluster):
+    async with Admin(cluster.bootstrap) as admin, Producer(cluster.bootstrap) as producer:
+        compacted = ARCHIVED | {"cleanup.policy": "compact"}
+        await admin.create_topics(
+            [NewTopic("old", 1, 1, ARCHIVED), NewTopic("keys", 1, 1, compacted)]
+        )
+        for number, value in enumerate(VALUES):
+            await producer.send("old", value)
+            await producer.send("keys", value, key=b"%d" % number)
+
+
+async def read(cluster, topic):
+    consumer = Consumer(topic, bootstrap_servers=cluster.bootstrap, auto_offset_reset="earliest")
+    async with consumer, asyncio.timeout(60):
+        return [(await consumer.getone()).value for _ in VALUES]
+
+
+def finish_upgrade(cluster):
+    command = [sys.executable, "-m", "ottla", "cluster", "finish-upgrade", "--yes"]
+    subprocess.run([*command, "--bootstrap", cluster.bootstrap], check=True)
+
+
+@pytest.mark.from_level(3)
+def test_topic_of_a_release_is_archived_only_after_the_upgrade_is_finished(release, tmp_path):
+    data, store = tmp_path / "data", tmp_path / "store"
+    first_segment = data / "broker-0" / "old-0" / f"{0:020}.log"
+
+    def upgraded():
+        cluster = cluster_of(NEW, release, 1, data)
+        cluster.settings |= {
+            "archive.location": str(store),
+            "log.retention.check.interval.ms": str(CHECK_INTERVAL_MS),
+        }
+        return cluster
+
+    with cluster_of(Version.of(release), release, 1, data) as cluster:
+        asyncio.run(write(cluster))
+        cluster.stop()
+    with upgraded() as cluster:
+        time.sleep(15 * CHECK_INTERVAL_MS / 1000)  # for nothing to happen
+        cluster.stop()
+    assert first_segment.exists()
+    assert not store.exists()
+    with cluster_of(Version.of(release), release, 1, data) as cluster:
+        assert asyncio.run(read(cluster, "old")) == VALUES
+        cluster.stop()
+
+    with upgraded() as cluster:
+        finish_upgrade(cluster)
+        wait_until(lambda: not first_segment.exists())
+
+        assert asyncio.run(read(cluster, "old")) == asyncio.run(read(cluster, "keys")) == VALUES
+        enabled = [
+            line for line in cluster.brokers[0].stderr().splitlines() if "topic_enabled" in line
+        ]
+        assert ["topic=old" in line for line in enabled] == [True]
