@@ -67,6 +67,24 @@ external:
 schemaRegistry:
   enabled: true
 
+# Continuous backups (docs/backup.md), by one more pod. It connects with client.pem.
+backup:
+  enabled: false
+  # A bucket's URL, such as s3://acme-backups/shop?region=eu-west-1.
+  location: ""
+  # A Secret with the bucket's keys under the names of their variables, such as AWS_ACCESS_KEY_ID.
+  secretName: ""
+  every: 1m
+  keepSince: 30d
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {memory: 1Gi}
+
+# The store for old records (docs/archive.md); a URL and a Secret as for backups.
+archive:
+  location: ""
+  secretName: ""
+
 # For the Prometheus Operator.
 serviceMonitor:
   enabled: false
@@ -90,4 +108,6 @@ podSecurityContext:
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+# An existing ServiceAccount, if a workload identity replaces the keys of a bucket.
+serviceAccountName: ""
 extraEnv: []

@@ -8,6 +8,7 @@ import pytest
 import yaml
 
 from ottla import __version__
+from ottla.cli.backup.commands import create
 from ottla.config.sources import Found, load_broker_config
 from tests.deploy import pages
 from tests.deploy.machines import ROOT, need, run, write_program
@@ -20,8 +21,11 @@ TLS = {"tls": {"secretName": "ottla-tls"}}
 SECURE = yaml.safe_load(pages.blocks("kubernetes.md", "TLS, users and rules", "yaml")[0])
 BALANCED = yaml.safe_load(pages.blocks("kubernetes.md", "Clients outside Kubernetes", "yaml")[0])
 NODE_PORTS = {"external": {"enabled": True, "type": "NodePort", "allowPlaintext": True}}
+BUCKETS = yaml.safe_load(pages.blocks("kubernetes.md", "Backups and the archive", "yaml")[0])
 EVERYTHING = {
     **SECURE,
+    **BUCKETS,
+    "serviceAccountName": "ottla",
     "external": {
         **BALANCED["external"],
         "annotations": {"example.org/host": "ottla-{id}.kafka.example.org"},
@@ -44,6 +48,7 @@ VARIANTS = {
     "single": {"replicas": 1, "voters": 1, "oneBrokerPerNode": False, "dnsCacheSeconds": 0},
     "shrunk": {"replicas": 1, "founding": False, "schemaRegistry": {"enabled": False}},
     "certificates": TLS,
+    "buckets": BUCKETS,
     "node ports": NODE_PORTS,
     "everything": EVERYTHING,
 }
@@ -117,7 +122,7 @@ def test_objects_are_strictly_valid(render, tmp_path, version):
     done = validate(objects, version, tmp_path)
 
     assert done.returncode == 0, done.stdout
-    assert done.stdout.count("INFO") == len(objects) - 1
+    assert done.stdout.count("INFO") == sum(each["kind"] != "ServiceMonitor" for each in objects)
 
 
 def test_validation_finds_a_misspelt_field(render, tmp_path):
@@ -195,7 +200,7 @@ def test_load_balancers_have_the_advertised_names(settings, render):
 
 
 def test_every_port_of_a_service_leads_to_a_listener(settings, render):
-    objects = render(EVERYTHING)
+    objects = render({**EVERYTHING, "backup": {"enabled": False}})
     (container,) = objects["StatefulSet", "ottla"]["spec"]["template"]["spec"]["containers"]
     ports = {each["name"]: each["containerPort"] for each in container["ports"]}
     services = [each for (kind, _), each in objects.items() if kind == "Service"]
@@ -203,7 +208,8 @@ def test_every_port_of_a_service_leads_to_a_listener(settings, render):
 
     listening = re.findall(r"0\.0\.0\.0:(\d+)", " ".join(settings(EVERYTHING).values()))
 
-    assert targets == set(map(int, listening))
+    # Brokers replicate directly between their pods.
+    assert targets | {ports["replication"]} == set(map(int, listening))
 
 
 def test_service_monitor_scrapes_each_broker_once_even_if_it_is_not_ready(render):
@@ -220,6 +226,32 @@ def test_service_monitor_scrapes_each_broker_once_even_if_it_is_not_ready(render
     assert service["publishNotReadyAddresses"]
     assert endpoint["port"] in {each["name"] for each in service["ports"]}
     assert endpoint["relabelings"][0]["replacement"].startswith("ottla")
+
+
+def test_brokers_get_the_archives_location_and_keys(settings, render):
+    (broker,) = render(BUCKETS)["StatefulSet", "ottla"]["spec"]["template"]["spec"]["containers"]
+
+    assert settings(BUCKETS)["archive.location"] == BUCKETS["archive"]["location"]
+    assert broker["envFrom"] == [{"secretRef": {"name": BUCKETS["archive"]["secretName"]}}]
+
+
+def test_backup_pod_runs_a_valid_command_and_is_scraped_in_a_job_of_its_own(render):
+    objects = render(EVERYTHING)
+    pod = objects["Deployment", "ottla-backup"]["spec"]["template"]
+    (container,) = pod["spec"]["containers"]
+    options = create.make_context("create", container["command"][3:]).params
+    service, monitor = (objects[kind, "ottla-backup"] for kind in ("Service", "ServiceMonitor"))
+    labels = pod["metadata"]["labels"].items()
+
+    assert (options["directory"], options["interval_ms"]) == (BUCKETS["backup"]["location"], 60_000)
+    assert container["envFrom"] == [{"secretRef": {"name": BUCKETS["backup"]["secretName"]}}]
+    assert options["metrics_listen"].port == container["ports"][0]["containerPort"]
+    assert monitor["spec"]["endpoints"][0]["relabelings"][0]["replacement"].startswith("backup-ot")
+    assert [
+        each
+        for (kind, _), each in objects.items()
+        if kind == "Service" and each["spec"]["selector"].items() <= labels
+    ] == [service]
 
 
 def test_scaling_does_not_change_the_pods(render):
@@ -262,6 +294,10 @@ def rule(**fields):
         (rule(operation="read", topik="a"), "topik"),
         (rule(operation="raed", topic="a"), "/operation"),
         (rule(operation="read", topic="a", group="b"), "oneOf"),
+        ({"backup": {"enabled": True}}, "backup.location is not a bucket's URL"),
+        ({"backup": {"every": "60"}}, "/backup/every"),
+        ({"archive": {"location": "s3://id:key@logs"}}, "archive.location is not a bucket's URL"),
+        ({"archive": {"location": "s3://logs?region=a"}}, "set archive.secretName"),
         (BALANCED, "set tls.secretName, or external.allowPlaintext"),
         ({**TLS, "external": {"enabled": True, "host": "one.example.org"}}, "its own name"),
         ({**TLS, **NODE_PORTS}, "external.host is empty"),

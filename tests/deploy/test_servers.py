@@ -178,3 +178,24 @@ def test_killed_broker_is_restarted(site):
 
     wait_until(lambda: service(server, "NRestarts") == "1", "the restart")
     server.run("curl -fsS --retry 60 --retry-delay 1 --retry-all-errors localhost:8092/syncedz")
+
+
+def test_backup_unit_creates_backups_and_stops_cleanly(site):
+    server, unit = site.servers["b.example"], "ottla-backup"
+    site.type_in("scp certs/ca.pem certs/client.pem certs/client-key.pem b.example:")
+    server.run("install -D -o ottla -m 600 -t /etc/ottla/backup ca.pem client.pem client-key.pem")
+    server.run("mkdir -p systemd")
+    shutil.copy(ROOT / "systemd" / f"{unit}.service", server.home / "systemd")
+    keys = {"AWS_ACCESS_KEY_ID": "unused", "AWS_SECRET_ACCESS_KEY": "unused"}
+    # The unit's private /tmp stands in for a bucket.
+    script = pages.blocks("backup.md", "Continuous backups")[1]
+    server.run(script, PATH=SYSTEM_PATH, LOCATION="/tmp/backups", **keys)
+
+    def has_succeeded():
+        metrics = server.run("curl -s 127.0.0.1:8192/metrics", check=False).stdout
+        return "ottla_backup_last_success_timestamp_seconds 1." in metrics
+
+    wait_until(has_succeeded, "no backup was created")
+    server.run(f"systemctl stop {unit}")
+    state = server.run(f"systemctl show {unit} --property=Result --property=ExecMainCode").stdout
+    assert state.split() == ["Result=success", "ExecMainCode=1"]  # it exited by itself

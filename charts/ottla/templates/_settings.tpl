@@ -67,6 +67,9 @@ http.api.hosts: {{ append $hosts (include "ottla.host" .) | join "," }}
 default.replication.factor: "3"
 min.insync.replicas: "2"
 {{- end }}
+{{- with (.Values.archive).location }}
+archive.location: {{ quote . }}
+{{- end }}
 {{- if .Values.access.enabled }}
 super.users: User:CN=client
 {{- end }}

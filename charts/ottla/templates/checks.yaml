@@ -14,6 +14,19 @@
 {{- fail "access.users needs access.enabled and access.passwordSecretName" }}
 {{- end }}
 {{- end }}
+{{- /* Not in the schema, whose errors would repeat a key in a URL. */}}
+{{- $option := `(endpoint=https?://[\[\]\w.:/-]+|region=[\w-]+|credentials=machine)` }}
+{{- $url := printf `^(s3|gs|az)://[\w.-]+(/[\w./=-]*)?(\?%s(&%s)*)?$` $option $option }}
+{{- range $key := list "archive" "backup" }}
+{{- with get $.Values $key }}
+{{- if and (or .location .enabled) (not (regexMatch $url .location)) }}
+{{- fail (printf "%s.location is not a bucket's URL without keys, such as s3://BUCKET/PATH?region=NAME; see docs/backup.md#buckets" $key) }}
+{{- end }}
+{{- if and .location (not (or .secretName $.Values.serviceAccountName (contains "credentials=machine" .location))) }}
+{{- fail (printf "%s.location has no credentials; set %s.secretName or serviceAccountName, or add the option credentials=machine" $key $key) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- with .Values.external }}
 {{- if .enabled }}
 {{- if not (or $.Values.tls.secretName .allowPlaintext) }}

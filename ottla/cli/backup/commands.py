@@ -4,16 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 import click
 
 from ottla.cli.arguments import AtTime, parse_broker_ids, parse_settings, time_option
 from ottla.cli.connection import Connection, connection_options
+from ottla.config.addresses import Address, parse_address
+from ottla.config.points_in_time import timestamp_of
+from ottla.config.quantities import duration_ms_of
 from ottla.model.errors import InvalidConfigError
 from ottla.model.store_location import parse_location
+from ottla.runtime.system_clock import SystemClock
 
 R = TypeVar("R")
+
+INTERVAL_MIN_MS: Final = 1_000
+"""Each backup makes transactions wait for a moment."""
 
 _DIRECTORY = click.Path(file_okay=False, path_type=Path)
 
@@ -55,20 +62,88 @@ def backup() -> None:
     """
 
 
+def _interval_ms(_context: click.Context, _parameter: click.Parameter, text: str | None) -> int:
+    try:
+        interval_ms = 0 if text is None else duration_ms_of(text)
+    except ValueError as error:
+        raise click.BadParameter(str(error)) from None
+    if text is not None and interval_ms < INTERVAL_MIN_MS:
+        raise click.BadParameter(f"{text!r} is too short; specify at least 1s")
+    return interval_ms
+
+
+def _moving_time(
+    context: click.Context, parameter: click.Parameter, text: str | None
+) -> Callable[[], int] | None:
+    """Return what evaluates a time anew at each call, because a duration counts from now."""
+    if text is None or time_option(context, parameter, text) is None:
+        return None
+    return lambda: timestamp_of(text, now_ms=SystemClock().wall_ms())
+
+
+def _address(_context: click.Context, _option: click.Parameter, text: str | None) -> Address | None:
+    try:
+        return None if text is None else parse_address(text)
+    except ValueError:
+        raise click.BadParameter(f"{text!r} is not an address such as 127.0.0.1:8192") from None
+
+
 @backup.command
 @_directory_argument
 @click.option("--full", is_flag=True, help="Copy everything again, for example after damage.")
+@click.option(
+    "--every",
+    "interval_ms",
+    metavar="DURATION",
+    callback=_interval_ms,
+    help="Repeat at this interval, such as 1m, until Ctrl-C or SIGTERM. Failures are retried.",
+)
+@click.option(
+    "--keep-since",
+    metavar="TIME",
+    callback=_moving_time,
+    help="With --every: remove backups older than this, such as 30d. Of the others, keep all of "
+    "the last hour, then one per hour, and after a day one per day.",
+)
+@click.option(
+    "--keep",
+    type=click.IntRange(min=1),
+    metavar="N",
+    help="With --every: keep the newest N backups, and otherwise only those of --keep-since.",
+)
+@click.option(
+    "--metrics-listen",
+    metavar="HOST:PORT",
+    callback=_address,
+    help="With --every: serve Prometheus metrics, such as the time of the last backup.",
+)
 @_json_option
 @connection_options
-def create(directory: str, *, full: bool, as_json: bool, connection: Connection) -> None:
+def create(
+    directory: str,
+    *,
+    full: bool,
+    interval_ms: int,
+    as_json: bool,
+    connection: Connection,
+    **repeated: Any,  # noqa: ANN401 -- the other fields of a Schedule
+) -> None:
     """Back up a running cluster to the directory or bucket DIR.
 
     The backup has all records, settings, users, rules, quotas, schemas and group offsets that were
     acknowledged before it began. Only what has changed since the last backup in DIR is copied.
     """
-    from ottla.cli.backup import run  # noqa: PLC0415 -- brings gRPC along
+    if interval_ms:
+        from ottla.cli.backup import repeating  # noqa: PLC0415 -- brings gRPC along
 
-    run.create(connection, directory, full=full, as_json=as_json)
+        schedule = repeating.Schedule(interval_ms=interval_ms, **repeated)
+        repeating.repeat(connection, directory, schedule, full=full, as_json=as_json)
+    elif given := [key for key in repeated if repeated[key] is not None]:
+        raise click.UsageError(f"--{given[0].replace('_', '-')} needs --every")
+    else:
+        from ottla.cli.backup import run  # noqa: PLC0415
+
+        run.create(connection, directory, full=full, as_json=as_json)
 
 
 @backup.command(name="list")

@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from ottla.backup import maintenance
 from ottla.backup.errors import DamagedBackupError, MissingBackupError
@@ -21,6 +21,9 @@ from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.model.wording import as_size, counted, named, plural
 from ottla.runtime.memory import keep_freed_memory
 from ottla.storage.chunks.chunk import Chunk
+
+if TYPE_CHECKING:
+    from ottla.backup.capture import Created
 
 _ONLY_THE_OWNER: Final = 0o077
 
@@ -53,6 +56,11 @@ def create(connection: Connection, directory: str, *, full: bool, as_json: bool)
             connection,
             lambda admin: create_backup(admin, store, full=full, advance=progress.advance),
         )
+    report(created, store.location, progress, as_json=as_json)
+
+
+def report(created: Created, location: str, progress: Progress, *, as_json: bool) -> None:
+    """Print one line about a new backup."""
     if created.left_out:
         say(f"warning: the backup lacks {named(created.left_out)}, whose restore is incomplete")
     facts = _facts(created.manifest)
@@ -60,9 +68,10 @@ def create(connection: Connection, directory: str, *, full: bool, as_json: bool)
         print_json({**facts, "copied_bytes": progress.size_bytes, "left_out": created.left_out})
         return
     print(
-        f"Created backup {created.manifest.number} in {store.location}: "
+        f"Created backup {created.manifest.number} in {location}: "
         f"{counted(len(_topics(created.manifest)), 'topic')}, "
-        f"{as_size(_size(created.manifest))}. Copied {progress.summary()}."
+        f"{as_size(_size(created.manifest))}. Copied {progress.summary()}.",
+        flush=True,
     )
 
 

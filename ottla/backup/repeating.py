@@ -1,0 +1,103 @@
+"""Creates a backup at an interval, prunes after each, and keeps the metrics of both.
+
+Every failure is retried, except a mistake in the command: before the first success, a wrong
+location or rejected credentials end it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import Final, NoReturn, TypeVar
+
+from prometheus_client import CollectorRegistry, Counter, Gauge
+
+from ottla.backup.errors import WrongLocationError
+from ottla.backup.maintenance import Pruner
+from ottla.backup.manifest import Manifest
+from ottla.backup.store import BackupStore
+from ottla.model.errors import (
+    AuthenticationError,
+    ClusterAuthorizationError,
+    OttlaError,
+)
+from ottla.model.wording import duration
+
+RETRY_MS: Final = 1_000
+RETRY_MAX_MS: Final = 300_000
+"""The delay after a failure doubles up to this, or up to the interval if that is shorter."""
+
+_MISTAKES: Final = (WrongLocationError, AuthenticationError, ClusterAuthorizationError)
+
+T = TypeVar("T")
+
+
+class Repetition:
+    """See the module."""
+
+    def __init__(self, store: BackupStore, interval_ms: int, warn: Callable[[str], None]) -> None:
+        self._store = store
+        self._interval_ms = interval_ms
+        self._warn = warn
+        self.registry: Final = CollectorRegistry()
+        self._gauge("interval_seconds", "The interval of --every").set(interval_ms / 1000)
+        self._last_success = self._gauge(
+            "last_success_timestamp_seconds", "The time that the newest backup reaches; 0 if none"
+        )
+        self._duration = self._gauge("duration_seconds", "How long the last backup took")
+        self._pruning_fails = self._gauge("is_pruning_failing", "Whether the last pruning failed")
+        self._failures = Counter(
+            "ottla_backup_failures_total", "Backups that failed", registry=self.registry
+        )
+
+    def _gauge(self, name: str, description: str) -> Gauge:
+        return Gauge(f"ottla_backup_{name}", description, registry=self.registry)
+
+    async def run(
+        self,
+        create: Callable[[], Awaitable[Manifest]],
+        pruner: Pruner | None = None,
+        since_ms: Callable[[], int | None] = lambda: None,
+    ) -> NoReturn:
+        """Repeat ``create`` until the task is cancelled. Intervals count from start to start."""
+        loop, has_succeeded, retry_ms = asyncio.get_running_loop(), False, RETRY_MS
+        self._last_success.set(await self._on_a_thread(self._newest_ms) / 1000)
+        while True:
+            started_s = loop.time()
+            try:
+                manifest = await create()
+            except OttlaError as error:
+                if not has_succeeded and isinstance(error, _MISTAKES):
+                    raise
+                retry_ms = min(retry_ms, RETRY_MAX_MS, self._interval_ms)
+                self._failures.inc()
+                self._warn(f"the backup failed, and is retried in {duration(retry_ms)}: {error}")
+                await asyncio.sleep(retry_ms / 1000)
+                retry_ms *= 2
+                continue
+            has_succeeded, retry_ms = True, RETRY_MS
+            self._last_success.set(manifest.time_ms / 1000)
+            self._duration.set(loop.time() - started_s)
+            if pruner is not None:
+                await self._prune(pruner, since_ms())
+            await asyncio.sleep(max(0, started_s + self._interval_ms / 1000 - loop.time()))
+
+    def _newest_ms(self) -> int:
+        """So that a restart neither raises nor clears the alert."""
+        try:
+            return next((each.time_ms for each in self._store.newest_first()), 0)
+        except OttlaError:  # the first backup creates the location, or reports the problem
+            return 0
+
+    async def _prune(self, pruner: Pruner, since_ms: int | None) -> None:
+        try:
+            await self._on_a_thread(lambda: pruner.prune(since_ms))
+        except OttlaError as error:
+            self._pruning_fails.set(1)
+            self._warn(f"pruning failed, and is retried after the next backup: {error}")
+        else:
+            self._pruning_fails.set(0)
+
+    async def _on_a_thread(self, work: Callable[[], T]) -> T:
+        with self._store.threads(1, "ottla-backup") as thread, self._store.interruptible():
+            return await asyncio.wrap_future(thread.submit(work))

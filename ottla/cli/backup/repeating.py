@@ -1,0 +1,85 @@
+"""Implements ``ottla backup create --every``, which ends with status 0 at Ctrl-C or SIGTERM."""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+from collections.abc import Callable
+from contextlib import suppress
+
+from msgspec import Struct
+from prometheus_client import start_http_server
+
+from ottla.backup.capture import create_backup
+from ottla.backup.maintenance import Pruner
+from ottla.backup.manifest import Manifest
+from ottla.backup.repeating import Repetition
+from ottla.backup.store import open_backups
+from ottla.cli.backup.run import private_files, report
+from ottla.cli.client_loop import in_words_of_the_command_line, run_client
+from ottla.cli.connection import Connection
+from ottla.cli.failure import CommandError
+from ottla.cli.output import say
+from ottla.cli.status_line import Progress
+from ottla.client.admin.admin import Admin
+from ottla.config.addresses import Address
+from ottla.runtime.memory import keep_freed_memory
+
+
+class Schedule(Struct, frozen=True, kw_only=True):
+    """The options that belong to ``--every``."""
+
+    interval_ms: int
+    keep: int | None
+    keep_since: Callable[[], int] | None
+    metrics_listen: Address | None
+
+
+def repeat(
+    connection: Connection, directory: str, schedule: Schedule, *, full: bool, as_json: bool
+) -> None:
+    """Create backups until a signal arrives. With ``full``, the first one reuses nothing."""
+    keep_freed_memory()  # otherwise every response begins with page faults
+    store = open_backups(directory)
+    repetition = Repetition(store, schedule.interval_ms, _warn)
+    pruner = Pruner(store, keep=schedule.keep or 1, thins=True)
+    prunes = schedule.keep or schedule.keep_since
+    if not prunes:
+        _warn("no backup is ever removed; specify --keep-since or --keep to prune them")
+    if (address := schedule.metrics_listen) is not None:
+        try:
+            start_http_server(address.port, address.host, repetition.registry)
+        except OSError as error:
+            raise CommandError(
+                f"cannot listen on {address}: {error.strerror}; change --metrics-listen"
+            ) from error
+
+    async def create() -> Manifest:
+        nonlocal full
+        # A new client each time reads renewed certificates, and has no stale connection.
+        async with Admin(connection.servers, **connection.options()) as admin:
+            with Progress("copied") as progress:
+                created = await create_backup(admin, store, full=full, advance=progress.advance)
+        full = False
+        report(created, store.location, progress, as_json=as_json)
+        return created.manifest
+
+    async def until_stopped() -> None:
+        task = asyncio.create_task(
+            repetition.run(create, pruner if prunes else None, schedule.keep_since or _never)
+        )
+        for number in (signal.SIGINT, signal.SIGTERM):
+            asyncio.get_running_loop().add_signal_handler(number, task.cancel)
+        with suppress(asyncio.CancelledError):
+            await task
+
+    with private_files():
+        run_client(until_stopped())
+
+
+def _never() -> None:
+    """Keep no backup because of its time."""
+
+
+def _warn(text: str) -> None:
+    say(f"warning: {in_words_of_the_command_line(text)}")

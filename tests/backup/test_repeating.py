@@ -1,0 +1,121 @@
+"""`--every` keeps its interval, outlasts outages, prunes, and stops cleanly."""
+
+import asyncio
+import json
+import signal
+from urllib.request import ProxyHandler, build_opener
+
+import pytest
+
+from ottla.backup.errors import BackupError, WrongLocationError
+from ottla.backup.maintenance import Pruner
+from ottla.backup.repeating import Repetition
+from ottla.backup.store import BackupStore
+from ottla.simulation.backups import AtOnce
+from ottla.simulation.loop import now_ms, run_in_virtual_time
+from ottla.testing.broker_process import BrokerProcess, free_port
+from tests.advice.conftest import user  # noqa: F401
+from tests.advice.user import read_until, running
+from tests.backup.test_buckets import Bucket
+from tests.stores.conftest import bucket  # noqa: F401
+
+# ruff: noqa: F811
+
+
+class Repeated:
+    """Backups every minute in virtual time, each of which takes ten seconds."""
+
+    def __init__(self, errors=(), keep=None):
+        self.bucket, self.starts_s, self.warnings = Bucket(), [], []
+        self.store = BackupStore(self.bucket, threads=AtOnce)
+        self.repetition = Repetition(self.store, 60_000, self.warnings.append)
+        self._errors, self._pruner = iter(errors), keep and Pruner(self.store, keep=keep)
+
+    async def _create(self):
+        self.starts_s.append(now_ms() // 1000)
+        if error := next(self._errors, None):
+            raise error
+        self.bucket.now_ms = now_ms()
+        await asyncio.sleep(10)
+        return self.bucket.back_up()
+
+    def run(self, seconds):
+        running = self.repetition.run(self._create, self._pruner)
+        with pytest.raises(TimeoutError):
+            run_in_virtual_time(asyncio.wait_for(running, seconds))
+        return self
+
+    def metric(self, name):
+        return self.repetition.registry.get_sample_value(f"ottla_backup_{name}")
+
+
+def test_intervals_count_from_start_to_start():
+    repeated = Repeated().run(150)
+
+    assert repeated.starts_s == [0, 60, 120]
+    assert repeated.metric("last_success_timestamp_seconds") == repeated.bucket.wall_ms() / 1000
+    assert repeated.metric("duration_seconds") == 10
+
+
+def test_failures_are_retried_with_a_delay_that_grows_up_to_the_interval():
+    repeated = Repeated([BackupError("down")] * 8).run(260)
+
+    assert repeated.starts_s == [0, 1, 3, 7, 15, 31, 63, 123, 183, 243]
+    assert repeated.metric("failures_total") == len(repeated.warnings) == 8
+
+
+def test_wrong_location_ends_the_command_only_before_the_first_success():
+    with pytest.raises(WrongLocationError):
+        Repeated([WrongLocationError()]).run(100)
+    assert Repeated([None, WrongLocationError()]).run(100).store.numbers() == [1, 2]
+
+
+def test_last_success_is_read_from_the_store_after_a_restart():
+    repeated = Repeated([BackupError("down")] * 9)
+    time_ms = repeated.bucket.back_up().time_ms
+
+    assert repeated.run(5).metric("last_success_timestamp_seconds") == time_ms / 1000
+
+
+def test_backups_continue_while_pruning_fails():
+    repeated = Repeated(keep=1)
+
+    def forbid(kind, name):
+        repeated.bucket.rejects = kind == "delete" and name.endswith(".manifest")
+
+    repeated.bucket.before_call = forbid
+
+    assert repeated.run(150).store.numbers() == [1, 2, 3]
+    assert repeated.metric("is_pruning_failing") == 1
+
+
+@pytest.mark.integration
+@pytest.mark.slow
+@pytest.mark.timeout(180)
+@pytest.mark.parametrize("how", [signal.SIGINT, signal.SIGTERM])
+def test_command_outlasts_outages_of_store_and_cluster_and_stops_cleanly(
+    bucket, user, tmp_path, how
+):
+    metrics, port, url = f"127.0.0.1:{free_port()}", free_port(), bucket.url("shop")
+    options = ("--every=1s", "--keep=2", "--metrics-listen", metrics)
+    user.connect_to(f"127.0.0.1:{port}")
+    with running("backup", "create", url, *options) as process:
+        read_until(process, "the backup failed")
+        with BrokerProcess(data_directory=tmp_path / "data", grpc_port=port):
+            read_until(process, "Created backup 3")
+            bucket.failure = (403, "ExpiredToken")
+            read_until(process, "ExpiredToken")
+            bucket.failure = None
+            read_until(process, "Created backup")
+        read_until(process, "the backup failed")
+        with BrokerProcess(data_directory=tmp_path / "data", grpc_port=port):
+            read_until(process, "Created backup")
+            with build_opener(ProxyHandler({})).open(f"http://{metrics}/metrics") as response:
+                assert b"ottla_backup_last_success_timestamp_seconds 1." in response.read()
+            process.send_signal(how)
+            assert process.wait(15) == 0
+        assert "Traceback" not in process.stdout.read()
+
+    assert len(json.loads(user.run("backup", "list", url, "--json"))) in (2, 3)
+    assert "is intact" in user.run("backup", "verify", url)
+    assert not [name for name in bucket.objects if "locks" in name]
