@@ -218,3 +218,27 @@ groups:
         annotations:
           summary: "Anyone who reaches a broker can act as a broker and bypass access control."
           description: "Give the brokers a secret and require it (docs/access-control.md#clusters-from-before-030)."
+      - alert: OttlaBackupDown
+        expr: '1 - up{job=~"backup-ottla.*"} > 0'
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The backup command (docs/backup.md#continuous-backups) does not respond to Prometheus."
+          description: "Read its log, and start it; if it runs, check `--metrics-listen`."
+      - alert: OttlaBackupOverdue
+        expr: '(time() - ottla_backup_last_success_timestamp_seconds{job=~"backup-ottla.*"}) / ottla_backup_interval_seconds > 2'
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Backups fail, or take much longer than their interval."
+          description: "The backup command's log gives the reason."
+      - alert: OttlaBackupPruningFailing
+        expr: 'ottla_backup_is_pruning_failing{job=~"backup-ottla.*"} > 0'
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "Old backups, and the deleted records in them, are not removed."
+          description: "The backup command's log gives the reason."

@@ -1,6 +1,7 @@
 """What is watched: each signal is a panel of the dashboard, and may have an alert on its query.
 
 In a query, ``$job`` selects the brokers and ``$window`` is the range of a rate. A cluster is a job.
+``$backup_job`` selects its continuous backups, whose job has the prefix ``backup-``.
 ``scripts/generate_monitoring.py`` makes the files.
 """
 
@@ -512,6 +513,45 @@ ROWS: Final = {
                 "anyone who reaches a broker can act as a broker and bypass access control",
                 "[give the brokers a secret and require it]"
                 "(access-control.md#clusters-from-before-030)",
+            ),
+        ),
+    ),
+    "Continuous backups": (
+        Signal(
+            "Backup command down",
+            "1 - up{$backup_job}",
+            alert=Alert(
+                "OttlaBackupDown",
+                "> 0",
+                "5m",
+                CRITICAL,
+                "the [backup command](backup.md#continuous-backups) does not respond to Prometheus",
+                "read its log, and start it; if it runs, check `--metrics-listen`",
+            ),
+        ),
+        Signal(
+            "Age of the newest backup, in intervals",
+            "(time() - ottla_backup_last_success_timestamp_seconds{$backup_job})"
+            " / ottla_backup_interval_seconds",
+            alert=Alert(
+                "OttlaBackupOverdue",
+                "> 2",
+                "10m",
+                CRITICAL,
+                "backups fail, or take much longer than their interval",
+                "the backup command's log gives the reason",
+            ),
+        ),
+        Signal(
+            "Pruning fails",
+            "ottla_backup_is_pruning_failing{$backup_job}",
+            alert=Alert(
+                "OttlaBackupPruningFailing",
+                "> 0",
+                "1h",
+                WARNING,
+                "old backups, and the deleted records in them, are not removed",
+                "the backup command's log gives the reason",
             ),
         ),
     ),

@@ -92,6 +92,7 @@ def prometheus(directory: Path) -> Iterator[dict[str, Job]]:
         name: Job(f"http://{address}", f"ottla-{name}", [free_port() for _ in range(size)])
         for name, size in SIZES.items()
     }
+    jobs["backups"] = Job(f"http://{address}", "backup-ottla-backups", [free_port()])
     rules = re.sub(r"(?m)^ +for: \w+\n", "", (FILES / "alerts.yml").read_text())
     last = "      - {record: 'evaluated:ready', expr: 'sum by (job) (ottla_broker_is_ready)'}\n"
     (directory / "alerts.yml").write_text(rules + last)

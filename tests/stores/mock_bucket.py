@@ -29,6 +29,7 @@ class MockBucket(ThreadingHTTPServer):
         self.endpoint = f"http://127.0.0.1:{self.server_port}"
         self.objects, self.requests, self.failure = {}, [], None
         self.lock = threading.Lock()
+        self.keeps_manifests = False
         self.hangs_at, self.is_hanging = None, False
         """From a request for a name with this suffix on, there is no response until it is reset."""
 
@@ -63,6 +64,8 @@ class Handler(BaseHTTPRequestHandler):
             self.server.requests.append(self.command)
             if self.server.failure or bucket != "ottla":
                 status, content = self.error(*self.server.failure or (404, "NoSuchBucket"))
+            elif self.command == "POST" and server.keeps_manifests and b".manifest" in body:
+                status, content = self.error(403, "AccessDenied")
             else:
                 status, content = self.perform(name, dict(parse_qsl(url.query)), body)
         self.send_response(status)
