@@ -11,3 +11,8 @@ if missing := [name for name in ("duckdb", "numpy", "pyarrow", "pyruhvro") if no
         "pip install 'ottla[tables]'",
         name=missing[0],
     )
+
+from ottla.tables.json_rows import UnwritableValueError
+from ottla.tables.writing import IncompleteWriteError, write
+
+__all__ = ["IncompleteWriteError", "UnwritableValueError", "write"]

@@ -384,7 +384,7 @@ async def console_copy(broker, topic, value, headers=()):
 
 
 async def console_read(route, broker, topic):
-    path = route.format(topic=topic, partition=0, offset=0)
+    path = route.format(topic=topic, partition=0, offset=0, suffix="csv")
     return (await broker.visit("GET", path, {"from": "start"} if "{offset}" not in route else {}))[
         1
     ]
@@ -503,7 +503,8 @@ def redirection(request, redirects):
 
 RECORDS, BATCH = f"/v1/topics/{TOPIC}/records", f"/v1/topics/{TOPIC}/batch"
 PAGE, IN_GROUP = "/topics/{topic}/records/{partition}/{offset}", "read topic and read group"
-PAGES = ("/topics/{topic}/records", PAGE, f"{PAGE}/value", f"{PAGE}/again")
+PAGES = ("/topics/{topic}/records", "/topics/{topic}/records.{suffix}")
+PAGES += (PAGE, f"{PAGE}/value", f"{PAGE}/again")
 
 RECORD_ROWS = [
     *writer("PRODUCE", kafka_produce, *too_large(kafka_produce),
@@ -551,7 +552,8 @@ RECORD_ROWS = [
     *writer("POST /topics/{topic}/records", console_send, console_form(f"/topics/{TOPIC}/records")),
     *writer(f"POST {PAGE}/again", console_copy, console_form(f"/topics/{TOPIC}/records/0/0/again")),
     *(reader(f"GET {route}", partial(console_read, route),
-             http_query(route.format(topic=TOPIC, partition=0, offset=0))) for route in PAGES),
+             http_query(route.format(topic=TOPIC, partition=0, offset=0, suffix="csv")))
+      for route in PAGES),
 
     # The console's form calls the same method. A resent record loses the headers of a letter.
     writer("POST /dead-letters", resend, console_form("/dead-letters"), is_serial=True)[0],

@@ -21,7 +21,7 @@ _NOT_TEXT: Final = {
     rb"PK\x03\x04": "is a spreadsheet or a ZIP archive; save it as CSV, or unpack it first",
     rb"7z\xbc\xaf|Rar!\x1a": "is an archive; unpack it first",
     rb"\xd0\xcf\x11\xe0": "is an Excel workbook; save it as CSV first",
-    rb"PAR1\x15": "is a Parquet file; convert it to CSV or JSON lines first",
+    rb"PAR1\x15": "is a Parquet file; read it with --parquet",
     rb"ARROW1\0": "is an Arrow file; convert it to CSV or JSON lines first",
     rb"Obj\x01": "is an Avro container; convert it to JSON lines first",
     rb"SQLite format 3\0": "is an SQLite database; export a table as CSV first",

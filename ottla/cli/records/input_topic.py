@@ -11,8 +11,8 @@ from ottla.cli.failure import CommandError
 from ottla.cli.output import say
 from ottla.cli.records.line_records import BadLineError, LineRecords
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.emptying import RETENTION_SETTINGS, retention_limit
 from ottla.client.settings import REQUEST_RECORDS_BYTES_MAX
-from ottla.config.topic_settings import TOPIC_SETTINGS, split_list
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import OttlaError, UnknownTopicOrPartitionError
 from ottla.model.limits import KIB, MIB
@@ -29,9 +29,7 @@ SIZE_SETTING: Final = "max.message.bytes"
 
 _SETTINGS: Final = (
     SIZE_SETTING,
-    "cleanup.policy",
-    "retention.ms",
-    "retention.bytes",
+    *RETENTION_SETTINGS,
     "message.timestamp.type",
     "message.timestamp.before.max.ms",
     "message.timestamp.after.max.ms",
@@ -113,7 +111,7 @@ class InputTopic:
         """Warn if the topic does not keep as many bytes as the files have."""
         if total_bytes <= SMALL_BYTES or self._is_compressed:
             return
-        limit_bytes = _retention(await self._ask_settings(), "retention.bytes")
+        limit_bytes = retention_limit(await self._ask_settings(), "retention.bytes")
         if 0 <= limit_bytes * (1 if is_one_partition else self._partitions) < total_bytes:
             say(
                 f"Warning: the records have {as_size(total_bytes)}, but topic {self._name} keeps "
@@ -141,15 +139,15 @@ class InputTopic:
                     f"{self._name!r} accepts {duration(int(settings[key]))}; correct the "
                     f"timestamp or its time zone, or raise {key}",
                 )
-        retention_ms = _retention(settings, "retention.ms")
+        retention_ms = retention_limit(settings, "retention.ms")
         if 0 <= retention_ms < age_ms and not self._has_warned_of_age:
             self._has_warned_of_age = True
             keeps = "keeps" if settings else "by default keeps"
             say(
-                f"Warning: the record in line {oldest.line:,} is {duration(age_ms)} old, but topic "
-                f"{self._name} {keeps} records for {duration(retention_ms)} (retention.ms), so the "
-                "brokers may delete such records within minutes. To keep them, run 'ottla topic "
-                f"alter {self._name} --config retention.ms=-1' now."
+                f"Warning: the record in {lines.unit} {oldest.line:,} is {duration(age_ms)} old, "
+                f"but topic {self._name} {keeps} records for {duration(retention_ms)} "
+                "(retention.ms), so the brokers may delete such records within minutes. To keep "
+                f"them, run 'ottla topic alter {self._name} --config retention.ms=-1' now."
             )
 
     def _without(self, partition: int) -> str:
@@ -165,11 +163,3 @@ class InputTopic:
                     found = await admin.describe_configs([resource], keys=_SETTINGS)
                     self._settings = {each.key: each.value for each in found[resource]}
         return self._settings
-
-
-def _retention(settings: dict[str, str], key: str) -> int:
-    """Return a limit of retention; -1 if there is none."""
-    policy, limit = (
-        settings.get(each, TOPIC_SETTINGS[each].default) for each in ("cleanup.policy", key)
-    )
-    return int(limit) if "delete" in split_list(policy) else -1

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import stat
 import sys
@@ -40,11 +41,12 @@ from ottla.cli.records.lines import (
     TextLines,
     TextPieces,
 )
+from ottla.cli.records.parquet_records import ParquetRecords
 from ottla.cli.records.record_json import decode_record
 
 STANDARD_INPUT: Final = "-"
 
-Syntax = Literal["lines", "csv", "json", "jsonl"]
+Syntax = Literal["lines", "csv", "json", "jsonl", "parquet"]
 
 _SYNTAX_OF_SUFFIX: Final[dict[str, Syntax]] = {
     ".csv": "csv",
@@ -52,6 +54,7 @@ _SYNTAX_OF_SUFFIX: Final[dict[str, Syntax]] = {
     ".json": "json",
     ".jsonl": "jsonl",
     ".ndjson": "jsonl",
+    ".parquet": "parquet",
 }
 
 
@@ -103,6 +106,14 @@ class InputFormat:
             return LineRecords(checking_json(parse or parse_value))
         if syntax == "json":
             return JsonValues(parse or parse_value)
+        if syntax == "parquet":
+            return ParquetRecords(
+                self.cells.times,
+                key_field=self.key_field,
+                timestamp_field=self.timestamp_field,
+                has_schema="value" in self.with_schemas,
+                deletes=self.deletes,
+            )
         return CsvRecords(
             self.csv,
             self.cells,
@@ -142,6 +153,7 @@ class Input:
         """Stays open, unless this is a named regular file: there may be thousands of those."""
         self._start = 0
         self._reader: LineReader | None = None
+        self._is_stopped = False
         with self._reading():
             descriptor = sys.stdin.fileno() if self.is_standard else os.open(name, os.O_RDONLY)
             mode = os.fstat(descriptor).st_mode
@@ -175,6 +187,7 @@ class Input:
 
     def stop(self) -> None:
         """End the current pass after the lines that are already read."""
+        self._is_stopped = True
         if self._reader is not None:
             self._reader.stop()
 
@@ -190,6 +203,14 @@ class Input:
                 descriptor = os.open(self._path, os.O_RDONLY)
             elif self.is_regular:
                 os.lseek(descriptor, self._start, os.SEEK_SET)
+            if isinstance(parser, ParquetRecords):
+                with open(descriptor, "rb", closefd=self._descriptor is None) as file:  # noqa: ASYNC230
+                    for rows in parser.chunks(file, self.name):
+                        yield rows
+                        await asyncio.sleep(0)
+                        if self._is_stopped:
+                            break
+                return
             self._reader = LineReader(descriptor, self._splitter(), closes=self._descriptor is None)
             try:
                 async for lines in self._reader.chunks():
@@ -213,6 +234,12 @@ class Input:
 
     def _check_head(self, head: bytes) -> None:
         """Reject a file that is not text. Standard input may have any lines."""
+        if self.syntax == "parquet":
+            if not self.is_regular:
+                raise CommandError(
+                    f"{self.name} is not a file, and Parquet is read from its end; save it first"
+                )
+            return
         if self._format.is_raw or (self.syntax == "lines" and self.is_standard):
             return
         if problem := file_kinds.why_not_text(head):

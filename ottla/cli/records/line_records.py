@@ -39,6 +39,9 @@ class Demand(NamedTuple):
 class LineRecords:
     """Counts the lines of one input, and parses them."""
 
+    unit = "line"
+    """What messages call one."""
+
     def __init__(self, parse: Parse | None) -> None:
         """Without ``parse``, each line is the value of a record."""
         self._parse = parse

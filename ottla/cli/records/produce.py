@@ -36,6 +36,10 @@ _CONFLICTS: Final = (
     ("--raw", "--encoding"),
     ("--raw", "--split-at-cr"),
     ("--key-field", "--key-separator"),
+    *(
+        ("Parquet", other)
+        for other in ("--json", "--raw", "--key-separator", "--encoding", "--split-at-cr")
+    ),
 )
 
 _HELP: Final = """Send each line of the FILEs, or of standard input, to TOPIC as a record.
@@ -54,6 +58,8 @@ skipped. CSV can be UTF-8, UTF-16 or Windows-1252.
 
 In a file named *.json, each element of an array, or else each value, is a record. In *.jsonl and
 *.ndjson, each line must be JSON or blank. --input-format lines sends any lines without checks.
+
+Each row of a file named *.parquet becomes a JSON object; this needs the extra 'tables'.
 
 Lines end with LF or CRLF; in CSV, and in input without any LF, also with CR. Text with a byte order
 mark is sent as UTF-8 without the mark. For binary data, use --raw.
@@ -184,12 +190,12 @@ def _parse_time_zone(
 @click.option(
     "--key-field",
     metavar="NAME",
-    help="Take the key from this CSV column, or from this field of a JSON line, e.g. customer.id.",
+    help="Take the key from this column, or from this field of a JSON line, e.g. customer.id.",
 )
 @click.option(
     "--timestamp-field",
     metavar="NAME",
-    help="Take the timestamp from this CSV column or JSON field.  [default: the current time]",
+    help="Take the timestamp from this column or JSON field.  [default: the current time]",
 )
 @click.option(
     "--time-format",
@@ -273,6 +279,7 @@ def _parse_time_zone(
     default=None,
     help="The same as --input-format csv, or lines.",
 )
+@click.option("--parquet", "is_parquet", is_flag=True, help="The same as --input-format parquet.")
 @click.option(
     "--delimiter",
     metavar="CHAR",
@@ -386,6 +393,7 @@ def _input_format(
     *,
     syntax: Syntax | None,
     is_csv: bool | None,
+    is_parquet: bool,
     delimiter: str | None,
     header_line: int | None,
     columns: tuple[str, ...],
@@ -397,6 +405,10 @@ def _input_format(
     time_zone: tzinfo | Literal["local"] | None,
     **others: Any,  # noqa: ANN401 -- fields of InputFormat, typed there
 ) -> InputFormat:
+    if is_parquet:
+        if syntax not in {None, "parquet"} or is_csv is not None:
+            raise click.UsageError("--parquet cannot be combined with another format")
+        syntax = "parquet"
     if is_csv is not None:
         if syntax is not None:
             raise click.UsageError("--input-format cannot be combined with --csv or --no-csv")
@@ -426,6 +438,7 @@ def _check(options: InputFormat, names: Sequence[str], *, is_delayed: bool) -> N
         "--split-at-cr": options.splits_at_cr,
         "--csv": options.syntax == "csv",
         "--input-format json": options.syntax in {"json", "jsonl"},
+        "Parquet": "parquet" in map(options.syntax_of, names),
         "--timestamp-field": options.timestamp_field,
         "--delay": is_delayed,
         "--encoding": options.encoding,

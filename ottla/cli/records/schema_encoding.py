@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
-from dataclasses import dataclass
 
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
@@ -14,30 +12,9 @@ from ottla.cli.records.record_json import InputRecord
 from ottla.cli.records.schema_choice import SchemaChoice
 from ottla.cli.schema_registry import open_registry
 from ottla.client.schemas.errors import SchemaNotFoundError
-from ottla.client.schemas.registry import RegisteredSchema, SchemaRegistry
-from ottla.schemas.codec.base import Codec, SchemaMismatchError
-from ottla.schemas.codec.framing import ID_HEADERS, Part, prefix_of
-
-
-@dataclass(frozen=True, slots=True)
-class _Encoder:
-    part: Part
-    registered: RegisteredSchema
-    codec: Codec
-
-    def encode(self, text: bytes) -> bytes:
-        """Raise a :exc:`ValueError` whose message continues the words "line N"."""
-        prefix = prefix_of(self.registered.id)
-        try:
-            return prefix + self.codec.from_json(text)
-        except SchemaMismatchError as error:
-            if self.part == "key":  # a string needs no quotes here
-                with suppress(SchemaMismatchError, UnicodeDecodeError):
-                    return prefix + self.codec.encode(text.decode())
-            raise ValueError(
-                f"has a {self.part} that does not match version {self.registered.version} of "
-                f"subject {self.registered.subject}: {error}"
-            ) from None
+from ottla.client.schemas.json_encoding import JsonEncoder, json_encoder
+from ottla.client.schemas.registry import SchemaRegistry
+from ottla.schemas.codec.framing import ID_HEADERS, Part
 
 
 async def load_encoding(
@@ -73,14 +50,13 @@ async def _encoder(
     subject: str | None,
     version: int | None = None,
     message: str | None = None,
-) -> _Encoder | None:
+) -> JsonEncoder | None:
     if subject is None:
         return None
     try:
-        registered = await registry.version(subject, version or "latest")
+        return await json_encoder(registry, part, subject, version, message)
     except SchemaNotFoundError:
         wanted = "no schema" if version is None else f"no version {version}"
         raise CommandError(
             f"subject {subject!r} has {wanted} to encode {part}s with; register it first"
         ) from None
-    return _Encoder(part, registered, await registry.codec(registered.id, message=message))

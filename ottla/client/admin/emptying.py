@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import CHANGE_RETRY_S, Count, Logs, total_of
+from ottla.config.topic_settings import TOPIC_SETTINGS, split_list
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import PolicyViolationError, TopicAuthorizationError
 from ottla.model.ids import TopicPartition
+
+RETENTION_SETTINGS: Final = ("cleanup.policy", "retention.ms", "retention.bytes")
 
 
 class Emptying(NamedTuple):
@@ -44,6 +47,14 @@ async def plan_emptying(admin: Admin, topic: str, *, before_ms: int | None = Non
 def allows_emptying(policy: str) -> bool:
     """Return whether records can be deleted under a ``cleanup.policy``; empty means unknown."""
     return "delete" in policy or "compact" not in policy
+
+
+def retention_limit(settings: Mapping[str, str], key: str) -> int:
+    """Return a topic's limit of retention, or else the default one; -1 if there is none."""
+    policy, limit = (
+        settings.get(each, TOPIC_SETTINGS[each].default) for each in ("cleanup.policy", key)
+    )
+    return int(limit) if "delete" in split_list(policy) else -1
 
 
 async def cleanup_policy(admin: Admin, topic: str) -> str:

@@ -1,0 +1,45 @@
+"""Encodes keys and values that are given as JSON by a version of a subject."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import dataclass
+
+from ottla.client.schemas.registry import RegisteredSchema, SchemaRegistry
+from ottla.schemas.codec.base import Codec, SchemaMismatchError
+from ottla.schemas.codec.framing import Part, prefix_of
+
+
+@dataclass(frozen=True, slots=True)
+class JsonEncoder:
+    """Encodes the keys, or the values, of one input."""
+
+    part: Part
+    registered: RegisteredSchema
+    codec: Codec
+
+    def encode(self, text: bytes) -> bytes:
+        """Raise a :exc:`ValueError` whose message continues the words "line N"."""
+        prefix = prefix_of(self.registered.id)
+        try:
+            return prefix + self.codec.from_json(text)
+        except SchemaMismatchError as error:
+            if self.part == "key":  # a string needs no quotes here
+                with suppress(SchemaMismatchError, UnicodeDecodeError):
+                    return prefix + self.codec.encode(text.decode())
+            raise ValueError(
+                f"has a {self.part} that does not match version {self.registered.version} of "
+                f"subject {self.registered.subject}: {error}"
+            ) from None
+
+
+async def json_encoder(
+    registry: SchemaRegistry,
+    part: Part,
+    subject: str,
+    version: int | None = None,
+    message: str | None = None,
+) -> JsonEncoder:
+    """Fetch a version, by default the latest. Raises what the registry raises."""
+    registered = await registry.version(subject, version or "latest")
+    return JsonEncoder(part, registered, await registry.codec(registered.id, message=message))

@@ -1,0 +1,108 @@
+"""Turns the rows of a table into the parts of records, for ``write`` and ``ottla produce``.
+
+Each row becomes a JSON object. Of the columns that a read adds, ``_key`` is the default key, and
+``_deleted`` makes a tombstone. The others describe the record that was read, and are left out.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from typing import Any, Final, NamedTuple
+
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from ottla.model.wording import named
+from ottla.record import tabular
+from ottla.tables.json_rows import UnwritableValueError, json_texts, plain, time_texts
+
+ROWS_AT_ONCE: Final = 8_192
+
+_UNNAMED_INDEX: Final = re.compile(r"__index_level_\d+__")
+_NOT_WRITTEN: Final = (tabular.HEADERS, tabular.RAW_VALUE, tabular.ERROR)
+
+
+class Rows(NamedTuple):
+    """Some rows of a table."""
+
+    values: Any
+    """JSON, as bytes; null for a tombstone."""
+    keys: Any
+    times: Any
+    """The column of the timestamps as it is; ``None`` if there is none."""
+
+
+def rows_in(
+    batches: Iterable[Any], *, key: str | None, timestamp: str | None, has_schema: bool
+) -> Iterator[Rows]:
+    """Yield the rows in order. Raises :exc:`UnwritableValueError`."""
+    done = 0
+    for whole in batches:
+        for start in range(0, whole.num_rows, ROWS_AT_ONCE):
+            batch = _with_index(whole.slice(start, ROWS_AT_ONCE), done)
+            done += batch.num_rows
+            names = batch.schema.names
+            if unwritten := [name for name in _NOT_WRITTEN if name in names]:
+                raise UnwritableValueError(
+                    f"column {unwritten[0]!r} cannot be written; rename it or leave it out"
+                )
+            fields = [at for at, name in enumerate(names) if name not in tabular.RECORD_COLUMNS]
+            values = json_texts(batch.select(fields), quotes_nan=has_schema)
+            if tabular.DELETED in names:
+                is_deleted = pc.equal(batch[tabular.DELETED], True)  # noqa: FBT003
+                values = pc.if_else(is_deleted.fill_null(fill_value=False), None, values)
+            key_name = key or (tabular.KEY if tabular.KEY in names else None)
+            yield Rows(
+                values.cast(pa.large_binary()),
+                pa.nulls(batch.num_rows, pa.large_binary())
+                if key_name is None
+                else as_bytes(_column(batch, key_name), key_name),
+                None if timestamp is None else _column(batch, timestamp),
+            )
+
+
+def as_bytes(array: Any, name: str) -> Any:
+    """Return text, whole numbers, times and UUIDs as text, and bytes as they are."""
+    kind, types = array.type, pa.types
+    try:
+        if isinstance(kind, pa.UuidType):
+            array = pa.array([each and str(each) for each in array.to_pylist()], pa.string())
+        elif types.is_timestamp(kind) or types.is_date(kind):
+            array = time_texts(array)
+        elif types.is_integer(kind) or types.is_decimal(kind) or types.is_boolean(kind):
+            array = array.cast(pa.string())
+        elif types.is_floating(kind) or isinstance(kind, pa.BaseExtensionType):
+            raise pa.ArrowInvalid("its text would be ambiguous")  # noqa: TRY301
+        return array.cast(pa.large_binary())
+    except (pa.ArrowInvalid, pa.ArrowNotImplementedError) as error:
+        raise UnwritableValueError(
+            f"column {name!r} of type {kind} cannot be a key or a timestamp: {error}; convert it "
+            "to text or to whole numbers"
+        ) from None
+
+
+def _column(batch: Any, path: str) -> Any:
+    """Return a column, or a field in one, such as ``customer.id``."""
+    names = batch.schema.names
+    first, *fields = [path] if path in names else path.split(".")
+    try:
+        return plain(pc.struct_field(batch[first], fields) if fields else batch[first])
+    except (KeyError, pa.ArrowException):
+        raise UnwritableValueError(
+            f"there is no column {path!r}; the columns are {named(names)}"
+        ) from None
+
+
+def _with_index(batch: Any, first_row: int) -> Any:
+    """Make a column of a pandas index that has a name, and drop one that only numbers rows."""
+    for index in (batch.schema.pandas_metadata or {}).get("index_columns", ()):
+        if isinstance(index, dict) and index["name"] is not None:
+            numbers = range(index["start"], index["stop"], index["step"])[first_row:]
+            if len(numbers) < batch.num_rows:  # The table has changed since pandas made it.
+                raise UnwritableValueError(f"index {index['name']!r} is lost; use reset_index()")
+            batch = batch.append_column(str(index["name"]), pa.array(numbers[: batch.num_rows]))
+    for field in batch.schema:
+        if _UNNAMED_INDEX.fullmatch(field.name) and pa.types.is_integer(field.type):
+            batch = batch.drop_columns(field.name)
+    return batch

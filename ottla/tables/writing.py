@@ -1,0 +1,210 @@
+"""Writes a table to a topic. All rows are encoded before the first is sent."""
+
+from __future__ import annotations
+
+import time
+import warnings
+from collections.abc import Iterable, Iterator
+from contextlib import nullcontext, suppress
+from tempfile import SpooledTemporaryFile
+from typing import Any, Final, Unpack
+
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from ottla.client import blocking
+from ottla.client.admin.emptying import RETENTION_SETTINGS, retention_limit
+from ottla.client.loop_thread import LoopThread
+from ottla.client.schemas.errors import NoSchemaRegistryError, SchemaNotFoundError
+from ottla.client.schemas.json_encoding import JsonEncoder, json_encoder
+from ottla.client.schemas.reading import registry_of
+from ottla.client.settings import (
+    BOOTSTRAP_DEFAULT,
+    ProducerOptions,
+    ProducerSettings,
+    connection_options,
+    read_settings,
+)
+from ottla.model.administration import ConfigResource
+from ottla.model.errors import InvalidConfigError, OttlaError
+from ottla.model.limits import MIB
+from ottla.model.wording import counted, duration
+from ottla.tables.json_rows import UnwritableValueError
+from ottla.tables.row_records import Rows, rows_in
+
+SPOOLED_BYTES_MAX: Final = 64 * MIB
+"""More encoded rows than this wait in a temporary file."""
+
+_RECORDS: Final = pa.schema(
+    {"key": pa.large_binary(), "value": pa.large_binary(), "timestamp_ms": pa.int64()}
+)
+_OWN_ENCODING: Final = ("key_serializer", "value_serializer", "key_schema", "value_schema")
+
+
+class IncompleteWriteError(OttlaError):
+    """Sending has failed. Rows that were not acknowledged may be in the topic too."""
+
+    name = "INCOMPLETE_WRITE"
+
+    def __init__(self, message: str, rows_written: int = 0) -> None:
+        super().__init__(message)
+        self.rows_written = rows_written
+        """How many rows were acknowledged. They need not be the first ones."""
+
+
+def write(
+    topic: str,
+    data: Any,
+    *,
+    key: str | None = None,
+    timestamp: str | None = None,
+    schema: bool | None = None,
+    bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+    **options: Unpack[ProducerOptions],
+) -> int:
+    """Write each row as a record, and return the number of rows once all are acknowledged.
+
+    Args:
+        topic: the topic to write to.
+        data: a table of Arrow, pandas, Polars or DuckDB, or an iterable of such tables.
+        key: the column of the keys; by default ``_key``, if there is one.
+        timestamp: a column of times with a zone; by default, records get the current time.
+        schema: whether to encode by the latest schemas of the subjects ``TOPIC-value`` and
+            ``TOPIC-key``; by default, if they exist. Otherwise values are JSON.
+        bootstrap_servers: ``host:port`` of the gRPC port of one or more brokers.
+        **options: a producer's settings. With ``transactional_id``, all rows are written or none.
+
+    Raises:
+        UnwritableValueError: a row cannot be encoded; nothing was written.
+        IncompleteWriteError: sending has failed.
+    """
+    if own := [name for name in _OWN_ENCODING if options.get(name) is not None]:
+        raise InvalidConfigError(f"write() encodes the rows itself; omit {own[0]}")
+    settings = read_settings(ProducerSettings, bootstrap_servers, options)
+    keys = values = None
+    if schema is not False:
+        keys, values = _encoders(settings, topic, is_required=bool(schema))
+    rows = rows_in(_batches(data), key=key, timestamp=timestamp, has_schema=values is not None)
+    count, oldest_ms = 0, time.time_ns() // 1_000_000
+    with SpooledTemporaryFile(SPOOLED_BYTES_MAX) as spool:
+        with pa.ipc.new_stream(spool, _RECORDS) as writer:
+            for some in rows:
+                records = _records(some, keys, values, first_row=count)
+                writer.write_batch(records)
+                count += records.num_rows
+                oldest_ms = min(oldest_ms, pc.min(records["timestamp_ms"]).as_py() or oldest_ms)
+        spool.seek(0)
+        with blocking.Producer(settings.bootstrap_servers, **options) as producer:
+            producer.partitions_for(topic)
+            if timestamp is not None:
+                _warn_of_age(settings, topic, oldest_ms)
+            is_atomic = settings.transactional_id is not None
+            _send(producer, topic, pa.ipc.open_stream(spool), count, is_atomic=is_atomic)
+    return count
+
+
+def _batches(data: Any) -> Iterator[Any]:
+    is_one = hasattr(data, "__arrow_c_stream__") or not isinstance(data, Iterable)
+    for table in [data] if is_one else data:
+        if not hasattr(table, "__arrow_c_stream__"):
+            raise TypeError(
+                f"a {type(table).__name__} is not a table; pass a DataFrame, or make a table with "
+                "pyarrow.table() or pyarrow.Table.from_pylist()"
+            )
+        # A stream that is written in Python would raise its errors as Arrow's.
+        is_native = isinstance(table, pa.RecordBatchReader)
+        yield from table if is_native else pa.RecordBatchReader.from_stream(table)
+
+
+def _encoders(
+    settings: ProducerSettings, topic: str, *, is_required: bool
+) -> tuple[JsonEncoder | None, JsonEncoder | None]:
+    async def load() -> tuple[JsonEncoder | None, JsonEncoder | None]:
+        registry, keys, values = registry_of(settings), None, None
+        with suppress(*[] if is_required else [SchemaNotFoundError, NoSchemaRegistryError]):
+            values = await json_encoder(registry, "value", f"{topic}-value")
+        with suppress(SchemaNotFoundError, NoSchemaRegistryError):
+            keys = await json_encoder(registry, "key", f"{topic}-key")
+        return keys, values
+
+    thread = LoopThread.acquire()
+    try:
+        return thread.call(load())
+    finally:
+        thread.release()
+
+
+def _records(
+    rows: Rows, keys: JsonEncoder | None, values: JsonEncoder | None, *, first_row: int
+) -> Any:
+    times = pa.nulls(len(rows.values), pa.int64())
+    if rows.times is not None:
+        if not getattr(rows.times.type, "tz", None) or rows.times.null_count:
+            raise UnwritableValueError(
+                f"the timestamps have the type {rows.times.type} and {rows.times.null_count} "
+                "nulls; specify a column with a time zone and without nulls"
+            )
+        times = rows.times.cast(pa.timestamp("ms", "UTC"), safe=False).cast(pa.int64())
+        if pc.min(times).as_py() < 0:
+            raise UnwritableValueError("a timestamp is before 1970; leave it in the value only")
+    columns = [_encoded(rows.keys, keys, first_row), _encoded(rows.values, values, first_row)]
+    return pa.record_batch([*columns, times], schema=_RECORDS)
+
+
+def _encoded(texts: Any, encoder: JsonEncoder | None, first_row: int) -> Any:
+    if encoder is None:
+        return texts
+    encoded: list[bytes | None] = []
+    try:
+        for text in texts.to_pylist():
+            encoded.append(None if text is None else encoder.encode(text))  # noqa: PERF401
+    except ValueError as error:
+        raise UnwritableValueError(
+            f"row {first_row + len(encoded):,} (counted from 0) {error}; nothing was written"
+        ) from None
+    return pa.array(encoded, pa.large_binary())
+
+
+def _warn_of_age(settings: ProducerSettings, topic: str, oldest_ms: int) -> None:
+    found, resource = {}, ConfigResource.topic(topic)
+    with (
+        suppress(OttlaError),  # A writer may lack the right; then the defaults are assumed.
+        blocking.Admin(settings.bootstrap_servers, **connection_options(settings)) as admin,
+    ):
+        entries = admin.describe_configs([resource], keys=RETENTION_SETTINGS)[resource]
+        found = {each.key: each.value for each in entries}
+    age_ms = time.time_ns() // 1_000_000 - oldest_ms
+    if 0 <= (retention_ms := retention_limit(found, "retention.ms")) < age_ms:
+        warnings.warn(
+            f"the oldest row is {duration(age_ms)} old, but topic {topic} keeps records for "
+            f"{duration(retention_ms)}, so the brokers may delete such records within minutes; "
+            "raise its retention.ms",
+            stacklevel=3,
+        )
+
+
+def _send(
+    producer: blocking.Producer, topic: str, batches: Iterable[Any], count: int, *, is_atomic: bool
+) -> None:
+    def written() -> int:
+        return 0 if is_atomic else producer.statistics().records_acknowledged
+
+    try:
+        with producer.transaction() if is_atomic else nullcontext():
+            try:
+                for batch in batches:
+                    for key, value, time_ms in zip(*batch.to_pydict().values(), strict=True):
+                        producer.send(topic, value, key=key, timestamp_ms=time_ms)
+                    if producer.statistics().records_failed:
+                        break
+            finally:
+                producer.flush()
+            if (error := producer.statistics().last_error) is not None:
+                raise error
+    except OttlaError as error:
+        raise IncompleteWriteError(
+            f"{written():,} of {counted(count, 'row')} were written to {topic}: {error}", written()
+        ) from error
+    except KeyboardInterrupt as interrupt:
+        interrupt.add_note(f"{written():,} of {counted(count, 'row')} were written to {topic}")
+        raise

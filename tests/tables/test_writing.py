@@ -1,0 +1,254 @@
+"""Tables and Parquet files become records: all rows unchanged, or none, or a count of them."""
+
+import asyncio
+import itertools
+import json
+from datetime import UTC, datetime
+from decimal import Decimal
+
+import click
+import duckdb
+import pandas as pd
+import polars as pl
+import pyarrow as pa
+import pyarrow.parquet as pq
+import pytest
+
+from ottla import tables
+from ottla.cli.failure import CommandError
+from ottla.cli.records.produce import produce
+from ottla.client import NewTopic, blocking
+from ottla.client.schemas.errors import SchemaNotFoundError
+from ottla.client.schemas.registry import SchemaRegistry
+from ottla.model.ids import TopicPartition
+from ottla.schemas.model import Schema, SchemaType
+from ottla.tables.row_records import ROWS_AT_ONCE
+from ottla.testing.sandbox import OttlaCluster
+
+pytestmark = pytest.mark.slow
+
+NEW_YEAR = datetime(2026, 1, 1, tzinfo=UTC)
+DECIMAL = {"type": "bytes", "logicalType": "decimal", "precision": 30, "scale": 2}
+ORDER = {
+    "type": "record",
+    "name": "Order",
+    "fields": [
+        {"name": "id", "type": "long"},
+        {"name": "price", "type": DECIMAL},
+        {"name": "at", "type": {"type": "long", "logicalType": "timestamp-millis"}},
+        {"name": "weight", "type": "double"},
+    ],
+}  # fmt: skip
+PRICE = Decimal("1234567890123456789012.50")
+ORDERS = pa.table(
+    {"id": [2**60], "price": [PRICE], "at": [NEW_YEAR], "weight": [float("inf")]},
+)
+_NUMBERS = itertools.count()
+
+
+class Topic:
+    def __init__(self, servers, **configs):
+        self.servers, self.name = servers, f"written-{next(_NUMBERS)}"
+        with blocking.Admin(servers) as admin:
+            admin.create_topics([NewTopic(self.name, 1, configs={"retention.ms": "-1", **configs})])
+
+    def write(self, data, **options):
+        return tables.write(self.name, data, bootstrap_servers=self.servers, **options)
+
+    def produce(self, file, *options):
+        arguments = [self.name, str(file), *options, "--bootstrap", self.servers]
+        return produce.main(arguments, standalone_mode=False)
+
+    def register(self, schema, part="value"):
+        registry = SchemaRegistry.of_cluster(self.servers)
+        text = json.dumps(schema)
+        asyncio.run(registry.register(f"{self.name}-{part}", Schema(SchemaType.AVRO, text)))
+
+    def records(self, **options):
+        partition, found = TopicPartition(self.name, 0), []
+        options |= {"auto_offset_reset": "earliest", "isolation_level": "read_committed"}
+        with blocking.Consumer(bootstrap_servers=self.servers, **options) as consumer:
+            consumer.assign([partition])
+            end = consumer.end_offsets([partition])[partition]
+            while consumer.position(partition) < end:
+                found += consumer.getmany(timeout_ms=100).get(partition, [])
+        return found
+
+    def values(self):
+        return [json.loads(each.value, parse_float=Decimal) for each in self.records()]
+
+
+@pytest.fixture(scope="module")
+def servers():
+    with OttlaCluster(1) as cluster:
+        yield cluster.grpc
+
+
+@pytest.fixture
+def topic(servers):
+    return Topic(servers)
+
+
+COLUMNS = {"name": ["ann", "bob"], "tags": [["a"], []], "age": [30, 41]}
+ROWS = pa.table(COLUMNS).to_pylist()
+
+
+@pytest.mark.parametrize(
+    "make",
+    [
+        pa.table,
+        pa.record_batch,
+        pd.DataFrame,
+        pl.DataFrame,
+        lambda columns: duckdb.from_arrow(pa.table(columns)),
+        lambda columns: iter(pa.table(columns).to_batches(1)),
+    ],
+)
+def test_rows_of_any_library_become_json_with_their_keys(topic, make):
+    assert topic.write(make(COLUMNS), key="name") == 2
+
+    assert topic.values() == ROWS
+    assert [each.key for each in topic.records()] == [b"ann", b"bob"]
+
+
+async def test_writing_works_inside_a_running_event_loop(topic):
+    assert topic.write(pa.table(COLUMNS)) == 2
+
+
+def test_row_numbers_of_a_filtered_frame_are_left_out_and_a_named_index_is_kept(topic):
+    frame = pd.DataFrame({"n": [5, 6, 7, 8]})
+
+    topic.write(frame[frame.n != 6].tail(3))
+    topic.write(frame.head(2).rename_axis("id"))
+
+    assert topic.values() == [{"n": 5}, {"n": 7}, {"n": 8}, {"n": 5, "id": 0}, {"n": 6, "id": 1}]
+
+
+def test_columns_of_a_read_give_the_key_and_tombstones(topic):
+    read = {"n": [1, None], "_offset": [7, 8], "_key": ["a", "b"], "_deleted": [False, True]}
+
+    topic.write(pa.table(read))
+
+    assert [(each.key, each.value) for each in topic.records()] == [
+        (b"a", b'{"n":1}'),
+        (b"b", None),
+    ]
+
+
+def test_registered_schemas_encode_keys_and_values_exactly(topic):
+    topic.register(ORDER)
+    topic.register("long", "key")
+
+    topic.write(ORDERS, key="id", timestamp="at")
+
+    (record,) = topic.records(key_type=int, value_type=dict)
+    assert (record.key, record.value) == (2**60, ORDERS.to_pylist()[0])
+    assert record.timestamp_ms == NEW_YEAR.timestamp() * 1000
+
+
+def test_late_row_that_does_not_match_the_schema_is_named_and_nothing_is_written(topic):
+    topic.register({"type": "record", "name": "N", "fields": [{"name": "n", "type": "int"}]})
+
+    with pytest.raises(tables.UnwritableValueError, match=f"row {ROWS_AT_ONCE:,} .*n"):
+        topic.write(pa.table({"n": [1] * ROWS_AT_ONCE + [2**40]}))
+
+    assert topic.records() == []
+
+
+def test_required_schema_must_exist(topic):
+    with pytest.raises(SchemaNotFoundError):
+        topic.write(pa.table(COLUMNS), schema=True)
+
+
+@pytest.mark.parametrize(
+    ("options", "problem"),
+    [
+        ({"key": "nme"}, "no column 'nme'; the columns are x, naive"),
+        ({"key": "x"}, "cannot be a key"),
+        ({"timestamp": "naive"}, "with a time zone"),
+    ],
+)
+def test_unsuitable_column_is_rejected(topic, options, problem):
+    with pytest.raises(tables.UnwritableValueError, match=problem):
+        topic.write(pa.table({"x": [1.0], "naive": [NEW_YEAR.replace(tzinfo=None)]}), **options)
+
+
+def test_rows_older_than_the_retention_get_a_warning(servers):
+    with pytest.warns(UserWarning, match="raise its retention.ms"):
+        Topic(servers, **{"retention.ms": "60000"}).write(ORDERS.select(["at"]), timestamp="at")
+
+
+@pytest.mark.parametrize(("options", "written"), [({}, 2), ({"transactional_id": "all"}, 0)])
+def test_failure_says_how_many_rows_were_written(topic, options, written):
+    table = pa.table({"text": ["a", "b", "c" * 2_000_000, "d"]})
+
+    with pytest.raises(tables.IncompleteWriteError, match=f"{written} of 4 rows") as raised:
+        topic.write(table, **options)
+
+    assert raised.value.rows_written == len(topic.records()) == written
+
+
+# --- ottla produce ---
+
+
+@pytest.fixture
+def file(tmp_path):
+    return tmp_path / "rows.parquet"
+
+
+@pytest.mark.parametrize(
+    "save",
+    [
+        lambda file: pd.DataFrame(COLUMNS).to_parquet(file, row_group_size=1),
+        lambda file: pl.DataFrame(COLUMNS).write_parquet(file),
+        lambda file: duckdb.from_arrow(pa.table(COLUMNS)).write_parquet(str(file)),
+    ],
+)
+def test_parquet_of_any_writer_is_produced(topic, file, save):
+    save(file)
+
+    assert topic.produce(file, "--key-field", "age") == 0
+
+    assert topic.values() == ROWS
+    assert [each.key for each in topic.records()] == [b"30", b"41"]
+
+
+def test_parquet_is_encoded_by_the_schema_and_gives_the_timestamp(topic, tmp_path):
+    topic.register(ORDER)
+    pq.write_table(ORDERS, tmp_path / "export")
+
+    topic.produce(tmp_path / "export", "--parquet", "--schema", "--timestamp-field", "at")
+
+    (record,) = topic.records(value_type=dict)
+    assert (record.value["price"], record.timestamp_ms) == (PRICE, NEW_YEAR.timestamp() * 1000)
+
+
+def test_far_date_in_the_old_timestamp_format_of_spark_is_kept(topic, file):
+    never = pa.array([datetime(9999, 12, 31)], pa.timestamp("us"))  # noqa: DTZ001
+    pq.write_table(pa.table({"until": never}), file, use_deprecated_int96_timestamps=True)
+
+    topic.produce(file)
+
+    assert topic.values() == [{"until": "9999-12-31T00:00:00"}]
+
+
+def test_late_bad_row_of_a_file_is_named_and_nothing_is_sent(topic, file):
+    pq.write_table(pa.table({"id": [1] * ROWS_AT_ONCE + [None]}), file)
+
+    with pytest.raises(CommandError, match=f"row {ROWS_AT_ONCE + 1:,} has no key.*nothing was"):
+        topic.produce(file, "--key-field", "id")
+
+    assert topic.records() == []
+
+
+def test_truncated_file_is_rejected(topic, file):
+    pq.write_table(pa.table(COLUMNS), file)
+    file.write_bytes(file.read_bytes()[:-20])
+
+    with pytest.raises(CommandError, match="cannot be read as Parquet"):
+        topic.produce(file)
+
+
+def test_option_for_text_is_rejected_with_parquet(topic, file):
+    with pytest.raises(click.UsageError, match="Parquet and --encoding"):
+        topic.produce(file, "--encoding", "cp1252")
