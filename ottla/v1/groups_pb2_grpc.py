@@ -87,6 +87,16 @@ class GroupsServicer:
 
     def Heartbeat(self, request, context):
         """Join the group, report owned partitions, keep the session alive, or leave.
+
+        1. Join with member_epoch = 0, the subscription, `rebalance_timeout_ms`, and an empty but
+        present `owned`. The response has the epoch, the heartbeat interval and the partitions.
+        2. Send the latest epoch and `client_id` with every heartbeat.
+        3. When a response has an `assignment`, release the partitions that are not in it, call
+        FetchOffsets for the new ones, and send a heartbeat with `owned`.
+        4. After any failure, send a heartbeat with all the fields of a join but the current epoch and
+        partitions. Its response always has the assignment.
+        5. After UNKNOWN_MEMBER_ID or FENCED_MEMBER_EPOCH, release all partitions and rejoin. If a
+        commit gets STALE_MEMBER_EPOCH, retry it with the epoch from the next heartbeat.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -42,7 +42,18 @@ class GroupsStub:
     def __new__(cls, channel: _aio.Channel) -> GroupsAsyncStub: ...
     FindCoordinator: _grpc.UnaryUnaryMultiCallable[_groups_pb2.FindCoordinatorRequest, _groups_pb2.FindCoordinatorResponse]
     Heartbeat: _grpc.UnaryUnaryMultiCallable[_groups_pb2.GroupHeartbeatRequest, _groups_pb2.GroupHeartbeatResponse]
-    """Join the group, report owned partitions, keep the session alive, or leave."""
+    """Join the group, report owned partitions, keep the session alive, or leave.
+
+    1. Join with member_epoch = 0, the subscription, `rebalance_timeout_ms`, and an empty but
+       present `owned`. The response has the epoch, the heartbeat interval and the partitions.
+    2. Send the latest epoch and `client_id` with every heartbeat.
+    3. When a response has an `assignment`, release the partitions that are not in it, call
+       FetchOffsets for the new ones, and send a heartbeat with `owned`.
+    4. After any failure, send a heartbeat with all the fields of a join but the current epoch and
+       partitions. Its response always has the assignment.
+    5. After UNKNOWN_MEMBER_ID or FENCED_MEMBER_EPOCH, release all partitions and rejoin. If a
+       commit gets STALE_MEMBER_EPOCH, retry it with the epoch from the next heartbeat.
+    """
     CommitOffsets: _grpc.UnaryUnaryMultiCallable[_groups_pb2.CommitOffsetsRequest, _groups_pb2.CommitOffsetsResponse]
     """The offsets are replicated when this returns."""
     FetchOffsets: _grpc.UnaryUnaryMultiCallable[_groups_pb2.FetchOffsetsRequest, _groups_pb2.FetchOffsetsResponse]
@@ -72,7 +83,18 @@ class GroupsAsyncStub(GroupsStub):
     def __init__(self, channel: _aio.Channel) -> None: ...
     FindCoordinator: _aio.UnaryUnaryMultiCallable[_groups_pb2.FindCoordinatorRequest, _groups_pb2.FindCoordinatorResponse]  # type: ignore[assignment]
     Heartbeat: _aio.UnaryUnaryMultiCallable[_groups_pb2.GroupHeartbeatRequest, _groups_pb2.GroupHeartbeatResponse]  # type: ignore[assignment]
-    """Join the group, report owned partitions, keep the session alive, or leave."""
+    """Join the group, report owned partitions, keep the session alive, or leave.
+
+    1. Join with member_epoch = 0, the subscription, `rebalance_timeout_ms`, and an empty but
+       present `owned`. The response has the epoch, the heartbeat interval and the partitions.
+    2. Send the latest epoch and `client_id` with every heartbeat.
+    3. When a response has an `assignment`, release the partitions that are not in it, call
+       FetchOffsets for the new ones, and send a heartbeat with `owned`.
+    4. After any failure, send a heartbeat with all the fields of a join but the current epoch and
+       partitions. Its response always has the assignment.
+    5. After UNKNOWN_MEMBER_ID or FENCED_MEMBER_EPOCH, release all partitions and rejoin. If a
+       commit gets STALE_MEMBER_EPOCH, retry it with the epoch from the next heartbeat.
+    """
     CommitOffsets: _aio.UnaryUnaryMultiCallable[_groups_pb2.CommitOffsetsRequest, _groups_pb2.CommitOffsetsResponse]  # type: ignore[assignment]
     """The offsets are replicated when this returns."""
     FetchOffsets: _aio.UnaryUnaryMultiCallable[_groups_pb2.FetchOffsetsRequest, _groups_pb2.FetchOffsetsResponse]  # type: ignore[assignment]
@@ -111,7 +133,18 @@ class GroupsServicer(metaclass=_abc_1.ABCMeta):
         request: _groups_pb2.GroupHeartbeatRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_groups_pb2.GroupHeartbeatResponse, _abc.Awaitable[_groups_pb2.GroupHeartbeatResponse]]:
-        """Join the group, report owned partitions, keep the session alive, or leave."""
+        """Join the group, report owned partitions, keep the session alive, or leave.
+
+        1. Join with member_epoch = 0, the subscription, `rebalance_timeout_ms`, and an empty but
+           present `owned`. The response has the epoch, the heartbeat interval and the partitions.
+        2. Send the latest epoch and `client_id` with every heartbeat.
+        3. When a response has an `assignment`, release the partitions that are not in it, call
+           FetchOffsets for the new ones, and send a heartbeat with `owned`.
+        4. After any failure, send a heartbeat with all the fields of a join but the current epoch and
+           partitions. Its response always has the assignment.
+        5. After UNKNOWN_MEMBER_ID or FENCED_MEMBER_EPOCH, release all partitions and rejoin. If a
+           commit gets STALE_MEMBER_EPOCH, retry it with the epoch from the next heartbeat.
+        """
 
     @_abc_1.abstractmethod
     def CommitOffsets(

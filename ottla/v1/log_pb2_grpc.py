@@ -130,6 +130,9 @@ class LogServicer:
         the responses, whichever is less. So granting the size of each response again is always enough.
         A batch larger than the remaining credit is sent if the credit is positive, which makes the
         credit negative.
+
+        A credit of a few MiB is usually enough. After a seek, responses for the old position may still
+        arrive, so compare `next_offset`. Retry after OFFSET_NOT_AVAILABLE.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -154,6 +157,13 @@ class LogServicer:
         """Get a producer id, with which the broker detects retried batches, so that each record is
         appended once and in order (Kafka's idempotent producer, KIP-98). Batches carry the producer
         id, epoch and base sequence.
+
+        1. Call this once. Number each partition's records from 0.
+        2. Use one ProduceStream per broker, with acks = -1 and at most five batches in flight per
+        partition.
+        3. After a retriable error or a broken stream, resend every unacknowledged batch to the current
+        leader, unchanged and in order.
+        4. After OUT_OF_ORDER_SEQUENCE_NUMBER or INVALID_PRODUCER_EPOCH, stop the producer.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

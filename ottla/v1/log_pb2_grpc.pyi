@@ -80,6 +80,9 @@ class LogStub:
     the responses, whichever is less. So granting the size of each response again is always enough.
     A batch larger than the remaining credit is sent if the credit is positive, which makes the
     credit negative.
+
+    A credit of a few MiB is usually enough. After a seek, responses for the old position may still
+    arrive, so compare `next_offset`. Retry after OFFSET_NOT_AVAILABLE.
     """
     ListOffsets: _grpc.UnaryUnaryMultiCallable[_log_pb2.ListOffsetsRequest, _log_pb2.ListOffsetsResponse]
     """Find offsets: the earliest, the latest, the first at or after a timestamp, the one with the
@@ -91,6 +94,13 @@ class LogStub:
     """Get a producer id, with which the broker detects retried batches, so that each record is
     appended once and in order (Kafka's idempotent producer, KIP-98). Batches carry the producer
     id, epoch and base sequence.
+
+    1. Call this once. Number each partition's records from 0.
+    2. Use one ProduceStream per broker, with acks = -1 and at most five batches in flight per
+       partition.
+    3. After a retriable error or a broken stream, resend every unacknowledged batch to the current
+       leader, unchanged and in order.
+    4. After OUT_OF_ORDER_SEQUENCE_NUMBER or INVALID_PRODUCER_EPOCH, stop the producer.
     """
 
 @_typing.type_check_only
@@ -145,6 +155,9 @@ class LogAsyncStub(LogStub):
     the responses, whichever is less. So granting the size of each response again is always enough.
     A batch larger than the remaining credit is sent if the credit is positive, which makes the
     credit negative.
+
+    A credit of a few MiB is usually enough. After a seek, responses for the old position may still
+    arrive, so compare `next_offset`. Retry after OFFSET_NOT_AVAILABLE.
     """
     ListOffsets: _aio.UnaryUnaryMultiCallable[_log_pb2.ListOffsetsRequest, _log_pb2.ListOffsetsResponse]  # type: ignore[assignment]
     """Find offsets: the earliest, the latest, the first at or after a timestamp, the one with the
@@ -156,6 +169,13 @@ class LogAsyncStub(LogStub):
     """Get a producer id, with which the broker detects retried batches, so that each record is
     appended once and in order (Kafka's idempotent producer, KIP-98). Batches carry the producer
     id, epoch and base sequence.
+
+    1. Call this once. Number each partition's records from 0.
+    2. Use one ProduceStream per broker, with acks = -1 and at most five batches in flight per
+       partition.
+    3. After a retriable error or a broken stream, resend every unacknowledged batch to the current
+       leader, unchanged and in order.
+    4. After OUT_OF_ORDER_SEQUENCE_NUMBER or INVALID_PRODUCER_EPOCH, stop the producer.
     """
 
 class LogServicer(metaclass=_abc_1.ABCMeta):
@@ -231,6 +251,9 @@ class LogServicer(metaclass=_abc_1.ABCMeta):
         the responses, whichever is less. So granting the size of each response again is always enough.
         A batch larger than the remaining credit is sent if the credit is positive, which makes the
         credit negative.
+
+        A credit of a few MiB is usually enough. After a seek, responses for the old position may still
+        arrive, so compare `next_offset`. Retry after OFFSET_NOT_AVAILABLE.
         """
 
     @_abc_1.abstractmethod
@@ -260,6 +283,13 @@ class LogServicer(metaclass=_abc_1.ABCMeta):
         """Get a producer id, with which the broker detects retried batches, so that each record is
         appended once and in order (Kafka's idempotent producer, KIP-98). Batches carry the producer
         id, epoch and base sequence.
+
+        1. Call this once. Number each partition's records from 0.
+        2. Use one ProduceStream per broker, with acks = -1 and at most five batches in flight per
+           partition.
+        3. After a retriable error or a broken stream, resend every unacknowledged batch to the current
+           leader, unchanged and in order.
+        4. After OUT_OF_ORDER_SEQUENCE_NUMBER or INVALID_PRODUCER_EPOCH, stop the producer.
         """
 
 def add_LogServicer_to_server(servicer: LogServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

@@ -45,6 +45,9 @@ class PubSubServicer:
         The broker retries through a change of leader, without duplicates or reordering. After an
         error, some of the records may be committed nevertheless. Set `publisher` and `sequence` to
         make it safe to repeat the request.
+
+        ACLs, topic settings and "auto.create.topics.enable" apply as for any producer. Quotas count at
+        the broker that is called.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -63,6 +66,16 @@ class PubSubServicer:
         """Receive a topic's records, and acknowledge them on the same stream. After a broken stream,
         subscribe again, at any broker. With a group, closing the client's side stores its
         acknowledgements, leaves the group, and ends the call with OK.
+
+        The broker renews a queue's locks. A partition moves to another member once its records are
+        acknowledged, after 30 s without any acknowledgement, or after `ack_timeout_ms` at the latest.
+        If the broker dies, its subscribers leave their groups when it is fenced, or after 6 s in a
+        classic group.
+
+        OUT_OF_RANGE: without a group, the next record was deleted, or the position belongs to another
+        topic; a group continues at the earliest record instead. UNAVAILABLE: the broker is stopping or
+        isolated, or the coordinator was unavailable for 30 s. PERMISSION_DENIED also ends a stream
+        whose right to read was revoked, and INVALID_ARGUMENT one with a record that cannot be decoded.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -41,6 +41,9 @@ class PubSubStub:
     The broker retries through a change of leader, without duplicates or reordering. After an
     error, some of the records may be committed nevertheless. Set `publisher` and `sequence` to
     make it safe to repeat the request.
+
+    ACLs, topic settings and "auto.create.topics.enable" apply as for any producer. Quotas count at
+    the broker that is called.
     """
     PublishStream: _grpc.StreamStreamMultiCallable[_pubsub_pb2.PublishRequest, _pubsub_pb2.PublishResponse]
     """Like Publish, but pipelines many requests. Each gets one response, in the order sent. The first
@@ -51,6 +54,16 @@ class PubSubStub:
     """Receive a topic's records, and acknowledge them on the same stream. After a broken stream,
     subscribe again, at any broker. With a group, closing the client's side stores its
     acknowledgements, leaves the group, and ends the call with OK.
+
+    The broker renews a queue's locks. A partition moves to another member once its records are
+    acknowledged, after 30 s without any acknowledgement, or after `ack_timeout_ms` at the latest.
+    If the broker dies, its subscribers leave their groups when it is fenced, or after 6 s in a
+    classic group.
+
+    OUT_OF_RANGE: without a group, the next record was deleted, or the position belongs to another
+    topic; a group continues at the earliest record instead. UNAVAILABLE: the broker is stopping or
+    isolated, or the coordinator was unavailable for 30 s. PERMISSION_DENIED also ends a stream
+    whose right to read was revoked, and INVALID_ARGUMENT one with a record that cannot be decoded.
     """
 
 @_typing.type_check_only
@@ -66,6 +79,9 @@ class PubSubAsyncStub(PubSubStub):
     The broker retries through a change of leader, without duplicates or reordering. After an
     error, some of the records may be committed nevertheless. Set `publisher` and `sequence` to
     make it safe to repeat the request.
+
+    ACLs, topic settings and "auto.create.topics.enable" apply as for any producer. Quotas count at
+    the broker that is called.
     """
     PublishStream: _aio.StreamStreamMultiCallable[_pubsub_pb2.PublishRequest, _pubsub_pb2.PublishResponse]  # type: ignore[assignment]
     """Like Publish, but pipelines many requests. Each gets one response, in the order sent. The first
@@ -76,6 +92,16 @@ class PubSubAsyncStub(PubSubStub):
     """Receive a topic's records, and acknowledge them on the same stream. After a broken stream,
     subscribe again, at any broker. With a group, closing the client's side stores its
     acknowledgements, leaves the group, and ends the call with OK.
+
+    The broker renews a queue's locks. A partition moves to another member once its records are
+    acknowledged, after 30 s without any acknowledgement, or after `ack_timeout_ms` at the latest.
+    If the broker dies, its subscribers leave their groups when it is fenced, or after 6 s in a
+    classic group.
+
+    OUT_OF_RANGE: without a group, the next record was deleted, or the position belongs to another
+    topic; a group continues at the earliest record instead. UNAVAILABLE: the broker is stopping or
+    isolated, or the coordinator was unavailable for 30 s. PERMISSION_DENIED also ends a stream
+    whose right to read was revoked, and INVALID_ARGUMENT one with a record that cannot be decoded.
     """
 
 class PubSubServicer(metaclass=_abc_1.ABCMeta):
@@ -94,6 +120,9 @@ class PubSubServicer(metaclass=_abc_1.ABCMeta):
         The broker retries through a change of leader, without duplicates or reordering. After an
         error, some of the records may be committed nevertheless. Set `publisher` and `sequence` to
         make it safe to repeat the request.
+
+        ACLs, topic settings and "auto.create.topics.enable" apply as for any producer. Quotas count at
+        the broker that is called.
         """
 
     @_abc_1.abstractmethod
@@ -116,6 +145,16 @@ class PubSubServicer(metaclass=_abc_1.ABCMeta):
         """Receive a topic's records, and acknowledge them on the same stream. After a broken stream,
         subscribe again, at any broker. With a group, closing the client's side stores its
         acknowledgements, leaves the group, and ends the call with OK.
+
+        The broker renews a queue's locks. A partition moves to another member once its records are
+        acknowledged, after 30 s without any acknowledgement, or after `ack_timeout_ms` at the latest.
+        If the broker dies, its subscribers leave their groups when it is fenced, or after 6 s in a
+        classic group.
+
+        OUT_OF_RANGE: without a group, the next record was deleted, or the position belongs to another
+        topic; a group continues at the earliest record instead. UNAVAILABLE: the broker is stopping or
+        isolated, or the coordinator was unavailable for 30 s. PERMISSION_DENIED also ends a stream
+        whose right to read was revoked, and INVALID_ARGUMENT one with a record that cannot be decoded.
         """
 
 def add_PubSubServicer_to_server(servicer: PubSubServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

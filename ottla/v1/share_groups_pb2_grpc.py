@@ -14,6 +14,15 @@ class ShareGroupsStub:
     Send Consume and DescribeDelivery to the leaders of the partitions, and the other calls to the
     group's coordinator (Groups.FindCoordinator). Groups.ListGroups and Groups.DeleteGroup also apply
     to share groups.
+
+    To consume:
+    1. Send Heartbeat. The first one creates the group, and its response has the member's partitions.
+    2. Open one Consume stream to each leader, with the group, the member id, the partitions in
+    `add`, and `max_records_held`.
+    3. Acknowledge each record. Send RENEW before `lock_duration_ms` has passed.
+    4. After a partition's `error`, refresh the metadata, and add the partition again at its leader.
+    5. To stop, set `max_records_held` to 0, acknowledge, close the stream's sending side, and read
+    the remaining results.
     """
 
     def __init__(self, channel):
@@ -91,6 +100,15 @@ class ShareGroupsServicer:
     Send Consume and DescribeDelivery to the leaders of the partitions, and the other calls to the
     group's coordinator (Groups.FindCoordinator). Groups.ListGroups and Groups.DeleteGroup also apply
     to share groups.
+
+    To consume:
+    1. Send Heartbeat. The first one creates the group, and its response has the member's partitions.
+    2. Open one Consume stream to each leader, with the group, the member id, the partitions in
+    `add`, and `max_records_held`.
+    3. Acknowledge each record. Send RENEW before `lock_duration_ms` has passed.
+    4. After a partition's `error`, refresh the metadata, and add the partition again at its leader.
+    5. To stop, set `max_records_held` to 0, acknowledge, close the stream's sending side, and read
+    the remaining results.
     """
 
     def Heartbeat(self, request, context):
@@ -259,6 +277,15 @@ class ShareGroups:
     Send Consume and DescribeDelivery to the leaders of the partitions, and the other calls to the
     group's coordinator (Groups.FindCoordinator). Groups.ListGroups and Groups.DeleteGroup also apply
     to share groups.
+
+    To consume:
+    1. Send Heartbeat. The first one creates the group, and its response has the member's partitions.
+    2. Open one Consume stream to each leader, with the group, the member id, the partitions in
+    `add`, and `max_records_held`.
+    3. Acknowledge each record. Send RENEW before `lock_duration_ms` has passed.
+    4. After a partition's `error`, refresh the metadata, and add the partition again at its leader.
+    5. To stop, set `max_records_held` to 0, acknowledge, close the stream's sending side, and read
+    the remaining results.
     """
 
     @staticmethod

@@ -19,6 +19,10 @@ class TransactionsStub:
     find it again. Retry after COORDINATOR_LOAD_IN_PROGRESS or COORDINATOR_NOT_AVAILABLE (the
     coordinator is starting), and after CONCURRENT_TRANSACTIONS (the previous transaction is still
     completing). Stop after PRODUCER_FENCED: another producer has the id.
+
+    Produce as described at Log.InitProducerId, with the id from InitProducer and the transactional
+    bit in each batch. When all batches are acknowledged, call End; the sequence numbers of the next
+    transaction start at 0 again. After an error that is not retriable, call End with commit = false.
     """
 
     def __init__(self, channel):
@@ -71,6 +75,10 @@ class TransactionsServicer:
     find it again. Retry after COORDINATOR_LOAD_IN_PROGRESS or COORDINATOR_NOT_AVAILABLE (the
     coordinator is starting), and after CONCURRENT_TRANSACTIONS (the previous transaction is still
     completing). Stop after PRODUCER_FENCED: another producer has the id.
+
+    Produce as described at Log.InitProducerId, with the id from InitProducer and the transactional
+    bit in each batch. When all batches are acknowledged, call End; the sequence numbers of the next
+    transaction start at 0 again. After an error that is not retriable, call End with commit = false.
     """
 
     def FindCoordinator(self, request, context):
@@ -165,6 +173,10 @@ class Transactions:
     find it again. Retry after COORDINATOR_LOAD_IN_PROGRESS or COORDINATOR_NOT_AVAILABLE (the
     coordinator is starting), and after CONCURRENT_TRANSACTIONS (the previous transaction is still
     completing). Stop after PRODUCER_FENCED: another producer has the id.
+
+    Produce as described at Log.InitProducerId, with the id from InitProducer and the transactional
+    bit in each batch. When all batches are acknowledged, call End; the sequence numbers of the next
+    transaction start at 0 again. After an error that is not retriable, call End with commit = false.
     """
 
     @staticmethod

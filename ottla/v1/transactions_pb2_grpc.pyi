@@ -39,6 +39,10 @@ class TransactionsStub:
     find it again. Retry after COORDINATOR_LOAD_IN_PROGRESS or COORDINATOR_NOT_AVAILABLE (the
     coordinator is starting), and after CONCURRENT_TRANSACTIONS (the previous transaction is still
     completing). Stop after PRODUCER_FENCED: another producer has the id.
+
+    Produce as described at Log.InitProducerId, with the id from InitProducer and the transactional
+    bit in each batch. When all batches are acknowledged, call End; the sequence numbers of the next
+    transaction start at 0 again. After an error that is not retriable, call End with commit = false.
     """
 
     @_typing.overload
@@ -68,6 +72,10 @@ class TransactionsAsyncStub(TransactionsStub):
     find it again. Retry after COORDINATOR_LOAD_IN_PROGRESS or COORDINATOR_NOT_AVAILABLE (the
     coordinator is starting), and after CONCURRENT_TRANSACTIONS (the previous transaction is still
     completing). Stop after PRODUCER_FENCED: another producer has the id.
+
+    Produce as described at Log.InitProducerId, with the id from InitProducer and the transactional
+    bit in each batch. When all batches are acknowledged, call End; the sequence numbers of the next
+    transaction start at 0 again. After an error that is not retriable, call End with commit = false.
     """
 
     def __init__(self, channel: _aio.Channel) -> None: ...
@@ -93,6 +101,10 @@ class TransactionsServicer(metaclass=_abc_1.ABCMeta):
     find it again. Retry after COORDINATOR_LOAD_IN_PROGRESS or COORDINATOR_NOT_AVAILABLE (the
     coordinator is starting), and after CONCURRENT_TRANSACTIONS (the previous transaction is still
     completing). Stop after PRODUCER_FENCED: another producer has the id.
+
+    Produce as described at Log.InitProducerId, with the id from InitProducer and the transactional
+    bit in each batch. When all batches are acknowledged, call End; the sequence numbers of the next
+    transaction start at 0 again. After an error that is not retriable, call End with commit = false.
     """
 
     @_abc_1.abstractmethod
