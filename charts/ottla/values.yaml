@@ -15,6 +15,7 @@ voters: 3
 founding: true
 
 # Broker settings (docs/configuration.md), such as `log.retention.hours: 72`.
+# http.api.hosts adds to the Service's names; super.users replaces the chart's User:CN=client.
 settings: {}
 
 # The source of broker.rack. zone: the pod's zone label, or else its node's name. node: its node's name.

@@ -3,6 +3,9 @@
 A part is replayed only if it begins at the log's end and follows a record of the same leader epoch.
 Two logs that agree in offset and epoch are identical up to that point, so the journal never extends
 a diverged log, even in a backup whose files were copied at different times. Replay is idempotent.
+
+The journal does not record truncations. A checkpoint precedes each one instead, which is simpler,
+and delays only a replica that has diverged.
 """
 
 from __future__ import annotations

@@ -28,6 +28,11 @@ Then the journal's batches that continue the log are appended to it, and scanned
 
 If ``x`` is below the recovery point, durable records were lost. Then nothing is changed, and
 :exc:`~ottla.storage.segment.damage.DamagedLogError` says where.
+
+After either kind of stop, an index is rebuilt if it is missing, has a partial entry, is out of
+order or points past the log. So are leader epochs that begin after the log's start, or that do not
+match the batches at its end or at its last four leader changes. Leader epochs and producer state
+beyond the log's end are truncated.
 """
 
 from __future__ import annotations
