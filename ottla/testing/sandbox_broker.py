@@ -149,7 +149,12 @@ class OttlaBroker:
             error: Kafka's name of the error (``"NOT_LEADER_OR_FOLLOWER"``) or its number.
             times: so often; ``None``: until :meth:`heal`. 0 cancels an earlier call.
 
-        The gRPC calls of :mod:`ottla.client` count as Kafka's requests of the same purpose.
+        The gRPC calls of :mod:`ottla.client` count as Kafka's requests of the same purpose:
+        Produce, Fetch, ListOffsets, OffsetCommit, OffsetFetch, ShareFetch, ShareAcknowledge,
+        ConsumerGroupHeartbeat, ShareGroupHeartbeat, Metadata, FindCoordinator, InitProducerId,
+        EndTxn, CreateTopics, DeleteTopics, DescribeConfigs and IncrementalAlterConfigs. Refusing
+        fetches first resets the open fetch streams.
+
         One kind has one error: the last word counts. A Produce that wants no acknowledgement
         (``acks=0``) costs its connection, as at a real broker. Raises :exc:`ValueError` for a name
         or a number that is none.
