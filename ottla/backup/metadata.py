@@ -8,8 +8,8 @@ Each server can restore its own broker, so the result must depend only on the ba
 options. The cluster id is derived from both: brokers of the source cluster, or of a restore with
 other options, cannot join.
 
-The voters, the controller and moves of replicas in progress belong to the source's brokers, and are
-not restored.
+The voters, the controller, moves of replicas in progress and the archive belong to the source's
+brokers, and are not restored.
 
 ``__transaction_state`` is not restored. No transaction is open in the restored logs, and a producer
 of the source cannot commit a transaction of which the backup has only a part.
@@ -23,6 +23,7 @@ from uuid import UUID, uuid5
 
 from msgspec import Struct
 
+from ottla import __version__
 from ottla.backup.manifest import Manifest
 from ottla.controller.placement import place
 from ottla.controller.snapshot import decode_snapshot
@@ -72,6 +73,7 @@ def restored_metadata(
     until_ms: int | None,
     skipped: Iterable[StoredFile],
     configs: Mapping[str, Mapping[str, str]],
+    archive_location: str | None = None,
 ) -> MetadataState:
     """Return the first state of the restored cluster; ``configs`` has each topic's settings."""
     image = source.image
@@ -79,6 +81,8 @@ def restored_metadata(
         *(manifest.cluster_id, manifest.time_ms, until_ms),
         *(sorted(layout.brokers), sorted(layout.voters), sorted(file.name for file in skipped)),
         sorted((name, sorted(its.items())) for name, its in configs.items()),
+        # Another version might cut other objects from the same records.
+        *(() if archive_location is None else (archive_location, __version__)),
     )
     cluster_id = uuid5(_NAMESPACE, repr(options))
     version = source.version + 1

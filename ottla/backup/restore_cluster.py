@@ -17,11 +17,12 @@ from pathlib import Path
 from typing import Final, NoReturn
 from uuid import UUID
 
-from ottla.backup.batches import records_in, runs
+from ottla.backup.batches import Cut, records_in, runs
 from ottla.backup.errors import BackupError, using_files
 from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import PartitionBackup, TopicBackup
 from ottla.backup.metadata import Layout, restored_metadata
+from ottla.backup.restore_archive import ArchiveWriter, local_part
 from ottla.backup.selection import Selection
 from ottla.backup.store import NOT_DATA
 from ottla.cluster.partitions.settings import PartitionSettings
@@ -35,6 +36,7 @@ from ottla.model.errors import DiskFullError
 from ottla.model.ids import BrokerId, Offset, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import MIB
+from ottla.model.replacing import replace
 from ottla.model.wording import named
 from ottla.runtime.files import FileSystem
 from ottla.storage.chunks.batches import contiguous
@@ -58,8 +60,12 @@ def restore_cluster(
     file_system: FileSystem,
     now_ms: int,
     advance: Advance,
+    archive: ArchiveWriter | None = None,
 ) -> str:
-    """Write the ``directories`` of all or some of the brokers; return the new cluster id."""
+    """Write the ``directories`` of all or some of the brokers; return the new cluster id.
+
+    Without an ``archive``, all records go to the disks.
+    """
     state = restored_metadata(
         selection.metadata,
         selection.manifest,
@@ -67,12 +73,15 @@ def restore_cluster(
         until_ms=selection.until_ms,
         skipped=selection.skipped,
         configs={topic.name: selection.configs_of(topic) for topic in selection.topics},
+        archive_location=None if archive is None else archive.location,
     )
     for directory in directories.values():
         _check_unused(directory, file_system)
     with ExitStack() as marks:
         for directory in directories.values():
             marks.enter_context(_marked(directory, file_system))
+        if archive is not None:
+            state = replace(state, image=archive.write(state.image, advance))
         try:
             with ExitStack() as opened:
                 managers = {
@@ -225,13 +234,17 @@ class _LogWriter:
                 if not isinstance(log, PartitionLog):
                     raise log
                 replicas[number].append(log)
-        for partition, logs in zip(backup.partitions, replicas, strict=True):
+        for number, logs in enumerate(replicas):
             if logs:
-                self._write_partition(partition, logs)
+                whole = backup.partitions[number]
+                partition = local_part(whole, topic.partitions[number].archive)
+                self._write_partition(partition, self._selection.cut(whole), logs)
         self._wait_for_sync()
 
-    def _write_partition(self, partition: PartitionBackup, logs: Sequence[PartitionLog]) -> None:
-        cut, start_offset = self._selection.cut(partition), Offset(partition.start_offset)
+    def _write_partition(
+        self, partition: PartitionBackup, cut: Cut, logs: Sequence[PartitionLog]
+    ) -> None:
+        start_offset = Offset(partition.start_offset)
         stored = self._selection.batches(partition.chunks, cut, self._threads)
         unsynced_bytes = 0
         for run in runs(contiguous(stored, range(start_offset, cut.end_offset))):

@@ -22,6 +22,7 @@ from tests.cluster.world import until
 from tests.grpc_api.running_broker import DIRECTORY, RunningBroker, bases, batch, produce, refusal
 
 IN_THE_BACKGROUND = {
+    "archive": "old records are uploaded, and downloaded for readers",
     "broker authentication": "a broker that accepts unauthenticated brokers keeps warning",
     "broker sessions": "brokers that are not heard from are fenced",
     "compaction": "a compacted topic does not grow for ever",

@@ -15,6 +15,7 @@ import pytest
 from ottla.client import NewTopic, TopicPartition
 from ottla.client.blocking import Admin, Consumer, Producer
 from ottla.model.errors import StorageError
+from ottla.testing.broker_process import BrokerProcess
 from ottla.testing.cluster_processes import ClusterProcesses
 from ottla.v1 import pubsub_pb2, pubsub_pb2_grpc
 from tests.integration.group_members import kafka
@@ -85,9 +86,9 @@ def site(tmp_path_factory):
         yield site
 
 
-def librdkafka_values(site, topic, count, **settings):
+def librdkafka_values(servers, topic, count, **settings):
     consumer = confluent_kafka.Consumer(
-        {"bootstrap.servers": site.cluster.kafka_bootstrap, "group.id": "none"}
+        {"bootstrap.servers": servers, "group.id": "none"}
         | {"auto.offset.reset": "error", "enable.auto.commit": False, "check.crcs": True}
         | settings
     )
@@ -103,7 +104,12 @@ def librdkafka_values(site, topic, count, **settings):
 
 @pytest.mark.parametrize("rack", range(3))
 def test_librdkafka_reads_from_the_leader_and_from_followers(site, rack):
-    assert librdkafka_values(site, "events", RECORDS, **{"client.rack": f"rack-{rack}"}) == VALUES
+    assert (
+        librdkafka_values(
+            site.cluster.kafka_bootstrap, "events", RECORDS, **{"client.rack": f"rack-{rack}"}
+        )
+        == VALUES
+    )
 
 
 def test_kafka_python_finds_a_time_and_reads_from_there(site):
@@ -135,7 +141,9 @@ def test_aborted_records_at_the_end_of_the_archive_stall_no_kafka_consumer(site,
     producer.produce(isolation, b"new")
     producer.commit_transaction()
 
-    found = librdkafka_values(site, isolation, 2, **{"isolation.level": isolation})
+    found = librdkafka_values(
+        site.cluster.kafka_bootstrap, isolation, 2, **{"isolation.level": isolation}
+    )
 
     assert found == [b"kept", b"new"]
 
@@ -219,7 +227,21 @@ def test_backups_read_the_archive_and_reuse_their_chunks(site, tmp_path):
     added = set(tmp_path.rglob("*.log")) - first
     assert sum(path.stat().st_size for path in added) < 1.2e6
     site.archived("copy")
-    assert librdkafka_values(site, "copy", RECORDS) == VALUES
+    assert librdkafka_values(site.cluster.kafka_bootstrap, "copy", RECORDS) == VALUES
+
+
+def test_a_restored_cluster_reads_its_own_archive_without_that_of_its_source(site, tmp_path):
+    site.create("large")
+    for _ in range(4):
+        site.fill("large")
+    site.run("backup", "create", tmp_path / "backups")
+
+    store, data = tmp_path / "store", tmp_path / "data"
+    site.run("restore", tmp_path / "backups", "--data", data, "--broker-ids", 0, "--archive", store)
+
+    assert sum(each.stat().st_size for each in data.glob("*/large-0/*.log")) < 6e6
+    with BrokerProcess(data_directory=data) as broker:
+        assert librdkafka_values(broker.kafka_address, "large", 4 * RECORDS) == 4 * VALUES
 
 
 def test_a_damaged_chunk_is_an_error_for_the_python_consumer(site):

@@ -230,6 +230,12 @@ def prune(directory: str, *, keep: int | None, keep_since: AtTime | None, dry_ru
 @_ids_option("--broker-ids", "The new cluster's brokers, e.g. 0,1,2.  [default: as in the backup]")
 @_ids_option("--voter-ids", "The ids in its controller.quorum.voters.  [default: as in the backup]")
 @click.option(
+    "--archive",
+    metavar="DIR-OR-URL",
+    help="The new cluster's archive, which gets the old records of archived topics.  "
+    "[default: all records go to the disks]",
+)
+@click.option(
     "--skip-damaged",
     is_flag=True,
     help="Verify the backup first, and leave out the records of missing and damaged files.",

@@ -9,6 +9,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from ottla.backup.metadata import Layout, lowered_settings
+from ottla.backup.restore_archive import ArchiveWriter, archived_topics
 from ottla.backup.restore_cluster import restore_cluster
 from ottla.backup.restore_topic import restore_topic
 from ottla.backup.selection import Selection
@@ -18,11 +19,14 @@ from ottla.cli.backup.run import as_time, private_files
 from ottla.cli.confirmation import warn
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
+from ottla.cli.output import say
+from ottla.cli.server.archive import checked_location, store_location
 from ottla.cli.server.local_voters import voters_of
 from ottla.cli.status_line import Progress
 from ottla.controller.registration import BROKER_ID_MAX
 from ottla.model.ids import BrokerId
 from ottla.model.image import ClusterImage
+from ottla.model.wording import as_size, named
 from ottla.runtime.memory import keep_freed_memory
 from ottla.runtime.open_files import OpenFiles
 from ottla.runtime.posix import PosixFileSystem, open_files_limit
@@ -38,6 +42,7 @@ class Target(Struct, frozen=True, kw_only=True):
     node_id: int | None
     broker_ids: Sequence[int]
     voter_ids: Sequence[int]
+    archive: str | None = None
 
 
 def select(
@@ -78,6 +83,17 @@ def cluster(selection: Selection, target: Target, *, yes: bool) -> None:
     layout, now_ms = _layout(selection.metadata.image, target), SystemClock().wall_ms()
     directories = _directories(layout, target)
     warn(list(selection.warnings(now_ms=now_ms)), yes=yes)
+    location = None if target.archive is None else checked_location(target.archive)
+    archive = None
+    if (topics := archived_topics(selection)) and location is not None:
+        store = open_backups(location)
+        archive = ArchiveWriter(selection, store.objects, store.calls)
+    elif topics:
+        size_bytes = sum(chunk.file.size_bytes for topic in topics for chunk in topic.chunks())
+        say(
+            f"All {as_size(size_bytes)} of {named([topic.name for topic in topics])} go to the "
+            "disk of each replica; --archive would restore the old records into an archive."
+        )
     file_system = OpenFiles(PosixFileSystem(), descriptors_max=max(1, open_files_limit() // 2))
     with private_files(), Progress("restored") as progress:
         cluster_id = restore_cluster(
@@ -87,12 +103,17 @@ def cluster(selection: Selection, target: Target, *, yes: bool) -> None:
             file_system=file_system,
             now_ms=now_ms,
             advance=progress.advance,
+            archive=archive,
         )
+    if location is not None and target.data is not None:
+        store_location(target.data, location)
     print(f"Restored {as_text(directories)} from {_described(selection)}: {progress.summary()}.")
     print(f"The new cluster has the id {cluster_id}; its voters are {as_text(layout.voters)}.")
     source_defaults = selection.metadata.image.settings_of_broker(None, {})
     for key, value in lowered_settings(source_defaults, layout).items():
         print(f"It has {key}={value} instead of {source_defaults[key]}, to fit its brokers.")
+    if archive is not None:
+        print(f"Its brokers need archive.location={location}.")
     count = len(layout.brokers)
     if target.node_id is None and layout.brokers == set(range(count)):
         data = shlex.quote(str(target.data))

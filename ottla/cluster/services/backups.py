@@ -40,6 +40,7 @@ from ottla.model.errors import (
     OttlaError,
     PolicyViolationError,
     RequestTimedOutError,
+    ThrottlingQuotaExceededError,
     UnknownTopicIdError,
     UnsupportedVersionError,
 )
@@ -54,6 +55,9 @@ from ottla.runtime.purgatory import Outcome
 
 BACKUP_WAIT_MAX_MS: Final = 5_000
 """How long a request waits for markers or for metadata. Both usually take milliseconds."""
+
+UNARCHIVED_SEGMENTS_MAX: Final = 3
+"""Then a restore waits for the uploads, because the topic may be larger than the disks."""
 
 
 class BrokerBackupsService:
@@ -139,6 +143,7 @@ class BrokerBackupsService:
         size_bytes = sum(batch.header.size_bytes for batch in batches)
         await wait_to_write(self._quotas, [(topic_partition.topic, size_bytes)])
         partition = self._being_restored(topic_partition, topic_id)  # It may have changed.
+        _check_archive_keeps_up(partition)
         self._commits.check_capacity(1)
         log_end_offset = partition.log.log_end_offset
         if new := [batch for batch in batches if batch.header.next_offset > log_end_offset]:
@@ -184,6 +189,18 @@ class BrokerBackupsService:
                 f"the batches were appended to {partition.topic_partition} but not committed "
                 f"within {PRODUCE_TIMEOUT_DEFAULT_MS} ms; retry"
             )
+
+
+def _check_archive_keeps_up(partition: Partition) -> None:
+    if not partition.settings.archive.is_copying:
+        return
+    archived_end = 0 if partition.archive is None else partition.archive.end_offset
+    waiting = partition.log.segments.from_offset(max(archived_end, partition.local_start_offset))
+    if len(waiting) > UNARCHIVED_SEGMENTS_MAX:
+        raise ThrottlingQuotaExceededError(
+            f"{len(waiting)} segments of {partition.topic_partition} wait for their upload to the "
+            "archive; retry"
+        )
 
 
 def _check_batches(batches: Sequence[RecordBatch]) -> None:

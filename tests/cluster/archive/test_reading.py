@@ -24,19 +24,23 @@ from ottla.cluster.archive.cache import (
 from ottla.cluster.delivery.jobs import change_jobs, list_jobs
 from ottla.cluster.forwarding.repeats import confirm_repeat
 from ottla.cluster.partitions.lag_meter import Lag, LagMeter, Position
+from ottla.cluster.services.backups import UNARCHIVED_SEGMENTS_MAX, BrokerBackupsService
 from ottla.model.errors import (
     OffsetNotAvailableError,
     OffsetOutOfRangeError,
     OutOfOrderSequenceError,
+    ThrottlingQuotaExceededError,
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.jobs import DeliveryState, JobAction, JobRange
 from ottla.model.share_delivery import AcknowledgeType
 from ottla.record.batch import RecordBatch
 from ottla.record.builder import BatchBuilder
+from ottla.record.rewriting import gap
 from ottla.record.transaction_markers import MarkerRecord, marker_batch
 from tests.cluster.archive.archived import WEB, Archived, numbered, records_of, value
 from tests.cluster.delivery.sharing import GROUP, JOBS, settle
+from tests.cluster.no_quotas import NoQuotas
 from tests.cluster.world import DIRECTORY, ME, OTHER, START_MS, BusyReaders, batch, until
 
 
@@ -464,3 +468,41 @@ async def test_archived_jobs_are_listed_and_purged(world):
 
     assert await list_jobs(shared, DeliveryState.WAITING, 0, 10) == [JobRange(0, 30)]
     assert await change_jobs(shared, JobAction.PURGE, ()) == 30
+
+
+# --- Restores ---
+
+
+class EverythingAllowed:
+    def check(self, *_):
+        pass
+
+    async def check_batches(self, *_):
+        pass
+
+
+async def test_a_topic_that_is_being_restored_waits_for_its_uploads(world):
+    await world.publish(broker_configs={None: {"archive.location": "/store"}})
+    await world.alter_topic("web", remote_storage_enable="true", restore_incomplete="true")
+    service = BrokerBackupsService(
+        world.replicas,
+        **dict.fromkeys(("transactions", "catch_up", "state", "settings_of", "workers")),
+        metadata=world.metadata,
+        access=EverythingAllowed(),
+        quotas=NoQuotas(),
+        commits=world.waiters.commits,
+        clock=world.clock,
+    )
+
+    async def restore_next():
+        gaps = [gap(world.log_end(), world.log_end() + 1, leader_epoch=0)]
+        await service.restore_batches(WEB, world.partition().topic_id.bytes, gaps)
+
+    for _ in range(UNARCHIVED_SEGMENTS_MAX):
+        await restore_next()
+        world.partition().log.roll(now_ms=START_MS)
+
+    with pytest.raises(ThrottlingQuotaExceededError, match="wait for their upload"):
+        await restore_next()
+    await world.archive()
+    await restore_next()

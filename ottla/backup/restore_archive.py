@@ -1,0 +1,173 @@
+"""Restores the old records of archived topics into the new cluster's archive, not onto its disks.
+
+The source's objects are never used: the records come from the backup, and go to a directory that is
+named after the new cluster. Like its metadata, the objects depend only on the backup and the
+options, so servers that each restore their own broker write the same ones, and skip those that are
+there. Like ``restore --topic``, the archive gets committed records only, without producer ids.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterator, Sequence
+from concurrent.futures import Future
+from functools import partial
+from typing import Final
+
+from ottla.backup.batches import committed, outcomes_of, records_in, runs
+from ottla.backup.calls import Calls
+from ottla.backup.errors import BackupError
+from ottla.backup.maintenance import Advance
+from ottla.backup.manifest import PartitionBackup, TopicBackup
+from ottla.backup.selection import Selection
+from ottla.cluster.archive.claims import IDENTITY
+from ottla.cluster.archive.cutting import PUTS_AT_ONCE, GatheredChunks
+from ottla.model.archive import (
+    ARCHIVED_EPOCHS_MAX,
+    Archive,
+    ArchivedEpoch,
+    ArchiveEntry,
+    ClusterArchive,
+)
+from ottla.model.ids import LeaderEpoch, Offset, TopicId
+from ottla.model.image import ClusterImage
+from ottla.model.metadata_levels import ARCHIVE
+from ottla.model.replacing import replace
+from ottla.model.topic_names import INTERNAL_TOPICS
+from ottla.record.batch import RecordBatch
+from ottla.runtime.objects import BlockingStore, Content
+from ottla.storage.chunks.batches import contiguous
+from ottla.storage.chunks.manifest import appended, encode_page
+from ottla.storage.chunks.names import ObjectNames, claims_directory, directory_of, identity_name
+from ottla.storage.chunks.writer import ChunkWriter
+
+_UNIQUE: Final = "restored"
+
+
+def archived_topics(selection: Selection) -> list[TopicBackup]:
+    """Return the topics that had an archive in the source, or are restored with one."""
+    source = selection.metadata.image
+    return [
+        topic
+        for topic in selection.topics
+        if source.metadata_level >= ARCHIVE
+        and topic.name not in INTERNAL_TOPICS
+        and "compact" not in (settings := selection.settings_of(topic)).cleanup_policy
+        and (
+            settings.remote_storage_enable
+            or any(
+                each.archive is not None and not each.archive.is_empty
+                for each in source.topics[topic.name].partitions
+            )
+        )
+    ]
+
+
+def local_part(partition: PartitionBackup, archive: Archive | None) -> PartitionBackup:
+    """Return the part of a partition that is not in its restored ``archive``."""
+    if archive is None:
+        return partition
+    chunks = tuple(each for each in partition.chunks if each.start_offset >= archive.end_offset)
+    return replace(partition, start_offset=archive.end_offset, chunks=chunks)
+
+
+class ArchiveWriter:
+    """Writes the archive of one restored cluster."""
+
+    def __init__(self, selection: Selection, store: BlockingStore, calls: Calls) -> None:
+        self.location: Final = store.location
+        self._selection = selection
+        self._store = store
+        self._calls = calls
+        self._threads = selection.store.threads(PUTS_AT_ONCE + 1, "ottla-restore-archive")
+        self._puts: deque[Future[None]] = deque()
+
+    def write(self, image: ClusterImage, advance: Advance) -> ClusterImage:
+        """Store the old records, and return the new cluster's ``image`` with their archives."""
+        selection, prefix = self._selection, f"{image.cluster_id}-{_UNIQUE}"
+        if self._calls.run(partial(self._store.children, claims_directory(prefix))):
+            raise BackupError(
+                f"a cluster that was restored with the same options has used {prefix} in "
+                f"{self.location}; specify another path with --archive, or, for a further broker "
+                "of that cluster, start it with an empty directory instead"
+            )
+        topics = dict(image.topics)
+        with self._threads, selection.store.interruptible():
+            try:
+                self._put(identity_name(prefix), IDENTITY)
+                for backup in archived_topics(selection):
+                    topic, partitions = topics[backup.name], []
+                    for number, partition in enumerate(topic.partitions):
+                        directory = directory_of(prefix, TopicId(backup.topic_id), number)
+                        archive = self._write_partition(backup, number, directory, advance)
+                        partitions.append(replace(partition, archive=archive))
+                    topics[topic.name] = replace(topic, partitions=tuple(partitions))
+                while self._puts:
+                    self._puts.popleft().result()
+            finally:
+                self._calls.interrupt()
+        return replace(image, topics=topics, archive=ClusterArchive(prefix=prefix))
+
+    def _write_partition(
+        self, topic: TopicBackup, number: int, directory: str, advance: Advance
+    ) -> Archive | None:
+        partition, time_ms = topic.partitions[number], self._selection.manifest.time_ms
+        offsets, batches = self._old_part(topic, number)
+        if not offsets:
+            return None
+        listed = self._calls.run(partial(self._store.list, directory))
+        stored = {each.name: each.size_bytes for each in listed}
+
+        def put(entry: ArchiveEntry, content: Content) -> ArchiveEntry:
+            if stored.get(name := f"{directory}/{entry.name}") != entry.size_bytes:
+                self._put(name, content)
+            return entry
+
+        def seal(entries: Sequence[ArchiveEntry]) -> ArchiveEntry:
+            return put(*encode_page(names.next(entries[0].start_offset, "page"), entries))
+
+        names, gathered = ObjectNames(1, 0, _UNIQUE), GatheredChunks()
+        writer = ChunkWriter(gathered, offsets)
+        root: list[ArchiveEntry] = []
+        epochs: deque[ArchivedEpoch] = deque(maxlen=ARCHIVED_EPOCHS_MAX)
+        for run in runs(contiguous(batches, offsets)):
+            for header in (batch.header for batch in run):
+                if not epochs or header.partition_leader_epoch > epochs[-1].epoch:
+                    first = Offset(max(header.base_offset, offsets.start))
+                    epochs.append(ArchivedEpoch(LeaderEpoch(header.partition_leader_epoch), first))
+            content = b"".join(batch.view for batch in run)
+            writer.add(memoryview(content), run[-1].header.next_offset)
+            chunks = [put(*each) for each in gathered.take(writer, names, wall_ms=time_ms)]
+            root = appended(root, chunks, seal)
+            advance(records_in(run), len(content))
+        return Archive(
+            version=1,
+            start_offset=Offset(partition.start_offset),
+            end_offset=Offset(offsets.stop),
+            manifest=seal(root),
+            epochs=tuple(epochs),
+        )
+
+    def _old_part(self, topic: TopicBackup, number: int) -> tuple[range, Iterator[RecordBatch]]:
+        """Return the chunks before the one at the end of the source's archive, or the last one."""
+        selection, partition = self._selection, topic.partitions[number]
+        cut = selection.cut(partition)
+        source = selection.metadata.image.topics[topic.name].partitions[number].archive
+        last = min(cut.end_offset, cut.first_late_offset) - 1
+        if source is not None and not source.is_empty:
+            last = min(last, source.end_offset)
+        old = [each for each in partition.chunks if each.end_offset <= last]
+        if not old:
+            return range(0), iter(())
+        transactional = [each for each in partition.chunks if each.has_transactions]
+        if not any(each.has_transactions for each in old):
+            transactional = []
+        outcomes = outcomes_of(selection.batches(transactional, cut, self._threads))
+        batches = committed(selection.batches(old, cut, self._threads), outcomes)
+        return range(partition.start_offset, old[-1].end_offset), batches
+
+    def _put(self, name: str, content: Content) -> None:
+        while len(self._puts) >= PUTS_AT_ONCE:
+            self._puts.popleft().result()
+        put = partial(self._store.put, name, content)
+        self._puts.append(self._threads.submit(self._calls.run, put))
