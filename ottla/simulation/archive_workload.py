@@ -1,4 +1,4 @@
-"""Disturbs the archive: its store fails, its settings change, and an archived topic is deleted.
+"""The store fails, uploaders are deposed, and an operator changes and deletes.
 
 The other workloads write and read; :mod:`ottla.simulation.archives` has the invariants.
 """
@@ -6,18 +6,19 @@ The other workloads write and read; :mod:`ottla.simulation.archives` has the inv
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Final
+from typing import Final, cast
 
 from ottla.controller.requests import (
     AlterTopicConfigs,
     ConfigChanges,
     CreateTopics,
     DeleteTopics,
+    ElectLeaders,
     NewTopic,
     Request,
 )
 from ottla.model.administration import ConfigChange
-from ottla.model.ids import Offset, TopicPartition
+from ottla.model.ids import Offset, TopicId, TopicPartition
 from ottla.model.replacing import replace
 from ottla.record.builder import BatchBuilder
 from ottla.replication.leader import ACKS_ALL
@@ -25,15 +26,18 @@ from ottla.simulation.applications import CoroutineClient
 from ottla.simulation.archives import DISCARD_KEY, ENABLE_KEY, SUSPEND_KEY
 from ottla.simulation.clients import APPEND_TIMEOUT_MS
 from ottla.simulation.conversation import Produce
-from ottla.simulation.service_workload import Plan
+from ottla.simulation.service_workload import Plan, partitions_of
 from ottla.simulation.store import StoreFaults
 from ottla.simulation.workload import Site
 from ottla.simulation.world import World
+from ottla.storage.chunks.names import topic_in
 
 DOOMED: Final = TopicPartition("doomed", 0)
 WEATHER_MS: Final = (300, 3_000)
 """How long the store behaves in one way."""
 SWITCH_MS: Final = (500, 4_000)
+AMBUSH_MS: Final = (1_000, 6_000)
+"""Between two elections that interrupt an upload."""
 LATE_MS: Final = (50, 900)
 """Less than the delay of deletions, as in production."""
 GARBAGE_MAX_MS: Final = 45_000
@@ -86,10 +90,14 @@ class ArchiveWorkload:
         self.requests: Sequence[Request] = [CreateTopics(topics=(doomed,))] * world.chance(deletes)
         self._sender: _Sender | None = None
         self._is_over = False
+        self._ambush_at_ms = 0
 
     def start(self, site: Site) -> None:
         world = self._world
         self._change_weather()
+        self._archives.notice_upload = self._ambush
+        if world.chance(1 / 3):
+            world.after(world.between(*SWITCH_MS), "operator", self._delete_records)
         if self._switched is not None:
             world.after(world.between(*SWITCH_MS), "operator", self._switch)
         if self.requests:
@@ -111,6 +119,46 @@ class ArchiveWorkload:
         if process is not None and process.is_serving:
             self._world.note("operator", f"requests {request}")
             process.submit(request)
+
+    def _ambush(self, name: str) -> None:
+        """During an upload, elect the preferred leader, or a replica that lacks the chunk."""
+        world, image = self._world, self._plan.invariants.image
+        _, directory, number, _, file = name.split("/")
+        topic = image.topic_names.get(cast("TopicId", topic_in(f"{directory}/")))
+        if self._is_over or topic is None or world.now_ms < self._ambush_at_ms:
+            return
+        partition = TopicPartition(topic, int(number))
+        request = ElectLeaders(partitions=(partition,))
+        if self._plan.invariants.ledger(partition).is_unclean:
+            ends = sorted(
+                (hosted.log.log_end_offset, machine.id)
+                for machine in self._plan.machines
+                if machine.process is not None and (hosted := machine.process.partition(partition))
+            )
+            if not ends or ends[0][0] > int(file[:20]):
+                return
+            request = replace(request, unclean=True, leader=ends[0][1])
+        self._ambush_at_ms = world.now_ms + world.between(*AMBUSH_MS)
+        world.after(0, "operator", lambda: self._submit(request))
+
+    def _delete_records(self) -> None:
+        """The nemesis does that too, but rarely."""
+        world, invariants = self._world, self._plan.invariants
+        partitions = [
+            each for each in partitions_of(self._plan.topics) if each.topic.startswith("topic")
+        ]
+        if self._is_over or not partitions:
+            return
+        world.after(world.between(*SWITCH_MS), "operator", self._delete_records)
+        ledger = invariants.ledger(world.random.choice(partitions))
+        assert ledger.image is not None
+        process = self._plan.machines[ledger.image.leader].process
+        if process is not None and process.is_serving:
+            offset = Offset(world.between(0, ledger.committed_end))
+            world.counts["deletions"] += 1
+            world.note("operator", f"deletes {ledger.topic_partition} before {offset}")
+            ledger.deleted(offset)
+            process.delete_before(ledger.topic_partition, offset)
 
     def _switch(self) -> None:
         assert self._switched is not None

@@ -17,8 +17,9 @@ Objects are read straight from the store and decoded here, without the brokers' 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any, Final
 
 from msgspec.structs import asdict
@@ -94,6 +95,8 @@ class Archives:
         self.delete_delay_ms: Final = world.between(1_000, 2_000)
         self.chunk_bytes: Final = world.random.choice((200, 700, 3_000))
         self.page_entries: Final = world.between(2, 4)
+        self.notice_upload: Callable[[str], None] = lambda _name: None
+        """Called with the name of a chunk that is being written."""
         self._world = world
 
     def whole(self, log: PartitionLog) -> WholeLog:
@@ -109,6 +112,15 @@ class Archives:
         self, before: ClusterImage, image: ClusterImage, ledgers: Mapping[TopicPartition, Ledger]
     ) -> None:
         """Check what the newest entry of the metadata log has changed."""
+        try:
+            self._compare(before, image, ledgers)
+        except Violation as violation:
+            # Raised here, it would only be seen as the failure of the broker.
+            self._world.after(0, "violation", partial(_raise, violation))
+
+    def _compare(
+        self, before: ClusterImage, image: ClusterImage, ledgers: Mapping[TopicPartition, Ledger]
+    ) -> None:
         for name in [each for each in self.partitions if each.topic not in image.topics]:
             del self.partitions[name]
         for topic in image.topics.values():
@@ -228,6 +240,8 @@ class Archives:
             raise Violation("ArchiveIsTheLog", f"{what} has {batches}, and not {wanted}")
 
     def _before_call(self, kind: str, name: str) -> None:
+        if kind == "put" and name.endswith(".log"):
+            self.notice_upload(name)
         if kind == "delete" and any(name in each.names for each in self.partitions.values()):
             raise Violation("NamedObjectsExist", f"{name} is deleted, although a manifest names it")
 
@@ -296,6 +310,10 @@ class Archives:
             if name not in needed and name != identity_name(name.partition("/")[0]):
                 return f"the store still has {name}"
         return None
+
+
+def _raise(violation: Violation) -> None:
+    raise violation
 
 
 def _committed(ledger: Ledger, offsets: range) -> Iterator[RecordBatch]:

@@ -355,7 +355,7 @@ class Invariants:
         """What is acknowledged to all is on the disks of all that are in sync, and of enough."""
         ledger = self.ledger(topic_partition)
         image = ledger.image
-        if image is None or ledger.is_unclean:
+        if image is None or ledger.is_unclean or topic_partition.topic not in self.image.topics:
             return
         holders = {replica for replica, end in ledger.durable.items() if end >= end_offset}
         needed = ledger.min_insync_needed

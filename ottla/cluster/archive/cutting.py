@@ -107,7 +107,7 @@ def _entry(
         is_stamped = first.timestamp_type is TimestampType.LOG_APPEND_TIME
         is_replaced = is_stamped or first.has_delete_horizon
         first_record_ms = first.max_timestamp if is_replaced else first.base_timestamp
-    has_no_time = first is not None and chunk.max_timestamp_ms == NO_TIMESTAMP_MS
+    has_no_time = chunk.max_timestamp_ms == NO_TIMESTAMP_MS
     return ArchiveEntry(
         name=names.next(chunk.start_offset, "log"),
         size_bytes=chunk.file.size_bytes,
