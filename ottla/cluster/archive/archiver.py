@@ -55,6 +55,9 @@ RETRY_MAX_MS: Final = 10_000
 CHANGES_AT_ONCE: Final = 4
 """Partitions whose manifests are stored and committed at the same time."""
 
+CHECKED_AT_ONCE: Final = 100
+"""Partitions that are checked for work in one turn of the event loop: under a millisecond."""
+
 CHANGE_BYTES_MAX: Final = 1 * GIB
 CHANGE_SEGMENTS_MAX: Final = 256
 """A change takes no further segment after one of these, so that other partitions get their turn."""
@@ -197,9 +200,9 @@ class Archiver:
         if ready and self._metadata.image.archive is None:
             await self._for_all(ready, self._claims.create_archive)
             return False
-        await self._each(filter(self._is_start_behind, ready), self._align_start)
+        await self._each(await _those(ready, self._is_start_behind), self._align_start)
         await self._expire([led for led in ready if led.expiry_at_ms <= now_ms])
-        due = [led for led in ready if self._needs_change(led)]
+        due = await _those(ready, self._needs_change)
         if due and await self._for_all(due, self._objects.check_identity):
             await self._each(due, self._change)
             for led in due:
@@ -219,6 +222,7 @@ class Archiver:
             for led in waiting:
                 if led.is_current:
                     await self._for_all([led], partial(work, led))
+                    await asyncio.sleep(0)
 
         some = list(partitions)
         waiting = iter(some)
@@ -259,6 +263,8 @@ class Archiver:
     async def _align_start(self, led: _Led) -> None:
         partition, log = led.partition, led.partition.log
         archive = partition.archive
+        if not self._is_start_behind(led):
+            return
         if archive is not None and log.log_start_offset < archive.start_offset:
             removed = partition.delete_records_before(archive.start_offset)
             partition.keep_log_start()
@@ -512,6 +518,14 @@ class Archiver:
             archive=change.archive,
         )
         await self._controller.submit(request, timeout_ms=CONTROLLER_TIMEOUT_MS)
+
+
+async def _those(partitions: Sequence[_Led], is_due: Callable[[_Led], bool]) -> list[_Led]:
+    due: list[_Led] = []
+    for start in range(0, len(partitions), CHECKED_AT_ONCE):
+        due += filter(is_due, partitions[start : start + CHECKED_AT_ONCE])
+        await asyncio.sleep(0)
+    return due
 
 
 def _has_hole(partition: Partition, archive: Archive) -> bool:
